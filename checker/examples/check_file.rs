@@ -1,21 +1,18 @@
-//! Judges history files in any known format: `cargo run --example check_file -- FILE…`
+//! Checks history files in any supported format: `cargo run --example check_file -- FILE…`
 //!
-//! Two short ones are in `examples/histories`.
+//! `examples/histories` has two short histories to try.
 
 use std::path::Path;
 use std::process::ExitCode;
 
-use ordeal_checker::judge::{JudgeError, Options, check_file};
-use ordeal_checker::verdict::Validity;
+use ordeal_checker::check::{CheckError, CheckOptions, check_file};
+use ordeal_checker::finding::Validity;
 
 fn main() -> ExitCode {
     let mut worst = Validity::Valid;
     for path in std::env::args().skip(1) {
-        match judge(&path) {
-            Ok((validity, words)) => {
-                println!("{path}: {words}");
-                worst = worst.max(validity);
-            }
+        match check_and_print(&path) {
+            Ok(validity) => worst = worst.max(validity),
             Err(error) => {
                 eprintln!("{error}");
                 return ExitCode::from(64);
@@ -29,34 +26,28 @@ fn main() -> ExitCode {
     })
 }
 
-/// The verdict, and what there is to say about it.
-fn judge(path: &str) -> Result<(Validity, String), JudgeError> {
-    let report = check_file(Path::new(path), &Options::default())?;
-    let validity = report.finding.validity;
-    let (format, model, summary) = (report.format, report.model, report.finding.summary);
-    let mut words = format!("{validity} ({summary}; read as {format}, judged as {model})");
-    if let Some(explanation) = report.explanation {
-        words += &format!("\n\n{explanation}");
+fn check_and_print(path: &str) -> Result<Validity, CheckError> {
+    let result = check_file(Path::new(path), &CheckOptions::default())?;
+    let (finding, model, format) = (&result.finding, result.model, result.format);
+    // `details` displays as a summary. Programs read the typed fields instead.
+    println!(
+        "{path} ({format}, {model}): {}: {}",
+        finding.validity, finding.details
+    );
+    for anomaly in &finding.anomalies {
+        println!("  {} at lines {:?}", anomaly.kind, anomaly.lines);
     }
-    Ok((validity, words))
+    if let Some(explanation) = &result.explanation {
+        println!("\n{explanation}");
+    }
+    Ok(finding.validity)
 }
 
 #[test]
-fn each_file_is_read_and_judged_as_what_it_is() {
-    let path = |name: &str| format!("{}/examples/histories/{name}", env!("CARGO_MANIFEST_DIR"));
-    let (validity, words) = judge(&path("overlapping-read.jsonl")).unwrap();
-    assert_eq!(validity, Validity::Valid);
-    assert!(
-        words.contains("read as jsonl, judged as register"),
-        "{words}"
-    );
-
-    let (validity, words) = judge(&path("stale-read.edn")).unwrap();
-    assert_eq!(validity, Validity::Invalid);
-    assert!(
-        words.contains("p3's read → 1 (lines 5 to 6) cannot come next"),
-        "{words}"
-    );
-
-    assert!(judge(&path("missing.edn")).is_err());
+fn example_histories_have_the_expected_results() {
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/histories");
+    let check = |name: &str| check_and_print(&format!("{directory}/{name}"));
+    assert_eq!(check("overlapping-read.jsonl").unwrap(), Validity::Valid);
+    assert_eq!(check("stale-read.edn").unwrap(), Validity::Invalid);
+    assert!(check("missing.edn").is_err());
 }

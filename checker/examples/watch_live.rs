@@ -1,8 +1,7 @@
-//! Clients in threads of their own, and a monitor that hears of every call and return as it
-//! happens: `cargo run --example watch_live`
+//! Checks concurrent clients while they run: `cargo run --example watch_live`
 //!
-//! The register keeps two copies, and a read that takes the older one is stale. The clients are
-//! stopped as soon as that is certain.
+//! The register keeps its current and its previous value. In the faulty configuration, reads return
+//! the previous one, and the monitor stops the clients as soon as that is a certain violation.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,25 +9,25 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Outcome, Process, Time};
 use ordeal_checker::linearizability::{Linearizability, Monitor, MonitorError};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
-use ordeal_checker::verdict::Validity;
 
 const CLIENTS: u64 = 3;
 const ROUNDS: u64 = 200;
 
-/// What is watched.
+/// The system under test.
 struct Register {
     copies: Mutex<Copies>,
-    /// Which copy a read takes.
+    /// True if reads return the current value, and false if they return the previous one.
     is_fresh: bool,
 }
 
 #[derive(Default)]
 struct Copies {
     newest: Option<i64>,
-    /// One write behind.
+    /// The value before the latest write.
     older: Option<i64>,
 }
 
@@ -54,19 +53,21 @@ impl Register {
                 }
                 RegisterRet::Swapped(swapped)
             }
-            RegisterOp::WriteNil | RegisterOp::CasNil { .. } => unreachable!("nobody asks that"),
+            RegisterOp::WriteNil | RegisterOp::CasNil { .. } => {
+                unreachable!("the clients never write nil")
+            }
         }
     }
 }
 
-/// Takes events from all clients. Time is their order here: whoever holds the lock is next.
+/// Collects the events of all clients. Its logical clock ticks once per event, under the lock.
 struct Recorder {
     monitor: Mutex<(Monitor<CasRegister>, Time)>,
-    is_over: AtomicBool,
+    should_stop: AtomicBool,
 }
 
 impl Recorder {
-    /// Hands the next event over, and notes whether a violation is certain now.
+    /// Passes the next event to the monitor, and sets `should_stop` if there is a violation.
     fn record(
         &self,
         event: impl FnOnce(&mut Monitor<CasRegister>, Time) -> Result<(), MonitorError>,
@@ -76,7 +77,7 @@ impl Recorder {
         now.0 += 1_000_000;
         event(monitor, *now)?;
         if monitor.advance(Time(now.0 + 1))?.is_some() {
-            self.is_over.store(true, Ordering::Relaxed);
+            self.should_stop.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -93,16 +94,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Clients write values of their own and read, until a violation is certain; one more comes when
-/// the others are through. The verdict, and whether it was told while the clients were at work.
+/// Runs clients that write unique values and read, followed by one more client that runs alone.
+/// Returns the result, and whether the monitor stopped the clients early.
 fn watch(register: &Register) -> Result<(Linearizability, bool), MonitorError> {
     let recorder = Recorder {
         monitor: Mutex::new((Monitor::new(CasRegister, Budget::default()), Time(0))),
-        is_over: AtomicBool::new(false),
+        should_stop: AtomicBool::new(false),
     };
     let client = |client: u64| -> Result<(), MonitorError> {
         for round in 0..ROUNDS {
-            if recorder.is_over.load(Ordering::Relaxed) {
+            if recorder.should_stop.load(Ordering::Relaxed) {
                 break;
             }
             let value = round * (CLIENTS + 1) + client;
@@ -117,10 +118,10 @@ fn watch(register: &Register) -> Result<(Linearizability, bool), MonitorError> {
             .collect();
         clients
             .into_iter()
-            .try_for_each(|client| client.join().expect("a client does not panic"))
+            .try_for_each(|client| client.join().expect("a client thread panicked"))
     })?;
     client(CLIENTS)?;
-    let stopped_early = recorder.is_over.into_inner();
+    let stopped_early = recorder.should_stop.into_inner();
     let monitor = recorder.monitor.into_inner();
     let (monitor, _) = monitor.unwrap_or_else(PoisonError::into_inner);
     Ok((monitor.finish().1, stopped_early))
@@ -129,13 +130,13 @@ fn watch(register: &Register) -> Result<(Linearizability, bool), MonitorError> {
 fn main() -> Result<ExitCode, MonitorError> {
     for is_fresh in [true, false] {
         let (verdict, stopped_early) = watch(&Register::new(is_fresh))?;
-        let finding = verdict.finding();
+        let finding = verdict.to_finding();
         let when = if stopped_early {
-            "told at once"
+            "stopped early"
         } else {
-            "at the end"
+            "ran to completion"
         };
-        println!("{} ({when}): {}", finding.validity, finding.summary);
+        println!("{} ({when}): {}", finding.validity, finding.details);
         println!("{}", verdict.explain().unwrap_or_default());
         if (verdict.validity() == Validity::Valid) != is_fresh {
             return Ok(ExitCode::FAILURE);
@@ -145,15 +146,15 @@ fn main() -> Result<ExitCode, MonitorError> {
 }
 
 #[test]
-fn a_register_that_keeps_its_word_is_watched_to_the_end() {
+fn correct_register_runs_to_completion() {
     let (verdict, stopped_early) = watch(&Register::new(true)).unwrap();
     assert_eq!(verdict.validity(), Validity::Valid);
     assert!(!stopped_early);
 }
 
-/// At the latest the last client, which is alone, reads what its own write replaced.
+/// The last client runs alone, so it is certain to read the value that it just overwrote.
 #[test]
-fn a_stale_read_is_told_before_the_clients_are_through() {
+fn stale_read_stops_the_clients_early() {
     let (verdict, stopped_early) = watch(&Register::new(false)).unwrap();
     assert_eq!(verdict.validity(), Validity::Invalid);
     assert!(stopped_early);

@@ -1,17 +1,17 @@
-//! Is this history right? Pure: no clock but the budget's, no I/O beyond parsing, no async.
+//! Checks histories of concurrent operations for linearizability, sequential consistency and
+//! transaction isolation.
 //!
-//! Clients talked to a replicated object while things broke. Each wrote down what it asked, what
-//! came back, and when. Could one object, doing one thing at a time, have given those answers? If
-//! so, the clients cannot tell the cluster from it, and it kept its word. If not, somebody was
-//! told something untrue, and this crate says who, what and why.
+//! A history records what each client invoked, what came back, and when. The checker decides
+//! whether a correct system could have produced it, and explains any violation. It does no I/O
+//! other than reading history files, uses the clock only for time budgets, and has no async code.
 //!
 //! ```
 //! use ordeal_checker::budget::Budget;
 //! use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Time};
 //! use ordeal_checker::linearizability::check;
 //! use ordeal_checker::model::{Counter, CounterOp, CounterRet};
-//! use ordeal_checker::verdict::Validity;
-//!
+//! use ordeal_checker::finding::Validity;
+//! use ordeal_checker::model::{Counter, CounterOp, CounterRet};
 //! let mut history = HistoryBuilder::new();
 //! history.invoke(Process(1), Time(10), CounterOp::Add(2))?;
 //! history.complete(Process(1), Time(20), Outcome::Ok(CounterRet::Added))?;
@@ -19,33 +19,28 @@
 //! history.complete(Process(2), Time(40), Outcome::Ok(CounterRet::Value(0)))?;
 //!
 //! let verdict = check(&Counter, &history.finish(), &Budget::default());
-//! assert_eq!(verdict.validity(), Validity::Invalid); // the 2 was acknowledged, and not counted
+//! assert_eq!(verdict.validity(), Validity::Invalid); // the read misses an acknowledged add
 //! # Ok::<(), ordeal_checker::history::MalformedHistory>(())
 //! ```
 //!
-//! # The book
+//! # Modules
 //!
-//! Read it from the top, or begin where you need to; each chapter leads to the next.
+//! | Module | Purpose |
+//! |---|---|
+//! | [`check`] | Checks a history file or a stream of events against a built-in model. |
+//! | [`history`] | Operations and their outcomes: ok, failed or indeterminate. |
+//! | [`model`] | The built-in sequential specifications, and the trait for writing your own. |
+//! | [`linearizability`] | Checks a history, or [monitors](linearizability::Monitor) a running system. |
+//! | [`sequential`] | Checks a history for sequential consistency. |
+//! | [`transaction`] | Checks isolation levels by analyzing dependencies between transactions. |
+//! | [`anomaly`] | Checks for specific anomalies, such as lost writes, without a search. |
+//! | [`finding`], [`verdict`] | Results as typed data, and the evidence for them. |
+//! | [`budget`] | Limits on the states, memory and time of a search. |
+//! | [`format`](mod@format) | Reads and writes the history formats of ordeal, Jepsen and porcupine. |
 //!
-//! 1. **History.** [`history`]: what clients saw. Operations with one of three outcomes,
-//!    well-formed by construction.
-//! 2. **Model.** [`model`]: what the object could do, one operation at a time; those that are
-//!    there, and how to write one.
-//! 3. **Search.** [`linearizability`]: is there an order that joins the two? Many algorithms behind
-//!    one function, within a [`budget`].
-//! 4. **Explanation.** [`verdict`]: valid, invalid or unknown, and the evidence for each: the
-//!    witness, the operations that contradict each other, how far an order got.
-//! 5. **Transactions.** [`transaction`]: where dependencies take the place of search.
-//! 6. **Formats.** [`format`](mod@format) reads other tools' files; [`judge`] goes from a file to a
-//!    verdict in one call.
-//! 7. **Watching.** [`linearizability::Monitor`] takes events while a run goes on, and tells a
-//!    violation as soon as it is certain.
-//!
-//! [`anomaly`] is the appendix: checks for one thing that must not happen, which need no search.
-//!
-//! The README measures all that; `examples/` has a program for chapters 2, 5, 6 and 7.
+//! The README describes the algorithms and their limits, and `examples/` has complete programs.
 
-// Tests here and in `tests/` share their generators, which name the crate.
+// Unit tests share generators with `tests/`, which refer to this crate by name.
 #[cfg(test)]
 extern crate self as ordeal_checker;
 
@@ -65,7 +60,7 @@ pub mod sequential;
 pub mod transaction;
 pub mod verdict;
 
-/// The README's examples, so that they are compiled and run.
+/// Compiles and runs the examples in the README.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,120 +1,78 @@
-//! Answers are held against their questions, and keys are what they are.
+//! Tests that completions are matched with their invocations, and that keys keep their types.
 
-use std::io::Write;
+use ordeal_checker::check::ModelName;
+use ordeal_checker::finding::Validity;
 
-use ordeal_checker::judge::{JudgeError, Options, Report, Subject, check_file};
-use ordeal_checker::verdict::Validity;
+use crate::history_file::{check_bytes, check_text, error_message, invalid_line};
 
-fn judge(text: &str, model: Option<Subject>) -> Result<Report, JudgeError> {
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(text.as_bytes()).unwrap();
-    let options = Options {
-        model,
-        ..Options::default()
-    };
-    check_file(file.path(), &options)
-}
-
-/// One question and its answer, in EDN.
-fn asked(f: &str, question: &str, kind: &str, answer: &str, at: u64) -> String {
+/// Returns an invocation at the time `at` and its completion, in EDN.
+fn operation(f: &str, argument: &str, kind: &str, result: &str, at: u64) -> String {
     format!(
-        "{{:process 0, :type :invoke, :f :{f}, :value {question}, :time {at}}}\n\
-         {{:process 0, :type :{kind}, :f :{f}, :value {answer}, :time {}}}\n",
+        "{{:process 0, :type :invoke, :f :{f}, :value {argument}, :time {at}}}\n\
+         {{:process 0, :type :{kind}, :f :{f}, :value {result}, :time {}}}\n",
         at + 1
     )
 }
 
 #[test]
-fn an_answer_to_another_question_is_an_error_with_its_line() {
-    let txn = Some(Subject::Registers);
-    for (f, question, answer, model, said) in [
-        (
-            "write",
-            "3",
-            "4",
-            None,
-            "answers write 4, and write 3 was asked",
-        ),
-        ("cas", "[nil 3]", "[1 2]", None, "cas nil→3 was asked"),
-        ("write", "[7 3]", "[8 3]", None, "another key"),
-        ("txn", "[[:r 1 nil]]", "[[:r 2 5]]", txn, "asked"),
-        (
-            "txn",
-            "[[:r 1 nil]]",
-            "[[:r 2 [5]]]",
-            Some(Subject::ListAppend),
-            "its step 1 answers r 2, and r 1 was asked",
-        ),
-        (
-            "txn",
-            "[[:append 1 2]]",
-            "[[:append 1 3]]",
-            Some(Subject::ListAppend),
-            "its step 1 answers append 1 3, and append 1 2 was asked",
-        ),
-        (
-            "txn",
-            "[[:w 1 2]]",
-            "[[:w 1 2] [:r 1 2]]",
-            Some(Subject::RwRegister),
-            "answers 2 steps, and 1 were asked",
-        ),
+fn mismatched_completion_is_rejected_with_its_line() {
+    use ModelName::{ListAppend, Register, Registers, RwRegister};
+    let mut messages = String::new();
+    for (f, argument, result, model) in [
+        ("write", "3", "4", Register),
+        ("write", "\"a\"", "\"b\"", Register),
+        ("cas", "[nil 3]", "[1 2]", Register),
+        ("write", "[7 3]", "[8 3]", Register),
+        ("txn", "[[:r 1 nil]]", "[[:r 2 5]]", Registers),
+        ("txn", "[[:r 1 nil]]", "[[:r 2 [5]]]", ListAppend),
+        ("txn", "[[:append 1 2]]", "[[:append 1 3]]", ListAppend),
+        ("txn", "[[:w 1 2]]", "[[:w 1 2] [:r 1 2]]", RwRegister),
     ] {
-        let error = judge(&asked(f, question, "ok", answer, 1), model).unwrap_err();
-        let error = error.to_string();
-        assert!(error.contains("line 2") && error.contains(said), "{error}");
+        let text = operation(f, argument, "ok", result, 1);
+        let error = check_bytes(text.as_bytes(), Some(model), "").unwrap_err();
+        assert_eq!(invalid_line(&error), 2, "{text}");
+        messages += &format!("{f} {argument} → {result} => {}\n", error_message(&error));
     }
+    insta::assert_snapshot!(messages);
 }
 
 #[test]
-fn an_answer_need_not_repeat_its_question() {
-    for (f, question, answer) in [
+fn completion_need_not_repeat_the_arguments() {
+    for (f, argument, result) in [
         ("write", "3", "nil"),
         ("write", "[7 3]", "[7 3]"),
         ("cas", "[nil 3]", "true"),
         ("cas", "[nil 3]", "[nil 3]"),
         ("cas", "[7 [nil 3]]", "[7 true]"),
     ] {
-        let judged = judge(&asked(f, question, "ok", answer, 1), None);
-        assert_eq!(
-            judged.unwrap().finding.validity,
-            Validity::Valid,
-            "{f} {question}"
-        );
+        let finding = check_text(&operation(f, argument, "ok", result, 1)).finding;
+        assert_eq!(finding.validity, Validity::Valid, "{f} {argument}");
     }
 }
 
 #[test]
-fn a_number_and_the_word_of_its_digits_are_two_keys() {
-    let text = asked("write", "[\"1\" 3]", "ok", "[\"1\" 3]", 1)
-        + &asked("read", "[1 nil]", "ok", "[1 nil]", 3)
-        + &asked("read", "[\"a\" nil]", "ok", "[\"a\" nil]", 5);
-    let report = judge(&text, None).unwrap();
-    assert_eq!(report.finding.validity, Validity::Valid);
-    assert_eq!(report.finding.statistics["keys"], 3);
-    let wrong = text + &asked("read", "[\"1\" nil]", "ok", "[\"1\" nil]", 7);
-    let wrong = judge(&wrong, None).unwrap().explanation.unwrap();
-    assert!(
-        wrong.starts_with("Key \"1\" is not linearizable"),
-        "{wrong}"
-    );
+fn number_and_string_are_different_keys() {
+    let text = operation("write", "[\"1\" 3]", "ok", "[\"1\" 3]", 1)
+        + &operation("read", "[1 nil]", "ok", "[1 nil]", 3)
+        + &operation("read", "[\"a\" nil]", "ok", "[\"a\" nil]", 5);
+    let finding = check_text(&text).finding;
+    assert_eq!(finding.validity, Validity::Valid);
+    assert_eq!(finding.statistics["keys"], 3);
+    let stale = text + &operation("read", "[\"1\" nil]", "ok", "[\"1\" nil]", 7);
+    let finding = check_text(&stale).finding;
+    assert_eq!(finding.anomalies[0].key.as_deref(), Some("\"1\""));
 }
 
 #[test]
-fn where_everything_failed_there_is_nothing_to_judge() {
-    let failed = judge(&asked("dequeue", "nil", "fail", "nil", 1), None).unwrap();
-    assert_eq!(failed.finding.validity, Validity::Unknown);
-    assert!(failed.finding.summary.starts_with("nothing to judge"));
+fn history_of_failed_operations_is_unknown() {
+    let finding = check_text(&operation("dequeue", "nil", "fail", "nil", 1)).finding;
+    assert_eq!(finding.validity, Validity::Unknown);
+    assert_eq!(finding.details["type"], "no_completed_operations");
 }
 
 #[test]
-fn one_operation_that_is_wrong_by_itself_is_told_so() {
-    let text = asked("add", "1", "ok", "1", 1) + &asked("read", "nil", "ok", "2", 3);
-    let report = judge(&text, Some(Subject::Counter)).unwrap();
-    let message = &report.finding.anomalies[0].message;
-    assert!(
-        message.contains("nothing that had begun by then"),
-        "{message}"
-    );
-    assert!(!message.contains("still holds"), "{message}");
+fn impossible_result_is_reported_as_unexplained() {
+    let text = operation("add", "1", "ok", "1", 1) + &operation("read", "nil", "ok", "2", 3);
+    let result = check_bytes(text.as_bytes(), Some(ModelName::Counter), "").unwrap();
+    assert_eq!(result.finding.anomalies[0].details["unexplained"], true);
 }

@@ -1,61 +1,57 @@
-//! The histories with known verdicts, where they are at hand: `../shared/histories`, or the folder
-//! that `ORDEAL_HISTORIES` names.
+//! Tests against third-party histories with known results. They are skipped unless the histories
+//! are in `../shared/histories` or in the directory that `ORDEAL_HISTORIES` names.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{CheckOptions, ModelName, check_file};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::format::{Format, events};
 use ordeal_checker::history::{EventKind, HistoryBuilder, Outcome, Reason};
-use ordeal_checker::judge::{Options, Subject, check_file};
 use ordeal_checker::linearizability::{Decision, check};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
-use ordeal_checker::verdict::Validity;
 use serde_json::Value;
 
 use crate::support::{RegisterHistory, assert_minimal_by};
 
-/// What the operations of a file cannot tell.
-fn model_of(path: &Path) -> Option<Subject> {
+/// Returns the model of a file whose model cannot be detected.
+fn model_of(path: &Path) -> Option<ModelName> {
     path.ends_with("jepsen/counter.edn")
-        .then_some(Subject::Counter)
+        .then_some(ModelName::Counter)
 }
 
-fn judge(path: &Path, model: Option<Subject>) -> Validity {
-    let report = check_file(
-        path,
-        &Options {
-            model,
-            ..Options::default()
-        },
-    );
+fn validity_of(path: &Path, model: Option<ModelName>) -> Validity {
+    let mut options = CheckOptions::default();
+    options.model = model;
+    let report = check_file(path, &options);
     let report = report.unwrap_or_else(|error| panic!("{error}"));
     if report.finding.validity == Validity::Invalid {
         assert!(
             !report.finding.anomalies.is_empty(),
-            "{path:?}: a violation has a witness"
+            "{path:?}: a violation must have an anomaly"
         );
     }
     report.finding.validity
 }
 
-/// Every file, and whether it is valid.
-fn expected(folder: &Path) -> Vec<(PathBuf, bool)> {
+/// Returns every file in `directory` with a known result, and whether it is valid.
+fn expected(directory: &Path) -> Vec<(PathBuf, bool)> {
     let mut all = Vec::new();
-    let logs = folder.join("etcd-logs");
+    let logs = directory.join("etcd-logs");
     let verdicts = fs::read_to_string(logs.join("EXPECTED")).unwrap();
     for line in verdicts.lines() {
         let (name, verdict) = line.split_once(' ').unwrap();
         all.push((logs.join(name), verdict == "linearizable"));
     }
-    for file in crate::support::files::within(&folder.join("kv")) {
+    for file in crate::support::files::within(&directory.join("kv")) {
         let is_valid = file.to_string_lossy().contains("-ok");
         all.push((file, is_valid));
     }
     for (name, is_valid) in [("good", true), ("bad", false)] {
         all.extend(
-            crate::support::files::within(&folder.join("knossos").join(name))
+            crate::support::files::within(&directory.join("knossos").join(name))
                 .into_iter()
                 .map(|f| (f, is_valid)),
         );
@@ -63,94 +59,79 @@ fn expected(folder: &Path) -> Vec<(PathBuf, bool)> {
     for (name, is_valid) in [
         ("elle/paper-example.edn", false),
         ("elle/paper-example.json", false),
-        // Elle has it as valid, for it knows no first values: nobody wrote the 3 that is read after
-        // an acknowledged write of 2, so that it was neither there at first nor written since.
+        // Elle considers this history valid, because it ignores initial values. It reads 3 after an
+        // acknowledged write of 2, and no transaction writes 3, so the value can be neither the
+        // initial one nor a later one.
         ("elle/rw-register.edn", false),
         ("jepsen/counter.edn", true),
         ("jepsen/set.edn", true),
         ("jepsen/set_full.edn", false),
     ] {
-        all.push((folder.join(name), is_valid));
+        all.push((directory.join(name), is_valid));
     }
     all
 }
 
 #[test]
-fn every_history_with_a_known_verdict_gets_it() {
-    let Some(folder) = crate::support::files::folder() else {
-        println!("skipped: no folder of histories here; set ORDEAL_HISTORIES to one");
+fn known_histories_get_their_expected_result() {
+    let Some(directory) = crate::support::files::directory() else {
+        println!("skipped: set ORDEAL_HISTORIES to a directory of histories");
         return;
     };
     let mut wrong = Vec::new();
-    for (path, is_valid) in expected(&folder) {
-        let validity = judge(&path, model_of(&path));
-        let right = if is_valid {
+    for (path, is_valid) in expected(&directory) {
+        let validity = validity_of(&path, model_of(&path));
+        let expected_validity = if is_valid {
             Validity::Valid
         } else {
             Validity::Invalid
         };
-        if validity != right {
+        if validity != expected_validity {
             wrong.push(format!("{}: {validity}", path.display()));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// Of an explanation by search: that no operation is too many, and who, what and why.
 #[test]
-fn every_violation_of_a_register_or_a_string_is_explained_with_no_operation_too_many() {
-    let Some(folder) = crate::support::files::folder() else {
-        println!("skipped: no folder of histories here; set ORDEAL_HISTORIES to one");
+fn known_violations_have_minimal_explanations() {
+    let Some(directory) = crate::support::files::directory() else {
+        println!("skipped: set ORDEAL_HISTORIES to a directory of histories");
         return;
     };
-    let mut told = 0;
-    for (path, is_valid) in expected(&folder) {
+    let mut explained = 0;
+    for (path, is_valid) in expected(&directory) {
         let is_searched = ["etcd-logs", "kv", "knossos"]
             .iter()
             .any(|part| path.to_string_lossy().contains(part));
         if is_valid || !is_searched {
             continue;
         }
-        let report = check_file(&path, &Options::default()).unwrap();
-        let text = report.explanation.expect("a violation is explained");
+        let report = check_file(&path, &CheckOptions::default()).unwrap();
+        let text = report.explanation.expect("a violation has an explanation");
         let is_wide = |line: &&str| line.chars().count() > 100;
         assert_eq!(text.lines().find(is_wide), None, "{path:?}");
-        // What a line is too long for goes on under it.
-        let text = text.replace("\n     ", " ");
-        for key in text.split("is not linearizable: ").skip(1) {
-            let claim = key.split("\n\n").next().unwrap().replace('\n', " ");
-            assert!(
-                claim.contains(" show it") || claim.contains(" shows it"),
-                "{path:?}: {key}"
+        let anomalies = report.finding.anomalies.iter();
+        for anomaly in anomalies.filter(|anomaly| anomaly.kind == "nonlinearizable") {
+            let details = &anomaly.details;
+            assert_eq!(details["minimal"], true, "{path:?}: {details}");
+            assert_eq!(
+                details["blocked"][0]["event"], anomaly.events[0],
+                "{path:?}"
             );
-            assert!(
-                claim.contains("explained. There is no order"),
-                "{path:?}: {key}"
-            );
-            assert!(!claim.contains("Fewer may be enough"), "{path:?}: {key}");
-            let is_one = claim.contains("This one of its") || claim.contains("one operation");
-            assert!(is_one || claim.contains(" needed: if "), "{path:?}: {key}");
-            let is_reason = |line: &&str| line.starts_with("  ✗  p") && line.contains("'s ");
-            let why = key.lines().find(is_reason);
-            let why = why.unwrap_or_else(|| panic!("{path:?}: nothing is stuck: {key}"));
-            assert!(why.contains("(line"), "{path:?}: {why}");
-            let reason = ["cannot come", "cannot be explained", "could come next"];
-            assert!(
-                reason.iter().any(|reason| why.contains(reason)),
-                "{path:?}: {why}"
-            );
-            told += 1;
+            assert_eq!(anomaly.lines.len(), anomaly.events.len(), "{path:?}");
+            explained += 1;
         }
     }
-    assert!(told >= 50, "only {told} keys were told of");
+    assert!(explained >= 50, "only {explained} keys were explained");
 }
 
-/// A file of one register as a history.
+/// Reads a file with a single register into a history.
 fn register_of(path: &Path) -> RegisterHistory {
     let text = fs::read_to_string(path).unwrap();
     let format = Format::guess(&text).unwrap();
     let mut history = HistoryBuilder::new();
-    let mut asked = BTreeMap::new();
+    let mut invoked = BTreeMap::new();
     let int = |value: &Value| value.as_i64().unwrap();
     for line in events(std::io::Cursor::new(text), format) {
         let (_, event) = line.unwrap();
@@ -165,11 +146,11 @@ fn register_of(path: &Path) -> RegisterHistory {
                 },
                 other => panic!("{path:?}: {other}"),
             };
-            asked.insert(process, op);
+            invoked.insert(process, op);
             history.invoke(process, time, op).unwrap();
             continue;
         }
-        let outcome = match (event.kind, asked[&process]) {
+        let outcome = match (event.kind, invoked[&process]) {
             (EventKind::Ok, RegisterOp::Read) => Outcome::Ok(RegisterRet::Value(value.as_i64())),
             (EventKind::Ok, RegisterOp::Write(_)) => Outcome::Ok(RegisterRet::Written),
             (EventKind::Ok, RegisterOp::Cas { .. }) => {
@@ -183,12 +164,12 @@ fn register_of(path: &Path) -> RegisterHistory {
     history.finish()
 }
 
-/// Too long for exhaustive search; but what is left of a history is checked as one of its own, from
-/// the beginning and by all algorithms.
+/// These histories are too long for exhaustive search, so each reduced history is checked from
+/// scratch with the regular algorithms instead.
 #[test]
-fn without_any_operation_of_its_explanation_a_known_history_has_an_order() {
-    let Some(folder) = crate::support::files::folder() else {
-        println!("skipped: no folder of histories here; set ORDEAL_HISTORIES to one");
+fn every_operation_of_a_known_contradiction_is_necessary() {
+    let Some(directory) = crate::support::files::directory() else {
+        println!("skipped: set ORDEAL_HISTORIES to a directory of histories");
         return;
     };
     let search = |history: &RegisterHistory| {
@@ -196,8 +177,8 @@ fn without_any_operation_of_its_explanation_a_known_history_has_an_order() {
         assert_ne!(verdict.validity(), Validity::Unknown);
         verdict.validity() == Validity::Valid
     };
-    let mut told = 0;
-    for (path, is_valid) in expected(&folder) {
+    let mut explained = 0;
+    for (path, is_valid) in expected(&directory) {
         let is_register = ["etcd-logs", "knossos"]
             .iter()
             .any(|part| path.to_string_lossy().contains(part));
@@ -211,7 +192,7 @@ fn without_any_operation_of_its_explanation_a_known_history_has_an_order() {
         };
         let name = path.display().to_string();
         assert_minimal_by(search, &CasRegister, &history, contradiction, &name);
-        told += 1;
+        explained += 1;
     }
-    assert!(told >= 30, "only {told} histories were told of");
+    assert!(explained >= 30, "only {explained} histories were explained");
 }

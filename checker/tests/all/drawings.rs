@@ -1,8 +1,8 @@
-//! Every drawing in the corpus has the verdict that its name says, and every violation is explained
-//! with no operation too many, in words that stand beside it.
+//! Tests the diagrams in `tests/corpus`: each has the result that its name says, and each violation
+//! has a minimal explanation.
 //!
-//! `name.ok.txt` and `name.bad.txt` are twins; `name.told.txt` is what is said of the bad one. With
-//! `INSTA_UPDATE=always` the words are written anew, to be read in the diff.
+//! `name.ok.txt` and `name.bad.txt` are a valid history and a similar invalid one. `name.told.txt`
+//! is the expected explanation of the invalid one; `INSTA_UPDATE=always` regenerates it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,17 +10,17 @@ use std::path::{Path, PathBuf};
 
 use crate::support::{Reader, assert_minimal, assert_told, drawn_as, exhaustive, replays, value};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
-use ordeal_checker::linearizability::{Decision, Telling, check};
+use ordeal_checker::linearizability::{Decision, OperationSummary, check};
 use ordeal_checker::model::{
     AnyOf, AppendOp, AppendRet, AppendString, CasRegister, Counter, CounterOp, CounterRet,
     FencedLock, FifoQueue, LockOp, LockRet, Model, Mutex, Registers, RegistersOp, SequenceOp,
     SequenceRet, Set, SetOp, SetRet, Stack,
 };
-use ordeal_checker::verdict::Validity;
 
-/// How many twins there are of each.
-const TWINS: [(&str, usize); 11] = [
+/// The number of pairs of histories in each directory.
+const PAIRS: [(&str, usize); 11] = [
     ("cas-register", 4),
     ("counter", 2),
     ("fenced-lock", 3),
@@ -38,30 +38,30 @@ fn corpus() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus")
 }
 
-/// By columns of the drawing.
-fn columns(telling: &Telling) -> String {
-    match telling.returned {
-        Some(Time(returned)) => format!("{} to {returned}", telling.invoked.0),
-        None => format!("from {}", telling.invoked.0),
+/// Locates an operation by its columns in the diagram.
+fn columns(operation: &OperationSummary) -> String {
+    match operation.returned {
+        Some(Time(returned)) => format!("{} to {returned}", operation.invoked.0),
+        None => format!("from {}", operation.invoked.0),
     }
 }
 
-fn every_drawing<M: Model>(folder: &str, model: &M, read: Reader<M::Op, M::Ret>)
+fn check_corpus<M: Model>(directory: &str, model: &M, read: Reader<M::Op, M::Ret>)
 where
     M::Op: Clone,
     M::Ret: Clone,
 {
-    let mut twins = [BTreeSet::new(), BTreeSet::new()];
-    for entry in fs::read_dir(corpus().join(folder)).unwrap() {
+    let mut stems = [BTreeSet::new(), BTreeSet::new()];
+    for entry in fs::read_dir(corpus().join(directory)).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        let (twin, is_ok) = match (name.strip_suffix(".ok.txt"), name.strip_suffix(".bad.txt")) {
-            (Some(twin), _) => (twin, true),
-            (_, Some(twin)) => (twin, false),
+        let (stem, is_ok) = match (name.strip_suffix(".ok.txt"), name.strip_suffix(".bad.txt")) {
+            (Some(stem), _) => (stem, true),
+            (_, Some(stem)) => (stem, false),
             _ => continue,
         };
-        twins[usize::from(is_ok)].insert(twin.to_owned());
-        let name = format!("{folder}/{name}");
+        stems[usize::from(is_ok)].insert(stem.to_owned());
+        let name = format!("{directory}/{name}");
         let history = drawn_as(&fs::read_to_string(&path).unwrap(), read);
         let verdict = check(model, &history, &Budget::default());
         assert_eq!(
@@ -80,35 +80,38 @@ where
             decision => panic!("{name}: {decision:?}"),
         }
     }
-    assert_eq!(twins[0], twins[1], "{folder}: each good one has a bad twin");
-    let expected = TWINS.iter().find(|(name, _)| *name == folder).unwrap().1;
-    assert_eq!(twins[0].len(), expected, "{folder}");
+    assert_eq!(
+        stems[0], stems[1],
+        "{directory}: every valid history must have an invalid counterpart"
+    );
+    let expected = PAIRS.iter().find(|(name, _)| *name == directory).unwrap().1;
+    assert_eq!(stems[0].len(), expected, "{directory}");
 }
 
 #[test]
 fn registers() {
-    every_drawing("register", &CasRegister, crate::support::register);
-    every_drawing("cas-register", &CasRegister, crate::support::register);
+    check_corpus("register", &CasRegister, crate::support::register);
+    check_corpus("cas-register", &CasRegister, crate::support::register);
 }
 
 #[test]
 fn strings_with_append() {
-    every_drawing("kv", &AppendString, |words, _| {
-        match words.split(' ').collect::<Vec<_>>()[..] {
+    check_corpus("kv", &AppendString, |label, _| {
+        match label.split(' ').collect::<Vec<_>>()[..] {
             ["get", "→", "nil"] => (AppendOp::Get, AppendRet::Value(String::new())),
             ["get", "→", seen] => (AppendOp::Get, AppendRet::Value(seen.into())),
             ["put", new] => (AppendOp::Put(new.into()), AppendRet::Done),
             ["append", end] => (AppendOp::Append(end.into()), AppendRet::Done),
-            _ => panic!("not an operation: {words}"),
+            _ => panic!("not an operation: {label}"),
         }
     });
 }
 
 #[test]
 fn sets() {
-    every_drawing("set", &Set, |words, _| {
-        let words = words.replace(['{', '}'], " ");
-        match words.split_whitespace().collect::<Vec<_>>()[..] {
+    check_corpus("set", &Set, |label, _| {
+        let label = label.replace(['{', '}'], " ");
+        match label.split_whitespace().collect::<Vec<_>>()[..] {
             ["add", element] => (SetOp::Add(element.parse().unwrap()), SetRet::Done),
             ["remove", element] => (SetOp::Remove(element.parse().unwrap()), SetRet::Done),
             ["contains", element, "→", is] => {
@@ -119,64 +122,64 @@ fn sets() {
                 let seen = seen.iter().map(|element| element.parse().unwrap());
                 (SetOp::Read, SetRet::Elements(seen.collect()))
             }
-            _ => panic!("not an operation: {words}"),
+            _ => panic!("not an operation: {label}"),
         }
     });
 }
 
-fn sequence(words: &str, _: u64) -> (SequenceOp, SequenceRet) {
-    match words.split(' ').collect::<Vec<_>>()[..] {
+fn sequence(label: &str, _: u64) -> (SequenceOp, SequenceRet) {
+    match label.split(' ').collect::<Vec<_>>()[..] {
         ["enqueue" | "push", new] => (SequenceOp::Put(value(new).unwrap()), SequenceRet::Done),
         ["dequeue" | "pop", "→", taken] => (SequenceOp::Take, SequenceRet::Taken(value(taken))),
         ["dequeue" | "pop"] => (SequenceOp::Take, SequenceRet::Taken(None)),
-        _ => panic!("not an operation: {words}"),
+        _ => panic!("not an operation: {label}"),
     }
 }
 
 #[test]
 fn queues_and_stacks() {
-    every_drawing("queue", &FifoQueue, sequence);
-    every_drawing("stack", &Stack, sequence);
+    check_corpus("queue", &FifoQueue, sequence);
+    check_corpus("stack", &Stack, sequence);
 }
 
-fn counter(words: &str, _: u64) -> (CounterOp, CounterRet) {
-    match words.split(' ').collect::<Vec<_>>()[..] {
+fn counter(label: &str, _: u64) -> (CounterOp, CounterRet) {
+    match label.split(' ').collect::<Vec<_>>()[..] {
         ["add", by] => (CounterOp::Add(by.parse().unwrap()), CounterRet::Added),
         ["read", "→", seen] => (CounterOp::Read, CounterRet::Value(seen.parse().unwrap())),
-        _ => panic!("not an operation: {words}"),
+        _ => panic!("not an operation: {label}"),
     }
 }
 
 #[test]
-fn counters_also_such_as_stutter() {
-    every_drawing("counter", &Counter, counter);
-    every_drawing("stutter", &AnyOf(crate::support::Stutter), counter);
+fn counters_and_nondeterministic_counters() {
+    check_corpus("counter", &Counter, counter);
+    check_corpus("stutter", &AnyOf(crate::support::Stutter), counter);
 }
 
-fn lock(words: &str, who: u64) -> (LockOp, LockRet) {
-    match words.split(' ').collect::<Vec<_>>()[..] {
-        ["acquire"] => (LockOp::Acquire(who), LockRet::Done(None)),
+fn lock(label: &str, client: u64) -> (LockOp, LockRet) {
+    match label.split(' ').collect::<Vec<_>>()[..] {
+        ["acquire"] => (LockOp::Acquire(client), LockRet::Done(None)),
         ["acquire", "→", token] => (
-            LockOp::Acquire(who),
+            LockOp::Acquire(client),
             LockRet::Done(Some(token.parse().unwrap())),
         ),
-        ["release"] => (LockOp::Release(who), LockRet::Done(None)),
-        _ => panic!("not an operation: {words}"),
+        ["release"] => (LockOp::Release(client), LockRet::Done(None)),
+        _ => panic!("not an operation: {label}"),
     }
 }
 
 #[test]
 fn locks() {
-    every_drawing("mutex", &Mutex, lock);
-    every_drawing("fenced-lock", &FencedLock, lock);
+    check_corpus("mutex", &Mutex, lock);
+    check_corpus("fenced-lock", &FencedLock, lock);
 }
 
 #[test]
 fn transactions_on_registers() {
-    every_drawing("registers", &Registers, |words, _| {
+    check_corpus("registers", &Registers, |label, _| {
         let (mut steps, mut seen) = (Vec::new(), Vec::new());
         let name = |name: &str| i64::from(name == "y");
-        for step in words.split(' ') {
+        for step in label.split(' ') {
             if let Some((register, new)) = step.split_once('=') {
                 steps.push(RegistersOp::Write(name(register), new.parse().unwrap()));
             } else {
@@ -190,21 +193,27 @@ fn transactions_on_registers() {
 }
 
 #[test]
-fn a_violation_is_told_with_who_and_when() {
+fn anomaly_identifies_processes_and_times() {
     let history = crate::support::drawn(include_str!("../corpus/register/stale-read.bad.txt"));
-    let finding = check(&CasRegister, &history, &Budget::default()).finding_by(&columns);
+    let finding = check(&CasRegister, &history, &Budget::default()).to_finding();
     assert_eq!(finding.validity, Validity::Invalid);
+    let details = &finding.anomalies[0].details;
+    let (read, write) = (&details["blocked"][0], &details["last_write"]);
     assert_eq!(
-        finding.anomalies[0].message,
-        "the history is not linearizable. p3's read → 1 (34 to 49) cannot follow: the object \
-         holds 2, since p2's write 2 (17 to 31)."
+        [&read["process"], &read["invoked"], &read["completed"]],
+        [3, 34, 49]
     );
+    assert_eq!(
+        [&write["process"], &write["invoked"], &write["completed"]],
+        [2, 17, 31]
+    );
+    assert_eq!(details["state"], "2");
     assert_eq!(finding.anomalies[0].events, [2, 1, 0]);
 }
 
 #[test]
-fn a_spent_budget_is_unknown_never_valid() {
-    // Two writes of one value keep the zones out of it.
+fn exhausted_budget_is_unknown() {
+    // Writing one value twice disables the zone algorithm, which needs no budget.
     let history = crate::support::drawn(
         "p1 ├── write 1 ──────────────┤
 p2  ├── write 2 ─────────────┤

@@ -1,34 +1,35 @@
-//! What orders the events of a file: the same in every format, and each client's own order whatever
-//! its clock says.
+//! Tests what orders the events of a file. The rules are the same in every format, and each
+//! client's own order holds even if its clock is wrong.
 
-use ordeal_checker::judge::{FileVerdict, Level, ModelName};
+use ordeal_checker::check::{Level, ModelName, Note};
+use ordeal_checker::finding::Validity;
+use ordeal_checker::history::{MalformedHistory, Process};
 use ordeal_checker::transaction;
-use ordeal_checker::verdict::Validity;
 use serde_json::{Value, json};
 
 use Validity::{Invalid, Unknown, Valid};
 
-use crate::foreign_files::{answer, answer_at, edn, said};
+use crate::history_file::{check_at, check_text, edn, invalid_line, malformed, rejection, render};
 
-/// `0 invoke write 4 @10`, with what its index and its time are, if it has any.
+/// The index and the time of an event, if it has them.
 type Place = (Option<u64>, Option<i64>);
 
-/// Where events stand one a line as JSON, and each has a time and an index, the file is ours: there
-/// the index is no order between processes.
-const OURS: usize = 2;
+/// The position of JSON Lines in the result of [`in_every_format`]. If every event has a time and
+/// an index, such a file is in ordeal's own format, in which the index does not order processes.
+const JSONL: usize = 2;
 
-/// The same events as EDN, as an array of JSON, and as JSON one event a line.
+/// Writes `events`, each like `0 invoke write 4`, as EDN, as a JSON array, and as JSON Lines.
 pub(crate) fn in_every_format(events: &[&str], places: &[Place]) -> [String; 3] {
     assert_eq!(events.len(), places.len());
     let objects = events.iter().zip(places).map(|(event, (index, time))| {
-        let words: Vec<&str> = event.split(' ').collect();
-        let value: Value = serde_json::from_str(words[3]).unwrap();
-        let process = words[0];
+        let fields: Vec<&str> = event.split(' ').collect();
+        let value: Value = serde_json::from_str(fields[3]).unwrap();
+        let process = fields[0];
         let process = process
             .parse()
             .map_or(json!(process), |number: u64| json!(number));
         let mut object =
-            json!({"process": process, "type": words[1], "f": words[2], "value": value});
+            json!({"process": process, "type": fields[1], "f": fields[2], "value": value});
         if let Some(index) = index {
             object["index"] = json!(index);
         }
@@ -40,9 +41,9 @@ pub(crate) fn in_every_format(events: &[&str], places: &[Place]) -> [String; 3] 
     let objects: Vec<Value> = objects.collect();
     let lines: Vec<String> = objects.iter().map(Value::to_string).collect();
     let edn = lines.iter().map(|line| {
-        let words = ["process", "type", "f", "value", "index", "time"];
-        let keys = words.iter().fold(line.clone(), |line, word| {
-            line.replace(&format!("\"{word}\":"), &format!(" :{word} "))
+        let fields = ["process", "type", "f", "value", "index", "time"];
+        let keys = fields.iter().fold(line.clone(), |line, field| {
+            line.replace(&format!("\"{field}\":"), &format!(" :{field} "))
         });
         keys.replace("null", "nil")
     });
@@ -53,10 +54,6 @@ pub(crate) fn in_every_format(events: &[&str], places: &[Place]) -> [String; 3] 
     ]
 }
 
-fn judged(text: &str) -> FileVerdict {
-    answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
-}
-
 const STALE: [&str; 4] = [
     "0 invoke write 4",
     "0 ok write 4",
@@ -65,119 +62,118 @@ const STALE: [&str; 4] = [
 ];
 
 #[test]
-fn the_index_orders_what_times_leave_open_in_every_format() {
-    let constant = "all times are equal: the order of ";
-    for (times, words) in [
-        ([0; 4], ""),
-        ([7_000; 4], constant),
-        ([1, 2, 2, 3], ""),
-        // As much as a tick of that clock is no contradiction.
-        ([10_000_000, 20_000_000, 10_000_000, 40_000_000], ""),
-        ([10, 0, 50, 60], "has no time, and others have one"),
+fn index_breaks_ties_in_every_format() {
+    let none: fn(&[Note]) -> bool = <[Note]>::is_empty;
+    for (times, has_expected_notes) in [
+        ([0; 4], none),
+        ([7_000; 4], |notes| {
+            matches!(notes, [Note::EqualTimes { .. }])
+        }),
+        ([1, 2, 2, 3], none),
+        // A step back of one clock tick is not a contradiction.
+        ([10_000_000, 20_000_000, 10_000_000, 40_000_000], none),
+        ([10, 0, 50, 60], |notes| {
+            matches!(notes, [Note::MissingTime { line: 2, .. }])
+        }),
     ] {
-        // No time, as it may be said.
+        // A time of 0 stands for a missing time, which can be omitted or written as -1.
         for nothing in [None, Some(-1)] {
             let time = |time| if time > 0 { Some(time) } else { nothing };
             let places = (0..).zip(times.map(time));
             let places = places.map(|(index, time)| (Some(index), time));
             let texts = in_every_format(&STALE, &places.collect::<Vec<_>>());
             for (format, text) in texts.iter().enumerate() {
-                let answer = judged(text);
-                let (validity, notes) = (answer.finding.validity, answer.notes.concat());
-                if format == OURS && times[0] < times[3] && times.iter().all(|time| *time > 0) {
-                    assert_eq!(validity, Valid, "{text}\n{}", said(&answer));
+                let result = check_text(text);
+                let validity = result.finding.validity;
+                if format == JSONL && times[0] < times[3] && times.iter().all(|time| *time > 0) {
+                    assert_eq!(validity, Valid, "{text}\n{}", render(&result));
                     continue;
                 }
-                assert_eq!(validity, Invalid, "{text}\n{}", said(&answer));
-                assert!(notes.contains(words), "{text}\n{notes}");
-                assert_eq!(notes.is_empty(), words.is_empty(), "{text}\n{notes}");
+                assert_eq!(validity, Invalid, "{text}\n{}", render(&result));
+                assert!(
+                    has_expected_notes(&result.notes),
+                    "{text}\n{:?}",
+                    result.notes
+                );
             }
         }
     }
-    // Without an index what two clients did at one moment has no order.
+    // Without an index, events of two clients with equal times are concurrent.
     let ties = [1, 2, 2, 3].map(|time| (None, Some(time)));
     for text in in_every_format(&STALE, &ties) {
-        assert_eq!(judged(&text).finding.validity, Valid, "{text}");
+        assert_eq!(check_text(&text).finding.validity, Valid, "{text}");
     }
 }
 
 #[test]
-fn where_times_and_the_index_contradict_each_other_only_what_both_say_is_a_verdict() {
+fn conflicting_times_and_indices_must_give_one_result() {
     let fresh = STALE.map(|event| event.replace("ok read null", "ok read 4"));
     let fresh = fresh.each_ref().map(String::as_str);
     let wrong = STALE.map(|event| event.replace("ok read null", "ok read 5"));
     let wrong = wrong.each_ref().map(String::as_str);
-    // By the index the read comes after the write, and by the times before it.
+    // The read follows the write by index, but precedes it by time.
     let apart = [1_000_000_000, 2_000_000_000, 100_000_000, 200_000_000];
-    // By either it comes after it.
-    let near = [1_000_000_000, 1_100_000_000, 1_300_000_000, 1_200_000_000];
-    let mut near = near.map(Some);
-    near[3] = Some(1_400_000_000);
-    for (events, times, by_times, validity, words) in [
-        (
-            STALE,
-            apart.map(Some),
-            Valid,
-            Unknown,
-            "invalid by :index, valid by the times",
-        ),
-        (
-            fresh,
-            apart.map(Some),
-            Invalid,
-            Unknown,
-            "valid by :index, invalid by the times",
-        ),
-        (wrong, apart.map(Some), Invalid, Invalid, "not linearizable"),
-        (fresh, near, Valid, Valid, ""),
+    // The read follows the write in both orders.
+    let near = [1_000_000_000, 1_100_000_000, 1_300_000_000, 1_400_000_000].map(Some);
+    for (events, times, by_index, by_times, validity) in [
+        (STALE, apart.map(Some), Invalid, Valid, Unknown),
+        (fresh, apart.map(Some), Valid, Invalid, Unknown),
+        (wrong, apart.map(Some), Invalid, Invalid, Invalid),
+        (fresh, near, Valid, Valid, Valid),
     ] {
         let places: Vec<Place> = (0..)
             .zip(times)
             .map(|(index, time)| (Some(index), time))
             .collect();
         for (format, text) in in_every_format(&events, &places).iter().enumerate() {
-            let answer = judged(text);
-            if format == OURS {
+            let result = check_text(text);
+            if format == JSONL {
                 assert_eq!(
-                    answer.finding.validity,
+                    result.finding.validity,
                     by_times,
                     "{text}\n{}",
-                    said(&answer)
+                    render(&result)
                 );
                 continue;
             }
             assert_eq!(
-                answer.finding.validity,
+                result.finding.validity,
                 validity,
                 "{text}\n{}",
-                said(&answer)
+                render(&result)
             );
-            assert!(
-                answer.finding.summary.contains(words),
-                "{}",
-                answer.finding.summary
+            if validity == Unknown {
+                let expected = json!({"type": "conflicting_orders", "by_index": by_index,
+                    "by_time": by_times});
+                assert_eq!(result.finding.details.fields(), &expected);
+            }
+            let has_note = matches!(
+                result.notes[..],
+                [Note::IndexContradictsTimes {
+                    nanoseconds: 1_900_000_000,
+                    ..
+                }]
             );
-            let is_told = answer
-                .notes
-                .concat()
-                .contains("times and :index contradict each other, by 1.9 s");
-            assert_eq!(is_told, times != near, "{:?}", answer.notes);
+            assert_eq!(has_note, times != near, "{:?}", result.notes);
         }
     }
 }
 
-/// Transactions that say the same as a write and a read.
+/// Converts reads and writes to equivalent single-step transactions.
 fn as_transactions(events: &[&str]) -> Vec<String> {
     let event = |event: &&str| {
-        let words: Vec<&str> = event.split(' ').collect();
-        let f = if words[2] == "read" { "r" } else { "w" };
-        format!("{} {} txn [[\"{f}\",0,{}]]", words[0], words[1], words[3])
+        let fields: Vec<&str> = event.split(' ').collect();
+        let f = if fields[2] == "read" { "r" } else { "w" };
+        format!(
+            "{} {} txn [[\"{f}\",0,{}]]",
+            fields[0], fields[1], fields[3]
+        )
     };
     events.iter().map(event).collect()
 }
 
 #[test]
-fn a_clock_that_was_set_back_is_told_and_the_order_of_the_file_counts() {
+fn clock_going_back_falls_back_to_file_order() {
     let events = |seen: &str| {
         [
             "0 invoke write 4".to_owned(),
@@ -189,7 +185,7 @@ fn a_clock_that_was_set_back_is_told_and_the_order_of_the_file_counts() {
         ]
     };
     let times = [
-        // Within an operation, between two, and of all clients.
+        // The clock goes back during an operation, between two operations, and for all clients.
         [30, 20, 40, 50, 60, 70],
         [30, 35, 40, 50, 20, 25],
         [30, 35, 40, 10, 12, 15],
@@ -198,7 +194,7 @@ fn a_clock_that_was_set_back_is_told_and_the_order_of_the_file_counts() {
         for (seen, is_indexed, validity) in [
             ("4", false, Valid),
             ("4", true, Valid),
-            // What client 0 did itself it has to see.
+            // Client 0 must see its own write.
             ("null", false, Invalid),
             ("null", true, Invalid),
         ] {
@@ -212,22 +208,18 @@ fn a_clock_that_was_set_back_is_told_and_the_order_of_the_file_counts() {
             let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
             for events in [&events[..], &transactions] {
                 for (format, text) in in_every_format(events, &places).iter().enumerate() {
-                    let answer = judged(text);
+                    let result = check_text(text);
                     assert_eq!(
-                        answer.finding.validity,
+                        result.finding.validity,
                         validity,
                         "{text}\n{}",
-                        said(&answer)
+                        render(&result)
                     );
-                    let is_by_index = is_indexed && format != OURS;
-                    let by = if is_by_index { ":index" } else { "the lines" };
-                    let words = format!("): the order of {by} counts");
-                    let notes = answer.notes.concat();
-                    assert!(
-                        notes.contains("'s clock was set back before line"),
-                        "{notes}"
-                    );
-                    assert!(notes.contains(&words), "{notes}");
+                    let is_by_index = is_indexed && format != JSONL;
+                    let [Note::ClockWentBack { by_index, .. }] = result.notes[..] else {
+                        panic!("{:?}", result.notes);
+                    };
+                    assert_eq!(by_index, is_by_index, "{text}");
                 }
             }
         }
@@ -235,11 +227,11 @@ fn a_clock_that_was_set_back_is_told_and_the_order_of_the_file_counts() {
 }
 
 #[test]
-fn where_a_clock_was_set_back_lines_that_may_be_in_another_order_decide_nothing() {
+fn unreliable_line_order_makes_the_result_unknown() {
     let place = |time| (None, Some(time));
-    // By the lines the read came after the write; nothing else tells.
+    // Only the line order shows that the read follows the write.
     let stale = [30, 20, 40, 50].map(place);
-    // The lines of one client after those of the other: its read was first by the clock.
+    // The lines are grouped by client. By time, client 1's read follows the write.
     let first = [
         "1 invoke read null",
         "1 ok read null",
@@ -249,44 +241,39 @@ fn where_a_clock_was_set_back_lines_that_may_be_in_another_order_decide_nothing(
         "0 ok read 4",
     ];
     let apart = [900, 950, 10, 20, 15, 30].map(place);
-    for (events, places, words) in [
-        (
-            &STALE[..],
-            &stale[..],
-            "undecided: invalid in the order of the lines",
-        ),
-        (&first, &apart, "undecided: valid in the order of the lines"),
-    ] {
+    for (events, places, by_line) in [(&STALE[..], &stale[..], Invalid), (&first, &apart, Valid)] {
         let transactions = as_transactions(events);
         let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
         for events in [events, &transactions] {
             for text in in_every_format(events, places) {
-                let answer = judged(&text);
+                let result = check_text(&text);
                 assert_eq!(
-                    answer.finding.validity,
+                    result.finding.validity,
                     Unknown,
                     "{text}\n{}",
-                    said(&answer)
+                    render(&result)
                 );
-                assert!(
-                    answer.finding.summary.starts_with(words),
-                    "{}",
-                    answer.finding.summary
-                );
+                let expected = json!({"type": "unreliable_line_order", "by_line": by_line});
+                assert_eq!(result.finding.details.fields(), &expected);
             }
         }
-        // Where no order between clients is asked for, none is in doubt.
-        let sequential = answer_at(
+        // Sequential consistency does not depend on the order between clients.
+        let sequential = check_at(
             edn(events).replace("null", "nil").as_bytes(),
             None,
             Level::Sequential,
         );
-        assert_eq!(sequential.finding.validity, Valid, "{}", said(&sequential));
+        assert_eq!(
+            sequential.finding.validity,
+            Valid,
+            "{}",
+            render(&sequential)
+        );
     }
 }
 
 #[test]
-fn what_needs_no_order_is_judged_whatever_a_clock_says() {
+fn unique_ids_ignore_the_clock() {
     for (events, validity) in [
         (
             [
@@ -309,16 +296,16 @@ fn what_needs_no_order_is_judged_whatever_a_clock_says() {
     ] {
         let places = [30, 20, 25, 10].map(|time| (None, Some(time)));
         for text in in_every_format(&events, &places) {
-            assert_eq!(judged(&text).finding.validity, validity, "{text}");
+            assert_eq!(check_text(&text).finding.validity, validity, "{text}");
         }
     }
 }
 
-/// Of which client: by name, or by a number that goes on.
+/// A named and a numbered client.
 const CLIENTS: [&str; 2] = ["reader", "7"];
 
 #[test]
-fn a_client_keeps_its_order_after_an_operation_of_unknown_outcome() {
+fn client_order_survives_an_indeterminate_operation() {
     for client in CLIENTS {
         let history = |seen: &[&str]| {
             let mut events = vec![
@@ -337,7 +324,7 @@ fn a_client_keeps_its_order_after_an_operation_of_unknown_outcome() {
             (&["null"][..], Invalid),
             (&["1"], Valid),
             (&["5"], Valid),
-            // What nobody knows the end of may happen later than what came next.
+            // An indeterminate write may take effect after the client's later operations.
             (&["1", "5"], Valid),
             (&["5", "1"], Invalid),
             (&["1", "null"], Invalid),
@@ -346,7 +333,8 @@ fn a_client_keeps_its_order_after_an_operation_of_unknown_outcome() {
             let events: Vec<&str> = events.iter().map(String::as_str).collect();
             let transactions = as_transactions(&events);
             let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
-            // A clock that does not tell any of it apart, beside that of another client.
+            // All of this client's events have the same time. Another client makes the clock
+            // usable.
             let other = ["1 invoke read null", "1 ok read null"];
             let coarse = |events: &[&str]| {
                 let places = [(None, Some(1)), (None, Some(1))].into_iter();
@@ -354,12 +342,12 @@ fn a_client_keeps_its_order_after_an_operation_of_unknown_outcome() {
                 in_every_format(&[&other[..], events].concat(), &places.collect::<Vec<_>>())
             };
             for text in coarse(&events) {
-                let answer = judged(&text);
+                let result = check_text(&text);
                 assert_eq!(
-                    answer.finding.validity,
+                    result.finding.validity,
                     validity,
                     "{text}\n{}",
-                    said(&answer)
+                    render(&result)
                 );
             }
             let fine: Vec<Place> = (1..)
@@ -372,12 +360,12 @@ fn a_client_keeps_its_order_after_an_operation_of_unknown_outcome() {
                 (&transactions, ModelName::RwRegister, session),
             ] {
                 for text in in_every_format(events, &fine) {
-                    let answer = answer_at(text.as_bytes(), Some(model), level);
+                    let result = check_at(text.as_bytes(), Some(model), level);
                     assert_eq!(
-                        answer.finding.validity,
+                        result.finding.validity,
                         validity,
                         "{text}\n{}",
-                        said(&answer)
+                        render(&result)
                     );
                 }
             }
@@ -386,7 +374,7 @@ fn a_client_keeps_its_order_after_an_operation_of_unknown_outcome() {
 }
 
 #[test]
-fn a_queue_that_is_drained_is_judged_in_the_order_of_time_whatever_that_of_the_lines() {
+fn total_queue_is_checked_in_time_order() {
     let events = [
         "1 invoke enqueue 9",
         "1 ok enqueue 9",
@@ -395,64 +383,50 @@ fn a_queue_that_is_drained_is_judged_in_the_order_of_time_whatever_that_of_the_l
         "2 invoke drain null",
         "2 ok drain [1]",
     ];
-    for (late, validity, words) in [
-        (90, Unknown, "nobody drained it after them"),
-        (10, Invalid, "never came out"),
-    ] {
+    for (late, validity, count) in [(90, Unknown, "undrained"), (10, Invalid, "lost")] {
         let places = [late, late + 5, 20, 30, 50, 60].map(|time| (None, Some(time)));
         for text in in_every_format(&events, &places) {
-            let answer = judged(&text);
+            let result = check_text(&text);
             assert_eq!(
-                answer.finding.validity,
+                result.finding.validity,
                 validity,
                 "{text}\n{}",
-                said(&answer)
+                render(&result)
             );
-            assert!(said(&answer).contains(words), "{}", said(&answer));
+            assert_eq!(result.finding.details[count], 1, "{}", render(&result));
         }
     }
 }
 
 #[test]
-fn transactions_of_which_only_the_answers_are_there_have_no_order_in_time() {
+fn completions_without_invocations_have_no_real_time_order() {
     let cycle = "[{:type :ok, :value [[:append :x 1] [:r :y [1]]]}
                   {:type :ok, :value [[:append :x 2] [:append :y 1]]}
                   {:type :ok, :value [[:r :x [1 2]]]}]";
-    let answer = judged(cycle);
-    assert_eq!(answer.finding.validity, Invalid, "{}", said(&answer));
+    let result = check_text(cycle);
+    assert_eq!(result.finding.validity, Invalid, "{}", render(&result));
     assert_eq!(
-        (answer.finding.anomalies[0].kind.as_str(), answer.events),
+        (result.finding.anomalies[0].kind.as_str(), result.events),
         ("G1c", 3)
     );
-    assert!(
-        said(&answer).contains("somebody's (append x 1"),
-        "{}",
-        said(&answer)
-    );
-    // Whoever stands before another need not have come before it, but for those of one client.
+    assert_eq!(result.finding.anomalies[0].operations.len(), 2);
+    // Line order implies real-time order only within one client.
     for (second, validity) in [("", Valid), (":process 1, ", Invalid)] {
         let event = |steps: &str| format!("{{{second}:type :ok, :value [{steps}]}}\n");
         let text = event("[:r 1 [7]]") + &event("[:append 1 7]");
-        let answer = judged(&text);
-        assert_eq!(answer.finding.validity, validity, "{}", said(&answer));
-        assert!(
-            said(&answer).contains("no order in time"),
-            "{}",
-            said(&answer)
-        );
+        let result = check_text(&text);
+        assert_eq!(result.finding.validity, validity, "{}", render(&result));
+        assert_eq!(result.notes, [Note::NoInvocations]);
     }
-    let words = answer_error("{:type :ok, :f :read, :value 3}");
-    assert!(words.contains("an answer without a :process"), "{words}");
+    assert_eq!(
+        invalid_line(&rejection("{:type :ok, :f :read, :value 3}")),
+        1
+    );
 }
 
-fn answer_error(text: &str) -> String {
-    let error = answer(text.as_bytes(), None, "").unwrap_err();
-    error.to_string()
-}
-
-/// As whoever sorts a file by its times, and then by its types, has it.
+/// Such files result from sorting events by time and then by type.
 #[test]
-fn events_of_one_client_at_one_moment_may_stand_in_another_order() {
+fn simultaneous_events_of_one_client_may_be_reordered() {
     let events = |seen: &str| {
         [
             "0 invoke write 4".to_owned(),
@@ -473,29 +447,28 @@ fn events_of_one_client_at_one_moment_may_stand_in_another_order() {
         let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
         for events in [&events[..], &transactions] {
             for text in in_every_format(events, &places([1, 2, 2, 2, 2, 2, 3, 4])) {
-                let answer = judged(&text);
+                let result = check_text(&text);
                 assert_eq!(
-                    answer.finding.validity,
+                    result.finding.validity,
                     validity,
                     "{text}\n{}",
-                    said(&answer)
+                    render(&result)
                 );
             }
-            // At another moment nobody did that.
-            for (times, words) in [
-                (
-                    [1, 2, 3, 4, 5, 5, 6, 7],
-                    "process p0 invoked while its last operation was still",
-                ),
-                (
-                    [1, 2, 2, 2, 5, 6, 7, 8],
-                    "process p1 completed what it never invoked",
-                ),
-            ] {
-                for text in in_every_format(events, &places(times)) {
-                    let said = answer_error(&text);
-                    assert!(said.contains(words), "{said}");
-                }
+            // With different times, the same sequence is malformed.
+            for text in in_every_format(events, &places([1, 2, 3, 4, 5, 5, 6, 7])) {
+                let (_, cause) = malformed(rejection(&text));
+                assert!(
+                    matches!(cause, MalformedHistory::StillOpen(Process(0), ..)),
+                    "{cause:?}"
+                );
+            }
+            for text in in_every_format(events, &places([1, 2, 2, 2, 5, 6, 7, 8])) {
+                let (_, cause) = malformed(rejection(&text));
+                assert!(
+                    matches!(cause, MalformedHistory::NotOpen(Process(1), ..)),
+                    "{cause:?}"
+                );
             }
         }
     }

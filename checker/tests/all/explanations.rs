@@ -1,16 +1,16 @@
-//! Whatever is told of a violation is true of its history: each step of an order is one that the
-//! object can make, with the result that stands there; what was too late or too early was; and what
-//! is needed is, by exhaustive search.
+//! Tests that explanations of random violations are true. Every step must be valid in the model,
+//! operations reported as too early or too late must be so, and exhaustive search must confirm that
+//! the contradiction is minimal.
 
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Process, Time};
-use ordeal_checker::linearizability::{Contradiction, Decision, Telling, check};
+use ordeal_checker::linearizability::{Contradiction, Decision, OperationSummary, check};
 use ordeal_checker::model::Model;
 
 use crate::support::generator::{HistoryGenerator, NAMES, Visit, history_of, visit};
 use crate::support::{exhaustive, seeds};
 
-/// An operation may be known to have happened, and nothing of what came back.
+/// A model in which an operation can be known to have taken effect while its result is ignored.
 struct OptionalResults<'m, M>(&'m M);
 
 impl<M: Model> Model for OptionalResults<'_, M> {
@@ -32,13 +32,13 @@ impl<M: Model> Model for OptionalResults<'_, M> {
     }
 }
 
-/// How much is known of whom; of all others nothing.
+/// The information to keep about each operation. Operations in no list may take effect at any time.
 #[derive(Default)]
 struct KnownFacts {
     known: Vec<OperationId>,
     timed: Vec<OperationId>,
     left_out: Vec<OperationId>,
-    /// Known, but as if it had begun at first.
+    /// An operation that keeps its result, but is treated as invoked at time 0.
     early: Option<OperationId>,
 }
 
@@ -47,7 +47,7 @@ struct ExplanationCheck<'h, M: Model> {
     history: &'h History<M::Op, M::Ret>,
     contradiction: &'h Contradiction,
     text: String,
-    of: String,
+    context: String,
 }
 
 impl<M: Model> ExplanationCheck<'_, M>
@@ -76,7 +76,7 @@ where
             } else {
                 Time(0)
             };
-            // Each under a process of its own, so that any of them may be forgotten.
+            // Give each operation its own process, so that any of them can become indeterminate.
             let process = Process(id.0 as u64);
             builder
                 .invoke(process, invoked, operation.op().clone())
@@ -94,16 +94,16 @@ where
         exhaustive(&OptionalResults(self.model), &builder.finish())
     }
 
-    fn ids(tellings: &[Telling]) -> Vec<OperationId> {
-        tellings.iter().map(|telling| telling.operation).collect()
+    fn ids(summaries: &[OperationSummary]) -> Vec<OperationId> {
+        summaries.iter().map(|summary| summary.operation).collect()
     }
 
     fn check(&self) {
         let contradiction = self.contradiction;
-        assert!(contradiction.is_minimal, "{}: {}", self.of, self.text);
+        assert!(contradiction.is_minimal, "{}: {}", self.context, self.text);
         self.check_facts();
         self.check_order();
-        self.check_sentences();
+        self.check_times();
         if let Some(late) = &contradiction.late {
             let facts = KnownFacts {
                 known: Self::ids(&contradiction.minimal),
@@ -111,8 +111,8 @@ where
                 early: Some(late.operation),
                 ..KnownFacts::default()
             };
-            assert!(late.invoked > contradiction.until, "{}", self.of);
-            assert!(self.is_explained(&facts), "{}: {}", self.of, self.text);
+            assert!(late.invoked > contradiction.until, "{}", self.context);
+            assert!(self.is_explained(&facts), "{}: {}", self.context, self.text);
         }
     }
 
@@ -123,21 +123,21 @@ where
             .collect()
     }
 
-    /// Enough, and minimal.
+    /// Checks that the contradiction is sufficient and minimal.
     fn check_facts(&self) {
         let needed = Self::ids(&self.contradiction.minimal);
-        let (early, of, text) = (self.early(), &self.of, &self.text);
+        let (early, context, text) = (self.early(), &self.context, &self.text);
         let facts = |known: &[OperationId]| KnownFacts {
             known: known.to_vec(),
             timed: early.clone(),
             ..KnownFacts::default()
         };
-        assert!(!self.is_explained(&facts(&needed)), "{of}: {text}");
+        assert!(!self.is_explained(&facts(&needed)), "{context}: {text}");
         for left in &needed {
             let fewer: Vec<_> = needed.iter().filter(|id| *id != left).copied().collect();
             assert!(
                 self.is_explained(&facts(&fewer)),
-                "{of}: {left:?} is not needed: {text}"
+                "{context}: {left:?} is not needed: {text}"
             );
         }
         let without = KnownFacts {
@@ -145,114 +145,72 @@ where
             left_out: early.clone(),
             ..facts(&needed)
         };
-        assert!(!self.is_explained(&without), "{of}: {text}");
+        assert!(!self.is_explained(&without), "{context}: {text}");
         for early in &self.contradiction.early {
-            assert!(needed.contains(&early.before.operation), "{of}");
+            assert!(needed.contains(&early.before.operation), "{context}");
             let mut group = early.operations.iter();
             assert!(
                 group.all(|one| one.returned.unwrap() < early.before.invoked),
-                "{of}: {text}"
+                "{context}: {text}"
             );
         }
     }
 
-    /// Step by step, with the results that stand there, and no other.
+    /// Replays the order with exactly the results that the explanation uses.
     fn check_order(&self) {
-        let (contradiction, of, text) = (self.contradiction, &self.of, &self.text);
+        let (contradiction, context, text) = (self.contradiction, &self.context, &self.text);
         let mut state = self.model.init();
         for (rank, step) in contradiction.steps.iter().enumerate() {
             let operation = self.history.get(step.telling.operation);
             let returned = operation.returned();
             let is_known = step.is_needed && returned.is_some_and(|at| at <= contradiction.until);
             let ret = operation.outcome().ok().filter(|_| is_known);
-            let what = self.model.describe(operation.op(), ret);
-            if is_known {
-                assert_eq!(step.telling.what, what, "{of}");
+            let description = if is_known {
+                self.model.describe(operation.op(), ret)
             } else {
-                assert!(what.starts_with(&step.telling.what), "{of}: {text}");
-            }
+                self.model.describe_invocation(operation.op())
+            };
+            let is_indeterminate = returned.is_none()
+                && step.telling.what == self.model.describe(operation.op(), None);
+            assert!(
+                step.telling.what == description || is_indeterminate,
+                "{context}: {text}"
+            );
             let next = self.model.step(&state, operation.op(), ret);
-            let next = next.unwrap_or_else(|| panic!("{of}: step {} is none: {text}", rank + 1));
-            let told = (next != state).then(|| self.model.describe_state(&next));
-            assert_eq!(step.state, told, "{of}: {text}");
+            let next =
+                next.unwrap_or_else(|| panic!("{context}: step {} is invalid: {text}", rank + 1));
+            let expected = (next != state).then(|| self.model.describe_state(&next));
+            assert_eq!(step.state, expected, "{context}: {text}");
             state = next;
             let mut later = contradiction.steps[rank + 1..].iter();
-            let is_before = |later: &Telling| self.history.get(later.operation).precedes(operation);
+            let is_before =
+                |later: &OperationSummary| self.history.get(later.operation).precedes(operation);
             assert!(
                 !step.is_needed || !later.any(|later| later.is_needed && is_before(&later.telling)),
-                "{of}: {text}"
+                "{context}: {text}"
             );
         }
-        assert!(!contradiction.prefix.stuck.is_empty(), "{of}: {text}");
+        assert!(!contradiction.prefix.stuck.is_empty(), "{context}: {text}");
         for stuck in &contradiction.prefix.stuck {
             let operation = self.history.get(stuck.telling.operation);
             let (op, ret) = (operation.op(), operation.outcome().ok());
             let follows = self.model.step(&state, op, ret).is_some();
-            assert_eq!(stuck.can_follow, follows, "{of}: {text}");
+            assert_eq!(stuck.can_follow, follows, "{context}: {text}");
             let instead = self.model.describe_instead(&state, op, ret);
-            assert_eq!(stuck.instead, instead, "{of}: {text}");
+            assert_eq!(stuck.instead, instead, "{context}: {text}");
         }
     }
 
-    /// Who ended before whom began, as it stands in the text.
-    fn check_sentences(&self) {
-        let contradiction = self.contradiction;
-        let words: Vec<&str> = self.text.split_whitespace().collect();
-        let words = words.join(" ");
-        for opening in ["The order is forced: ", "Forced by their times: "] {
-            let Some((_, pairs)) = words.split_once(opening) else {
-                continue;
-            };
-            let (pairs, _) = pairs.split_once(" began.").expect("the last of the pairs");
-            for pair in pairs.split(" began; ") {
-                let (a, b) = pair.split_once(" ended before ").expect("two of them");
-                let (a, b) = (self.named(a), self.named(b));
-                assert!(a.precedes(b), "{}: {pair}: {}", self.of, self.text);
-            }
-            if opening.starts_with("The order") {
-                let told = &contradiction.minimal;
-                let ends = told.iter().zip(told.iter().skip(1));
-                let mut ends = ends.map(|(a, b)| a.returned.unwrap() < b.invoked);
-                assert!(
-                    ends.all(|is_before| is_before),
-                    "{}: {}",
-                    self.of,
-                    self.text
-                );
-            }
-        }
-        if let Some((_, end)) = words.split_once(" it began only after ") {
-            let (name, _) = end.split_once(" had ended.").expect("an end");
-            let late = contradiction.late.as_ref().expect("it is told");
-            let mut named = contradiction
-                .minimal
-                .iter()
-                .filter(|one| is_named(one, name));
-            assert!(
-                named.any(|one| one.returned.is_some_and(|returned| returned < late.invoked)),
-                "{}: {}",
-                self.of,
-                self.text
-            );
+    /// Checks the times from which the explanation derives its real-time constraints.
+    fn check_times(&self) {
+        let (contradiction, context) = (self.contradiction, &self.context);
+        for summary in contradiction.minimal.iter().chain(&contradiction.late) {
+            let operation = self.history.get(summary.operation);
+            assert_eq!(summary.process, operation.process(), "{context}");
+            assert_eq!(summary.invoked, operation.invoked(), "{context}");
+            assert_eq!(summary.returned, operation.returned(), "{context}");
         }
     }
-
-    /// The one of the contradiction that is called so.
-    fn named(&self, name: &str) -> &ordeal_checker::history::Operation<M::Op, M::Ret> {
-        let minimal = &self.contradiction.minimal;
-        let named: Vec<_> = minimal.iter().filter(|one| is_named(one, name)).collect();
-        assert_eq!(named.len(), 1, "{}: {name}: {}", self.of, self.text);
-        self.history.get(named[0].operation)
-    }
-}
-
-fn is_named(one: &Telling, name: &str) -> bool {
-    let told = format!("{}'s {}", one.process, one.what);
-    told == name || format!("{told} ({})", place(one)) == name
-}
-
-fn place(telling: &Telling) -> String {
-    format!("no. {}", telling.operation.0)
 }
 
 struct CheckEveryExplanation {
@@ -285,8 +243,8 @@ impl Visit for CheckEveryExplanation {
                     model: &generator.model,
                     history: &history,
                     contradiction,
-                    text: alone.explain_by(&place).unwrap(),
-                    of: format!("{}, seed {seed}", self.name),
+                    text: alone.explain().unwrap(),
+                    context: format!("{}, seed {seed}", self.name),
                 };
                 explanation.check();
             }
@@ -294,9 +252,9 @@ impl Visit for CheckEveryExplanation {
     }
 }
 
-/// With `ORDEAL_SEEDS=0..100000` on as many histories of each model as that.
+/// Set `ORDEAL_SEEDS=0..100000` to test more histories of each model.
 #[test]
-fn whatever_is_told_of_a_violation_is_true_of_its_history() {
+fn explanations_are_true_of_their_histories() {
     let (mut early, mut late) = (0, 0);
     for name in NAMES {
         let mut check_all = CheckEveryExplanation {
@@ -311,9 +269,9 @@ fn whatever_is_told_of_a_violation_is_true_of_its_history() {
         early += check_all.early;
         late += check_all.late;
     }
-    println!("{early} were too early, {late} too late");
+    println!("{early} groups were too early, {late} operations too late");
     assert!(
         early > 1 && late > 2,
-        "{early} were too early, {late} too late"
+        "only {early} groups were too early and {late} operations too late"
     );
 }

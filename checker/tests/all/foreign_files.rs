@@ -1,82 +1,29 @@
-//! Files as other people have them: what they are called, packed in and written like, what orders
-//! their events, and what they begin with.
+//! Tests files from other tools: their compression, encoding, syntax, event order and client names.
 
 use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use ordeal_checker::check::{CheckError, FileError, ModelName, Note};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::format::Format;
-use ordeal_checker::judge::{FileVerdict, Level, ModelName, NotJudged, Question, judge_file};
-use ordeal_checker::verdict::Validity;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 use Validity::{Invalid, Unknown, Valid};
 
-/// The answer to a file with those bytes.
-pub(crate) fn answer(
-    bytes: &[u8],
-    model: Option<ModelName>,
-    initial: &str,
-) -> Result<FileVerdict, NotJudged> {
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(bytes).unwrap();
-    let mut question = Question::default();
-    question.model = model;
-    if !initial.is_empty() {
-        question.initial = initial.parse().unwrap();
-    }
-    judge_file(file.path(), &question)
-}
-
-/// The same, held against that level.
-pub(crate) fn answer_at(bytes: &[u8], model: Option<ModelName>, level: Level) -> FileVerdict {
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(bytes).unwrap();
-    let mut question = Question::default();
-    (question.model, question.level) = (model, Some(level));
-    judge_file(file.path(), &question).unwrap_or_else(|error| panic!("{error}"))
-}
-
-fn judged(text: &str) -> FileVerdict {
-    answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
-}
+use crate::history_file::{
+    check_bytes, check_text, edn, error_message, invalid_line, rejection, render,
+};
 
 fn verdict(text: &str) -> Validity {
-    judged(text).finding.validity
+    check_text(text).finding.validity
 }
-
-fn refused(text: &str) -> String {
-    let error = answer(text.as_bytes(), None, "").expect_err(text);
-    error.to_string()
-}
-
-/// Everything that is said of it.
-pub(crate) fn said(answer: &FileVerdict) -> String {
-    let finding = &answer.finding;
-    let messages = finding.anomalies.iter().map(|one| one.message.clone());
-    let all = std::iter::once(finding.summary.clone()).chain(messages);
-    let all = all.chain(answer.explanation.clone());
-    all.chain(answer.notes.clone())
-        .collect::<Vec<_>>()
-        .join("\n")
-}
-
-/// EDN, a map a line, of `process type f value` and what else is given.
-pub(crate) fn edn(events: &[&str]) -> String {
-    let line = |event: &&str| {
-        let mut words = event.splitn(4, ' ');
-        let mut word = || words.next().unwrap();
-        let (process, kind, f, rest) = (word(), word(), word(), word());
-        format!("{{:process {process}, :type :{kind}, :f :{f}, :value {rest}}}\n")
-    };
-    events.iter().map(line).collect()
-}
-
-/// True where it says when something was: `0.012000 s`, `12 ns`.
-fn has_time(said: &str) -> bool {
-    let is_unit = |word: &str| ["s", "ns"].contains(&word.trim_end_matches([')', ',', '.']));
-    let words: Vec<&str> = said.split([' ', '(', '\n']).collect();
-    let mut pairs = words.windows(2);
+/// Returns true if `text` contains a time, such as `0.012000 s` or `12 ns`.
+fn has_time(text: &str) -> bool {
+    let is_unit =
+        |expected: &str| ["s", "ns"].contains(&expected.trim_end_matches([')', ',', '.']));
+    let tokens: Vec<&str> = text.split([' ', '(', '\n']).collect();
+    let mut pairs = tokens.windows(2);
     pairs.any(|pair| pair[0].parse::<f64>().is_ok() && is_unit(pair[1]))
 }
 
@@ -87,7 +34,7 @@ const STALE: [&str; 4] = [
     "1 ok read nil",
 ];
 
-/// The same events, each with what stands in its place here.
+/// Converts `events` to EDN, appending the corresponding entry of `more` to each.
 fn with(events: &[&str], more: &[&str]) -> String {
     let events: Vec<String> = events
         .iter()
@@ -122,7 +69,7 @@ fn zstd(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn packed_and_encoded_files_are_read_as_the_same_plain() {
+fn compressed_and_utf16_files_match_plain_ones() {
     let text = edn(&STALE).replace(":value 4}", ":value 4, :error \"größer 𝄞\"}");
     let halves = text.split_at(text.find("{:process 1").unwrap());
     let two = |pack: fn(&[u8]) -> Vec<u8>| {
@@ -142,8 +89,9 @@ fn packed_and_encoded_files_are_read_as_the_same_plain() {
         ("packed twice", gzip(&zstd(text.as_bytes()))),
         ("marked", marked.into_bytes()),
     ] {
-        let plain = judged(&text);
-        let report = answer(&bytes, None, "").unwrap_or_else(|error| panic!("{name}: {error}"));
+        let plain = check_text(&text);
+        let report =
+            check_bytes(&bytes, None, "").unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!((report.format, report.events), (Format::Edn, 4), "{name}");
         assert_eq!(report.finding, plain.finding, "{name}");
         assert_eq!(report.finding.validity, Invalid, "{name}");
@@ -151,29 +99,29 @@ fn packed_and_encoded_files_are_read_as_the_same_plain() {
 }
 
 #[test]
-fn what_is_packed_and_damaged_is_refused_with_the_cause() {
+fn unreadable_archives_name_their_format() {
     let text = edn(&STALE).repeat(50).replace("0 ", "0  ");
-    for (packing, packed) in [
+    for (compression, packed) in [
         ("gzip", gzip(text.as_bytes())),
         ("zstd", zstd(text.as_bytes())),
     ] {
-        let half = answer(&packed[..packed.len() / 2], None, "").unwrap_err();
-        assert!(half.to_string().contains(packing), "{half}");
+        let half = check_bytes(&packed[..packed.len() / 2], None, "").unwrap_err();
+        assert!(half.to_string().contains(compression), "{half}");
     }
-    for (bytes, word) in [
+    for (bytes, expected) in [
         (&b"\xFD7zXZ\0\0\0"[..], "xz"),
         (b"BZh91AY", "bzip2"),
         (b"PK\x03\x04\0\0", "zip archive"),
         (b"JEPSEN\0\0\0\x01", "history.edn"),
     ] {
-        let error = answer(bytes, None, "").unwrap_err().to_string();
-        assert!(error.contains(word), "{error}");
+        let error = check_bytes(bytes, None, "").unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     }
 }
 
-/// A valid and an invalid register, as Jepsen has written operations over the years.
+/// Checks a valid and an invalid register in each log format that Jepsen has used.
 #[test]
-fn jepsens_lines_of_text_are_read_whatever_their_age() {
+fn every_jepsen_log_format_is_read() {
     let worker = "INFO [2023-01-30 20:00:09,100] jepsen worker 3 - jepsen.util ";
     let newest = "2024-08-10 07:24:27,635{GMT}\tINFO\t[jepsen worker 3] jepsen.print: ";
     let chatter = "INFO [2023-01-30 20:00:09,733] jepsen worker 3 - jepsen.core Stopping worker 3\n\
@@ -190,7 +138,7 @@ fn jepsens_lines_of_text_are_read_whatever_their_age() {
                  {before}:nemesis\t:info\t:start\t#object[jepsen.nemesis 0x1]\n\
                  {before}4\t:invoke\t:read\tnil\n{before}4\t:ok\t:read\t{seen}\n"
             );
-            let report = judged(&text);
+            let report = check_text(&text);
             assert_eq!(report.finding.validity, validity, "{text}");
             assert_eq!((report.format, report.events), (Format::Console, 4));
         }
@@ -209,55 +157,60 @@ fn jepsens_lines_of_text_are_read_whatever_their_age() {
 }
 
 #[test]
-fn a_line_of_text_that_is_no_operation_is_refused_unless_it_goes_on_with_a_reason() {
-    let asked = "0\t:invoke\t:write\t3\n";
-    let words = refused(&format!("{asked}and so on\n"));
-    assert!(words.contains("line 2: expected an operation"), "{words}");
+fn stray_log_line_is_rejected_unless_it_continues_an_error() {
+    let invocation = "0\t:invoke\t:write\t3\n";
+    assert_eq!(
+        invalid_line(&rejection(&format!("{invocation}and so on\n"))),
+        2
+    );
     let text =
-        format!("{asked}0\t:info\t:write\t3\tlost:\n  at java.net\n1\t:invoke\t:read\tnil\n");
-    assert_eq!(judged(&text).events, 3);
+        format!("{invocation}0\t:info\t:write\t3\tlost:\n  at java.net\n1\t:invoke\t:read\tnil\n");
+    assert_eq!(check_text(&text).events, 3);
 }
 
 #[test]
-fn an_unknown_type_is_named_with_its_line_and_what_may_stand_there() {
-    let words = "line 2: field \"type\": expected \"invoke\", \"ok\", \"fail\" or \"info\", found \
-                 \"okay\"";
+fn unknown_event_type_is_reported_with_its_line() {
     let json = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n\
                 {\"process\":0,\"type\":\"okay\",\"f\":\"read\"}\n";
-    let ours = json.replace("{\"pro", "{\"index\":0,\"time\":5,\"pro");
+    let native = json.replace("{\"pro", "{\"index\":0,\"time\":5,\"pro");
     let lines = "0\t:invoke\t:read\tnil\n0\t:okay\t:read\t3\n";
     for text in [
         edn(&["0 invoke read nil", "0 okay read 3"]).as_str(),
         json,
-        &ours,
+        &native,
         lines,
     ] {
-        let said = refused(text);
-        assert!(said.contains(words), "{said}");
+        let error = rejection(text);
+        assert_eq!(invalid_line(&error), 2, "{error}");
+        assert!(error.to_string().contains("okay"), "{error}");
     }
-    let none = refused("{:process 0, :f :read}");
-    assert!(none.contains("no field \"type\": expected"), "{none}");
+    let missing = rejection("{:process 0, :f :read}");
+    assert_eq!(invalid_line(&missing), 1);
+    assert!(error_message(&missing).contains("type"), "{missing}");
 }
 
 #[test]
-fn clients_may_have_names_or_none() {
-    for (reader, told) in [
-        ("\"reader\"", "reader's read → 7"),
-        (":client-b", "client-b's read → 7"),
-        ("1", "p1's read → 7"),
+fn clients_can_be_named_or_anonymous() {
+    for (reader, process) in [
+        ("\"reader\"", serde_json::json!("reader")),
+        (":client-b", "client-b".into()),
+        ("1", 1.into()),
     ] {
         let read = [
             format!("{reader} invoke read nil"),
             format!("{reader} ok read 7"),
         ];
         let text = edn(&["0 invoke write 1", "0 ok write 1", &read[0], &read[1]]);
-        let answer = judged(&text);
-        assert_eq!(answer.finding.validity, Invalid);
-        assert!(said(&answer).contains(told), "{}", said(&answer));
-        assert!(!said(&answer).contains("p2147"), "{}", said(&answer));
-        // Who only tells what happened is no client.
+        let result = check_text(&text);
+        assert_eq!(result.finding.validity, Invalid);
+        assert_eq!(
+            result.finding.anomalies[0].details["blocked"][0]["process"],
+            process
+        );
+        assert!(!render(&result).contains("p2147"), "{}", render(&result));
+        // A process that only logs `info` events, such as a nemesis, is not a client.
         let nemesis = edn(&["\"admin\" info grow nil", "nemesis-2 info start nil"]);
-        assert_eq!(judged(&(nemesis + &text)).events, 4);
+        assert_eq!(check_text(&(nemesis + &text)).events, 4);
     }
     let nameless = edn(&STALE)
         .replace(":process 0, ", "")
@@ -269,15 +222,11 @@ fn clients_may_have_names_or_none() {
     );
     let two = edn(&["0 invoke write 4", "1 invoke write 5"]);
     let two = two.replace(":process 0, ", "").replace(":process 1, ", "");
-    let words = refused(&two);
-    assert!(
-        words.contains("line 2: a second operation without a :process"),
-        "{words}"
-    );
+    assert_eq!(invalid_line(&rejection(&two)), 2);
 }
 
 #[test]
-fn transactions_may_be_called_after_what_they_do() {
+fn transactions_can_use_read_and_write_as_function() {
     let text = edn(&[
         "0 invoke write [[:write 9 2]]",
         "0 ok write [[:write 9 2]]",
@@ -286,7 +235,7 @@ fn transactions_may_be_called_after_what_they_do() {
         "1 invoke txn [[:r 9 nil] [:w 9 3]]",
         "1 ok txn [[:r 9 2] [:w 9 3]]",
     ]);
-    let report = judged(&text);
+    let report = check_text(&text);
     assert_eq!(
         (report.model, report.finding.validity),
         (ModelName::RwRegister, Valid)
@@ -294,8 +243,8 @@ fn transactions_may_be_called_after_what_they_do() {
 }
 
 #[test]
-fn one_clients_order_counts_whatever_the_grain_of_its_clock() {
-    // The second client is busy at the same moments, so that no one order of times says it.
+fn client_order_holds_with_a_coarse_clock() {
+    // The second client has events at the same times, so times alone do not give the order.
     let busy = [
         "0 invoke write 4",
         "7 invoke write 5",
@@ -317,7 +266,7 @@ fn one_clients_order_counts_whatever_the_grain_of_its_clock() {
         verdict(&with(&alone, &[":time 1", ":time 2", ":time 2", ":time 3"])),
         Invalid
     );
-    // What two clients did at one moment has no order.
+    // Events of two clients with equal times are concurrent.
     assert_eq!(
         verdict(&with(&STALE, &[":time 1", ":time 2", ":time 2", ":time 3"])),
         Valid
@@ -325,24 +274,22 @@ fn one_clients_order_counts_whatever_the_grain_of_its_clock() {
 }
 
 #[test]
-fn the_index_orders_what_has_no_time_of_its_own() {
+fn index_orders_events_without_times() {
     let index = |time: &str| [0, 1, 2, 3].map(|at| format!(":index {at}{time}"));
-    for (time, words) in [
-        ("", ""),
-        (", :time nil", ""),
-        (", :time -1", ""),
-        (
-            ", :time 7000",
-            "all times are equal: the order of :index counts",
-        ),
+    for (time, is_constant) in [
+        ("", false),
+        (", :time nil", false),
+        (", :time -1", false),
+        (", :time 7000", true),
     ] {
         let index = index(time);
         let text = with(&STALE, &index.each_ref().map(String::as_str));
-        let answer = judged(&text);
-        assert_eq!(answer.finding.validity, Invalid, "{text}");
-        assert!(said(&answer).contains(words), "{}", said(&answer));
-        assert!(!has_time(&said(&answer)), "{}", said(&answer));
-        // The lines may stand in any order.
+        let result = check_text(&text);
+        assert_eq!(result.finding.validity, Invalid, "{text}");
+        let has_note = matches!(result.notes[..], [Note::EqualTimes { by_index: true, .. }]);
+        assert_eq!(has_note, is_constant, "{:?}", result.notes);
+        assert!(!has_time(&render(&result)), "{}", render(&result));
+        // The order of the lines does not matter.
         let mut lines: Vec<&str> = text.lines().collect();
         lines.sort_by_key(|line| (!line.contains(":process 1"), *line));
         assert_eq!(verdict(&lines.join("\n")), Invalid, "{lines:?}");
@@ -360,35 +307,34 @@ fn the_index_orders_what_has_no_time_of_its_own() {
         ":index 2, :time 5",
         ":index 3, :time 6",
     ];
-    let answer = judged(&with(&STALE, &some));
-    assert_eq!(answer.finding.validity, Invalid);
-    assert!(
-        said(&answer).contains("line 2 has no time"),
-        "{}",
-        said(&answer)
-    );
+    let result = check_text(&with(&STALE, &some));
+    assert_eq!(result.finding.validity, Invalid);
+    assert!(matches!(
+        result.notes[..],
+        [Note::MissingTime { line: 2, .. }]
+    ));
 }
 
 #[test]
-fn an_index_that_contradicts_the_clock_is_told() {
-    let told = |times: [u64; 4]| {
+fn index_contradicting_the_clock_adds_a_note() {
+    let notes = |times: [u64; 4]| {
         let places = [0, 1, 2, 3].map(|at| format!(":index {at}, :time {}", times[at]));
-        said(&judged(&with(
-            &STALE,
-            &places.each_ref().map(String::as_str),
-        )))
+        check_text(&with(&STALE, &places.each_ref().map(String::as_str))).notes
     };
-    let words = "times and :index contradict each other, by 1.9 s at most: line 3 comes after line \
-                 2 by its :index";
-    let said = told([1_000_000_000, 2_000_000_000, 100_000_000, 200_000_000]);
-    assert!(said.contains(words), "{said}");
-    // As much as a tick of that clock is none.
-    let said = told([10_000_000, 20_000_000, 10_000_000, 40_000_000]);
-    assert!(!said.contains("contradict each other"), "{said}");
+    assert!(matches!(
+        notes([1_000_000_000, 2_000_000_000, 100_000_000, 200_000_000])[..],
+        [Note::IndexContradictsTimes {
+            nanoseconds: 1_900_000_000,
+            lines: [2, 3],
+            ..
+        }]
+    ));
+    // A step back of one clock tick is not a contradiction.
+    assert_eq!(notes([10_000_000, 20_000_000, 10_000_000, 40_000_000]), []);
 }
 
 #[test]
-fn times_of_transactions_are_told_only_where_there_are_some() {
+fn transaction_messages_show_times_only_with_a_clock() {
     let events = [
         "1 invoke txn [[:append x 1]]",
         "1 ok txn [[:append x 1]]",
@@ -397,24 +343,24 @@ fn times_of_transactions_are_told_only_where_there_are_some() {
     ];
     for time in [":time 5000000", ""] {
         let places = [0, 1, 2, 3].map(|at| format!(":index {at}, {time}"));
-        let answer = judged(&with(&events, &places.each_ref().map(String::as_str)));
-        assert_eq!(answer.finding.validity, Invalid);
-        assert!(!has_time(&said(&answer)), "{}", said(&answer));
+        let result = check_text(&with(&events, &places.each_ref().map(String::as_str)));
+        assert_eq!(result.finding.validity, Invalid);
+        assert!(!has_time(&render(&result)), "{}", render(&result));
     }
     let timed = with(
         &events,
         &[":time 1000", ":time 2000", ":time 3000", ":time 4000"],
     );
     assert!(
-        has_time(&said(&judged(&timed))),
+        has_time(&render(&check_text(&timed))),
         "{}",
-        said(&judged(&timed))
+        render(&check_text(&timed))
     );
 }
 
 #[test]
-fn nothing_is_known_to_have_happened_in_no_model_is_valid() {
-    for (model, asked, value) in [
+fn history_without_ok_is_unknown_for_every_model() {
+    for (model, invocation, value) in [
         (ModelName::Register, "write", "1"),
         (ModelName::Kv, "put", "\"a\""),
         (ModelName::Set, "add", "1"),
@@ -429,30 +375,27 @@ fn nothing_is_known_to_have_happened_in_no_model_is_valid() {
     ] {
         for end in ["fail", "info"] {
             let events = [
-                format!("0 invoke {asked} {value}"),
-                format!("0 {end} {asked} nil"),
+                format!("0 invoke {invocation} {value}"),
+                format!("0 {end} {invocation} nil"),
             ];
             let text = edn(&[&events[0], &events[1]]);
-            let finding = answer(text.as_bytes(), Some(model), "").unwrap().finding;
+            let finding = check_bytes(text.as_bytes(), Some(model), "")
+                .unwrap()
+                .finding;
             assert_eq!(finding.validity, Unknown, "{model}: {text}");
-            assert!(
-                finding.summary.starts_with("nothing to judge"),
-                "{}",
-                finding.summary
-            );
+            assert_eq!(finding.details["type"], "no_completed_operations");
         }
     }
 }
 
 #[test]
-fn a_set_and_a_counter_that_nobody_read_are_undecided() {
+fn adds_without_reads_are_unknown() {
     let added = ["0 invoke add 1", "0 ok add 1"];
     let read_nil = ["1 invoke read nil", "1 ok read nil"];
     for lines in [added.to_vec(), [added, read_nil].concat()] {
-        let answer = judged(&edn(&lines));
-        assert_eq!(answer.finding.validity, Unknown);
-        let said = said(&answer);
-        assert!(said.contains("nothing was read"), "{said}");
+        let result = check_text(&edn(&lines));
+        assert_eq!(result.finding.validity, Unknown);
+        assert_eq!(result.finding.details["type"], "no_reads");
     }
     let removed = edn(&[
         "0 invoke add 5",
@@ -462,7 +405,7 @@ fn a_set_and_a_counter_that_nobody_read_are_undecided() {
         "2 invoke read nil",
         "2 ok read [5]",
     ]);
-    let report = judged(&removed);
+    let report = check_text(&removed);
     assert_eq!(
         (report.model, report.finding.validity),
         (ModelName::Set, Valid)
@@ -470,17 +413,18 @@ fn a_set_and_a_counter_that_nobody_read_are_undecided() {
 }
 
 #[test]
-fn an_element_that_a_read_returns_twice_is_wrong() {
+fn duplicate_element_in_a_read_is_invalid() {
     let read = |seen: &str| {
         let read = format!("2 ok read {seen}");
         edn(&["0 invoke add 1", "0 ok add 1", "2 invoke read nil", &read])
     };
     assert_eq!(verdict(&read("(1)")), Valid);
-    let answer = judged(&read("(1 1)"));
-    assert_eq!(answer.finding.validity, Invalid);
-    let words = "p2's read (lines 3 to 4) returned 1 more than once.";
-    assert!(said(&answer).contains(words), "{}", said(&answer));
-    assert_eq!(answer.finding.anomalies[0].lines, [3]);
+    let result = check_text(&read("(1 1)"));
+    assert_eq!(result.finding.validity, Invalid);
+    let anomaly = &result.finding.anomalies[0];
+    assert_eq!(anomaly.kind, "duplicate-element");
+    assert_eq!(anomaly.details["elements"], serde_json::json!([1]));
+    assert_eq!(result.finding.anomalies[0].lines, [3]);
     let keyed = read("[:a (1 1)]").replace(":value 1", ":value [:a 1]");
     assert_eq!(
         verdict(&keyed.replace("read, :value nil", "read, :value [:a nil]")),
@@ -489,26 +433,22 @@ fn an_element_that_a_read_returns_twice_is_wrong() {
 }
 
 #[test]
-fn a_wrong_guess_names_what_would_decide_it() {
-    let text = edn(&["0 invoke get nil", "0 ok get 3"]);
-    let words = refused(&text);
-    assert!(words.contains("taken for a history of kv"), "{words}");
-    assert!(
-        words.contains("say --model with one of register"),
-        "{words}"
-    );
-    let reads = refused(&edn(&[
+fn model_detection_errors_suggest_models() {
+    let misdetected = rejection(&edn(&["0 invoke get nil", "0 ok get 3"]));
+    assert_eq!(invalid_line(&misdetected), 2);
+    let ambiguous = rejection(&edn(&[
         "0 invoke txn [[:r 1 nil]]",
         "0 ok txn [[:r 1 nil]]",
     ]));
-    assert!(
-        reads.contains("list-append") && reads.contains("--model"),
-        "{reads}"
-    );
+    assert!(matches!(
+        ambiguous,
+        CheckError::File(FileError::UnknownModel { .. })
+    ));
+    insta::assert_snapshot!([&misdetected, &ambiguous].map(error_message).join("\n"));
 }
 
 #[test]
-fn a_write_that_was_recorded_as_failed_and_is_read_is_named() {
+fn failed_write_that_was_read_is_reported() {
     let text = edn(&[
         "0 invoke write 637",
         "0 ok write 637",
@@ -517,30 +457,24 @@ fn a_write_that_was_recorded_as_failed_and_is_read_is_named() {
         "2 invoke read nil",
         "2 ok read 638",
     ]);
-    let answer = judged(&text);
-    let words = "p1's write 638 (lines 3 to 4) was recorded as failed, and would explain it";
-    assert_eq!(answer.finding.validity, Invalid);
-    for told in [
-        &answer.finding.anomalies[0].message,
-        answer.explanation.as_ref().unwrap(),
-    ] {
-        assert!(told.contains(words), "{told}");
-    }
-    let other = judged(
+    let result = check_text(&text);
+    assert_eq!(result.finding.validity, Invalid);
+    assert_eq!(result.finding.anomalies[0].details["failed"][0]["event"], 2);
+    insta::assert_snapshot!(render(&result));
+    let other = check_text(
         &text
             .replace("638}\n{:process 1", "639}\n{:process 1")
             .replace("fail, :f :write, :value 638", "fail, :f :write, :value 639"),
     );
     assert_eq!(other.finding.validity, Invalid);
-    assert!(
-        !said(&other).contains("recorded as failed"),
-        "{}",
-        said(&other)
+    assert_eq!(
+        other.finding.anomalies[0].details["failed"],
+        serde_json::json!([])
     );
 }
 
-/// Each value is written by one client and then read by the other; the file has `first` operations
-/// of the writer before anything else.
+/// Returns a history in which one client writes each value and the other then reads it. The first
+/// `first` writes are moved to the start of the file, ahead of their reads.
 fn by_client(first: usize) -> String {
     let all = 7_000;
     let event = |index: usize, client: u8, kind: &str, f: &str, value: &str| {
@@ -548,12 +482,12 @@ fn by_client(first: usize) -> String {
     };
     let write = |at: usize| {
         let value = at.to_string();
-        let asked = event(4 * at, 0, "invoke", "write", &value);
-        asked + &event(4 * at + 1, 0, "ok", "write", &value)
+        let invocation = event(4 * at, 0, "invoke", "write", &value);
+        invocation + &event(4 * at + 1, 0, "ok", "write", &value)
     };
     let read = |at: usize| {
-        let asked = event(4 * at + 2, 1, "invoke", "read", "nil");
-        asked + &event(4 * at + 3, 1, "ok", "read", &at.to_string())
+        let invocation = event(4 * at + 2, 1, "invoke", "read", "nil");
+        invocation + &event(4 * at + 3, 1, "ok", "read", &at.to_string())
     };
     let writes: String = (0..first).map(write).collect();
     let reads: String = (0..first).map(read).collect();
@@ -562,19 +496,19 @@ fn by_client(first: usize) -> String {
 }
 
 #[test]
-fn a_long_file_without_times_is_put_in_the_order_of_its_index_or_refused() {
-    let sorted = answer(by_client(2_000).as_bytes(), None, "").unwrap();
-    assert_eq!(sorted.finding.validity, Valid, "{}", said(&sorted));
+fn long_unsorted_file_is_sorted_or_rejected() {
+    let sorted = check_bytes(by_client(2_000).as_bytes(), None, "").unwrap();
+    assert_eq!(sorted.finding.validity, Valid, "{}", render(&sorted));
     let unnumbered = "{:process 1, :type :invoke, :f :read, :value nil}\n";
-    let partly = answer((by_client(0) + unnumbered).as_bytes(), None, "").unwrap();
-    assert_eq!(partly.finding.validity, Valid, "{}", said(&partly));
-    let late = answer(by_client(6_000).as_bytes(), None, "").unwrap_err();
-    let late = late.to_string();
-    assert!(late.contains("sort the file by :index"), "{late}");
+    let partly = check_bytes((by_client(0) + unnumbered).as_bytes(), None, "").unwrap();
+    assert_eq!(partly.finding.validity, Valid, "{}", render(&partly));
+    let late = check_bytes(by_client(6_000).as_bytes(), None, "").unwrap_err();
+    assert_eq!(invalid_line(&late), 12_001);
+    insta::assert_snapshot!(error_message(&late));
 }
 
 #[test]
-fn a_missed_write_of_a_register_is_told_without_times_that_the_file_does_not_have() {
+fn missed_register_write_shows_no_invented_times() {
     let text = edn(&[
         "0 invoke txn [[:w :x 1]]",
         "0 ok txn [[:w :x 1]]",
@@ -583,7 +517,7 @@ fn a_missed_write_of_a_register_is_told_without_times_that_the_file_does_not_hav
         "2 invoke txn [[:r :x nil]]",
         "2 ok txn [[:r :x 1]]",
     ]);
-    let said = said(&judged(&text));
-    let words = "T1 read x as 1, which was written before T2 asked to write 2";
-    assert!(said.contains(words) && !has_time(&said), "{said}");
+    let result = check_text(&text);
+    assert_eq!(result.finding.validity, Invalid);
+    assert!(!has_time(&render(&result)), "{}", render(&result));
 }

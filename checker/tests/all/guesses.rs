@@ -1,258 +1,282 @@
-//! What a file is of, told from its operations, where other tests do not have that model; and
-//! values that are no integers.
+//! Tests model detection for the models that other tests do not cover, and non-integer values.
 
-use ordeal_checker::judge::ModelName;
-use ordeal_checker::verdict::Validity::{self, Invalid, Unknown, Valid};
+use ordeal_checker::check::{ModelName, Note};
+use ordeal_checker::finding::Validity::{self, Invalid, Unknown, Valid};
+use serde_json::{Value, json};
 
-use crate::foreign_files::{answer, edn, said};
+use crate::history_file::{check_bytes, check_text, edn, render, script};
 
-/// A history by its events, the verdict, and words of the answer.
-type Case = (&'static str, Validity, &'static str);
+/// A history, its expected result, and fields that its finding must have, by JSON pointer.
+type Case<'a> = (&'a str, Validity, Value);
 
-/// Judges each, as that model without anybody saying so if `is_guessed`.
-fn judged(model: ModelName, is_guessed: bool, cases: &[Case]) {
-    for (events, validity, words) in cases {
-        let events: Vec<&str> = events.split("; ").map(str::trim).collect();
-        let text = edn(&events);
-        let given = (!is_guessed).then_some(model);
-        let answer = answer(text.as_bytes(), given, "").unwrap_or_else(|error| panic!("{error}"));
-        let said = said(&answer);
+/// Checks each case against `model`, which must be detected automatically if `is_detected`.
+fn assert_cases(model: ModelName, is_detected: bool, cases: &[Case<'_>]) {
+    for (events, validity, fields) in cases {
+        let given = (!is_detected).then_some(model);
+        let result = check_bytes(script(events).as_bytes(), given, "");
+        let result = result.unwrap_or_else(|error| panic!("{error}"));
+        let finding = serde_json::to_value(&result.finding).unwrap();
         assert_eq!(
-            (answer.model, answer.finding.validity),
+            (result.model, result.finding.validity),
             (model, *validity),
-            "{said}"
+            "{finding:#}"
         );
-        assert!(said.contains(words), "no {words:?}: {said}");
+        for (pointer, expected) in fields.as_object().into_iter().flatten() {
+            assert_eq!(
+                finding.pointer(pointer),
+                Some(expected),
+                "{pointer}: {finding:#}"
+            );
+        }
     }
 }
 
+/// Expects the first anomaly to have the given `details`.
+fn anomaly(details: &Value) -> Value {
+    let fields = details.as_object().unwrap().iter();
+    fields
+        .map(|(name, value)| (format!("/anomalies/0/details/{name}"), value.clone()))
+        .collect()
+}
+
+/// Expects a linearizability check of the given size.
+fn size(operations: u64, keys: u64) -> Value {
+    json!({"/counts/operations": operations, "/details/keys": keys})
+}
+
 #[test]
-fn a_register_that_tells_its_versions() {
+fn versioned_register_is_detected() {
     let written = "0 invoke write [nil 3]; 0 ok write [1 3]; ";
     let read = |seen: &str| format!("{written}1 invoke read [nil nil]; 1 ok read {seen}");
     for (seen, validity) in [("[1 3]", Valid), ("[2 3]", Invalid), ("[0 nil]", Invalid)] {
-        let events = read(seen);
-        let events: &'static str = Box::leak(events.into_boxed_str());
-        judged(
-            ModelName::VersionedRegister,
-            true,
-            &[(events, validity, "")],
-        );
+        let cases = [(&*read(seen), validity, Value::Null)];
+        assert_cases(ModelName::VersionedRegister, true, &cases);
     }
     let keyed = "0 invoke write [7 [nil 3]]; 0 ok write [7 [1 3]]; 0 invoke cas [7 [nil [3 4]]]; \
                  0 ok cas [7 [2 [3 4]]]; 1 invoke read [7 nil]; 1 ok read [7 [2 4]]";
-    let words = "key 7 is not linearizable";
     let cases = [
-        (keyed, Valid, "3 operations are linearizable"),
+        (keyed, Valid, size(3, 1)),
         (
             "0 invoke write [7 [nil 3]]; 0 ok write [7 [1 3]]; 0 invoke read [8 nil]; \
           0 ok read [8 [0 nil]]; 1 invoke read [7 nil]; 1 ok read [7 [2 3]]",
             Invalid,
-            words,
+            json!({"/anomalies/0/key": "7"}),
         ),
     ];
-    judged(ModelName::VersionedRegister, true, &cases);
+    assert_cases(ModelName::VersionedRegister, true, &cases);
 }
 
 #[test]
-fn a_lock_that_its_holder_takes_again() {
+fn reentrant_lock_counts_acquisitions() {
     let twice = "0 invoke acquire nil; 0 ok acquire nil; 0 invoke acquire nil; 0 ok acquire nil; \
                  0 invoke release nil; 0 ok release nil; 1 invoke acquire nil; ";
-    let taken: &'static str = Box::leak(format!("{twice}1 ok acquire nil").into_boxed_str());
+    let taken = format!("{twice}1 ok acquire nil");
     let free = format!("{twice}0 invoke release nil; 0 ok release nil; 1 ok acquire nil");
-    let free: &'static str = Box::leak(free.into_boxed_str());
     let cases = [
-        (free, Valid, ""),
-        (taken, Invalid, "have to wait for client 0"),
+        (&*free, Valid, Value::Null),
+        (
+            &*taken,
+            Invalid,
+            anomaly(&json!({"blocked/0/process": 1, "last_write/process": 0})),
+        ),
     ];
-    judged(ModelName::ReentrantLock, false, &cases);
+    assert_cases(ModelName::ReentrantLock, false, &cases);
 }
 
 #[test]
-fn a_bank() {
+fn bank_is_detected() {
     let cases = [
         (
             "0 invoke read nil; 0 ok read {1 10, 2 0}; 0 invoke transfer {:from 1}; \
              0 info transfer nil; 1 invoke read nil; 1 ok read {1 4, 2 6}",
             Valid,
-            "2 reads found 10 in all",
+            json!({"/details/reads": 2, "/details/total": 10}),
         ),
         (
             "0 invoke transfer {:from 1}; 0 ok transfer nil; 1 invoke read nil; \
              1 ok read {1 10, 2 0}; 1 invoke read nil; 1 ok read {1 4, 2 0}",
             Invalid,
-            "p1 read 1: 4, 2: 0: 4 in all, and not 10.\nSee line 5 and line 3.",
+            anomaly(&json!({"type": "wrong_total", "total": 4, "expected": 10})),
         ),
         (
             "0 invoke transfer {:from 1}; 0 fail transfer nil; 1 invoke read nil; \
              1 ok read {1 -1, 2 6}",
             Invalid,
-            "nobody may be in debt",
+            anomaly(&json!({"type": "negative_balance", "balance": -1})),
         ),
     ];
-    judged(ModelName::Bank, true, &cases);
-    // Maps of accounts alone tell it, and the answer names what else it could be.
-    let reads = [(
-        "0 invoke read nil; 0 ok read {1 10, 2 0}; 1 invoke read nil; 1 ok read {1 4, 2 0}",
-        Invalid,
-        "say --model register",
-    )];
-    judged(ModelName::Bank, true, &reads);
+    assert_cases(ModelName::Bank, true, &cases);
+    // Reads of maps are enough to detect a bank, but a violation suggests the register model.
+    let reads = "0 invoke read nil; 0 ok read {1 10, 2 0}; 1 invoke read nil; 1 ok read {1 4, 2 0}";
+    let result = check_text(&script(reads));
+    assert_eq!(
+        (result.model, result.finding.validity),
+        (ModelName::Bank, Invalid)
+    );
+    assert!(matches!(
+        result.notes[..],
+        [Note::AmbiguousModel {
+            alternative: ModelName::Register,
+            ..
+        }]
+    ));
     let text = edn(&["0 invoke read nil", "0 ok read {1 4}"]);
-    let total = |initial| answer(text.as_bytes(), Some(ModelName::Bank), initial).unwrap();
+    let total = |initial| check_bytes(text.as_bytes(), Some(ModelName::Bank), initial).unwrap();
     assert_eq!(total("{1 3, 2 1}").finding.validity, Valid);
     assert_eq!(total("5").finding.validity, Invalid);
 }
 
 #[test]
-fn a_lock_with_tokens_that_stand_beside_who_got_them() {
+fn fenced_lock_is_detected_from_fence_maps() {
     let cases = [
         (
             "0 invoke acquire nil; 0 ok acquire {:fence 5}; 0 invoke release nil; \
              0 ok release nil; 1 invoke acquire nil; 1 ok acquire {:fence 6}",
             Valid,
-            "3 operations",
+            size(3, 1),
         ),
         (
             "0 invoke acquire nil; 0 ok acquire {:fence 5}; 0 invoke release nil; \
              0 ok release nil; 1 invoke acquire nil; 1 ok acquire {:fence 4}",
             Invalid,
-            "",
+            Value::Null,
         ),
     ];
-    judged(ModelName::FencedLock, true, &cases);
+    assert_cases(ModelName::FencedLock, true, &cases);
 }
 
 #[test]
-fn a_long_fork() {
+fn long_fork_finds_forks_and_future_reads() {
     let writes = "0 invoke txn [[:w 1 1]]; 0 ok txn [[:w 1 1]]; 1 invoke txn [[:w 2 1]]; \
                   1 ok txn [[:w 2 1]]; 2 invoke txn [[:r 1 nil] [:r 2 nil]]; \
                   2 ok txn [[:r 1 1] [:r 2 nil]]; 3 invoke txn [[:r 1 nil] [:r 2 nil]]; ";
-    let with = |end: &str| -> &'static str { Box::leak(format!("{writes}{end}").into_boxed_str()) };
+    let with = |end: &str| format!("{writes}{end}");
     let cases = [
-        (with("3 ok txn [[:r 1 1] [:r 2 1]]"), Valid, "2 group reads"),
         (
-            with("3 ok txn [[:r 1 nil] [:r 2 1]]"),
+            &*with("3 ok txn [[:r 1 1] [:r 2 1]]"),
+            Valid,
+            json!({"/details/reads": 2}),
+        ),
+        (
+            &*with("3 ok txn [[:r 1 nil] [:r 2 1]]"),
             Invalid,
-            "they saw two writes in different orders",
+            anomaly(&json!({"type": "long_fork"})),
         ),
         (
             "2 invoke txn [[:r 1 nil] [:r 2 nil]]; 2 ok txn [[:r 1 1] [:r 2 nil]]; \
              0 invoke txn [[:w 1 1]]; 0 ok txn [[:w 1 1]]",
             Invalid,
-            "p2 read 1 in 1, which was written only later",
+            anomaly(&json!({"type": "future_read", "process": 2, "value": 1})),
         ),
     ];
-    judged(ModelName::LongFork, false, &cases);
+    assert_cases(ModelName::LongFork, false, &cases);
 }
 
 #[test]
-fn a_queue_that_is_drained() {
+fn total_queue_is_detected_from_a_drain() {
     let put = "0 invoke enqueue 1; 0 ok enqueue 1; 0 invoke enqueue \"b\"; 0 ok enqueue \"b\"; ";
-    let with = |end: &str| -> &'static str { Box::leak(format!("{put}{end}").into_boxed_str()) };
+    let with = |end: &str| format!("{put}{end}");
     let cases = [
         (
-            with("1 invoke dequeue nil; 1 ok dequeue \"b\"; 1 invoke drain nil; 1 ok drain [1]"),
+            &*with("1 invoke dequeue nil; 1 ok dequeue \"b\"; 1 invoke drain nil; 1 ok drain [1]"),
             Valid,
-            "2 elements went in and came out",
+            json!({"/details/acknowledged": 2}),
         ),
         (
-            with("1 invoke drain nil; 1 ok drain [1]"),
+            &*with("1 invoke drain nil; 1 ok drain [1]"),
             Invalid,
-            "p0 put \"b\" in, and it never came out",
+            anomaly(&json!({"type": "lost_element", "element": "b"})),
         ),
         (
-            with("2 invoke dequeue nil; 2 info dequeue nil; 1 invoke drain nil; 1 ok drain [1]"),
+            &*with("2 invoke dequeue nil; 2 info dequeue nil; 1 invoke drain nil; 1 ok drain [1]"),
             Unknown,
-            "others of unknown result may have taken them",
+            json!({"/details/possibly_dequeued": 1}),
         ),
         (
-            with("1 invoke drain nil; 1 ok drain [1 \"b\" 7]"),
+            &*with("1 invoke drain nil; 1 ok drain [1 \"b\" 7]"),
             Invalid,
-            "p1 took 7, and nobody had put it in",
+            anomaly(&json!({"element": 7, "cause": "never_attempted"})),
         ),
         (
-            with(
+            &*with(
                 "0 invoke enqueue 3; 1 invoke drain nil; 1 ok drain [1 \"b\" 3]; 0 fail enqueue 3",
             ),
             Invalid,
-            "p1 took 3, and whoever wanted to put it in had failed",
+            anomaly(&json!({"element": 3, "cause": "all_attempts_failed"})),
         ),
     ];
-    judged(ModelName::TotalQueue, true, &cases);
+    assert_cases(ModelName::TotalQueue, true, &cases);
     let left = [(
-        with("1 invoke dequeue nil; 1 ok dequeue 1"),
+        &*with("1 invoke dequeue nil; 1 ok dequeue 1"),
         Unknown,
-        "may still be in it",
+        json!({"/details/undrained": 1}),
     )];
-    judged(ModelName::TotalQueue, false, &left);
+    assert_cases(ModelName::TotalQueue, false, &left);
 }
 
 #[test]
-fn ids_that_are_given_once() {
+fn unique_ids_are_detected() {
     let cases = [
         (
             "0 invoke generate nil; 0 ok generate \"a\"; 1 invoke generate nil; 1 ok generate 1",
             Valid,
-            "2 ids, each given once",
+            json!({"/details/distinct": 2}),
         ),
         (
             "0 invoke generate nil; 0 ok generate \"a\"; 1 invoke generate nil; \
              1 ok generate \"a\"",
             Invalid,
-            "p1 got the id \"a\", which p0 had before",
+            anomaly(&json!({"process": 1, "id": "a", "first_process": 0})),
         ),
     ];
-    judged(ModelName::UniqueIds, true, &cases);
+    assert_cases(ModelName::UniqueIds, true, &cases);
 }
 
 #[test]
-fn values_may_be_anything() {
+fn values_can_be_any_json() {
     let cases = [
         (
             "0 invoke write \"a b\"; 0 ok write \"a b\"; 0 invoke cas [\"a b\" {:n 1}]; \
              0 ok cas [\"a b\" {:n 1}]; 1 invoke read nil; 1 ok read {:n 1}",
             Valid,
-            "",
+            Value::Null,
         ),
         (
             "0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read \"1\"",
             Invalid,
-            "p1's read → \"1\"",
+            json!({"/anomalies/0/operations/0/result": "1"}),
         ),
         (
             "0 invoke write 2.5; 0 ok write 2.5; 1 invoke read nil; 1 ok read nil",
             Invalid,
-            "the object holds 2.5",
+            anomaly(&json!({"state": "2.5"})),
         ),
     ];
-    judged(ModelName::Register, true, &cases);
+    assert_cases(ModelName::Register, true, &cases);
     let set = [(
         "0 invoke add :a; 0 ok add :a; 1 invoke read nil; 1 ok read [:a :b]",
         Invalid,
-        "read → {\"a\" \"b\"}",
+        json!({"/anomalies/0/operations/0/result": ["a", "b"]}),
     )];
-    judged(ModelName::Set, true, &set);
+    assert_cases(ModelName::Set, true, &set);
     let lists = [(
         "0 invoke txn [[:append x \"one\"]]; 0 ok txn [[:append x \"one\"]]; \
          1 invoke txn [[:r x nil]]; 1 ok txn [[:r x []]]",
         Invalid,
-        "append x \"one\"",
+        json!({"/anomalies/0/operations/1/argument": [["append", "x", "one"]]}),
     )];
-    judged(ModelName::ListAppend, true, &lists);
+    assert_cases(ModelName::ListAppend, true, &lists);
     let text = edn(&["0 invoke read nil", "0 ok read \"on\""]);
-    let found = answer(text.as_bytes(), None, "").unwrap().finding;
-    assert!(
-        found.summary.contains("--initial '\"on\"'"),
-        "{}",
-        found.summary
-    );
-    let given = answer(text.as_bytes(), None, "\"on\"").unwrap().finding;
-    assert_eq!(given.validity, Valid, "{}", given.summary);
+    let found = check_bytes(text.as_bytes(), None, "").unwrap().finding;
+    assert_eq!(found.details["initial_hint"]["value"], "on");
+    let given = check_bytes(text.as_bytes(), None, "\"on\"")
+        .unwrap()
+        .finding;
+    assert_eq!(given.validity, Valid, "{}", given.details);
 }
 
 #[test]
-fn values_may_be_lists_and_sets() {
+fn values_can_be_lists_and_sets() {
     for value in [
         "[]",
         "[1]",
@@ -293,59 +317,51 @@ fn values_may_be_lists_and_sets() {
                  1 invoke txn [[:r x nil]]; 1 ok txn [[:r x [V]]]",
             ),
         ] {
-            let judged = |history: &str| {
-                let events: Vec<&str> = history.split("; ").map(str::trim).collect();
-                let text = edn(&events);
-                answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
-            };
-            let right = judged(&history.replace('V', value));
-            let found = (right.model, right.finding.validity);
-            assert_eq!(found, (model, Valid), "{value}: {}", said(&right));
-            // The last that was read is another.
+            let check = |history: &str| check_text(&script(history));
+            let valid = check(&history.replace('V', value));
+            let found = (valid.model, valid.finding.validity);
+            assert_eq!(found, (model, Valid), "{value}: {}", render(&valid));
+            // Change the value of the last read.
             let (before, after) = history.rsplit_once('V').unwrap();
             let wrong = format!("{before}{other}{after}").replace('V', value);
-            let wrong = judged(&wrong).finding;
+            let wrong = check(&wrong).finding;
             assert_eq!(
                 wrong.validity, Invalid,
                 "{model} {value}: {}",
-                wrong.summary
+                wrong.details
             );
         }
     }
 }
 
-/// `[7 3]` is a key with a value where others ask what is under a key, and a value where others
-/// name none.
+/// `[7 3]` is a key and its value if the reads have keys, and a plain value if they do not.
 #[test]
-fn whether_a_pair_is_a_value_is_told_by_the_other_events() {
+fn other_events_decide_whether_a_pair_has_a_key() {
     let under_key = "0 invoke write [7 [1 2]]; 0 ok write [7 [1 2]]; 1 invoke read [8 nil]; \
                      1 ok read [8 nil]; 1 invoke read [7 nil]; 1 ok read [7 [1 2]]";
     let value = "0 invoke write [7 [1 2]]; 0 ok write [7 [1 2]]; 1 invoke read nil; \
                  1 ok read [7 [1 2]]";
-    let cases = [
-        (under_key, Valid, "3 operations on 2 keys"),
-        (value, Valid, "2 operations are"),
-    ];
-    judged(ModelName::Register, true, &cases);
+    let cases = [(under_key, Valid, size(3, 2)), (value, Valid, size(2, 1))];
+    assert_cases(ModelName::Register, true, &cases);
     let elements = [(
         "0 invoke add [1 2]; 0 ok add [1 2]; 0 invoke add [1 3]; 0 ok add [1 3]; \
          1 invoke read nil; 1 ok read [[1 3] [1 2]]",
         Valid,
-        "3 operations are",
+        size(3, 1),
     )];
-    judged(ModelName::Set, true, &elements);
+    assert_cases(ModelName::Set, true, &elements);
     let sets = [(
         "0 invoke add [1 2]; 0 ok add [1 2]; 0 invoke add [2 3]; 0 ok add [2 3]; \
          1 invoke read [1 nil]; 1 ok read [1 [2]]",
         Valid,
-        "3 operations on 2 keys",
+        size(3, 2),
     )];
-    judged(ModelName::Set, true, &sets);
+    assert_cases(ModelName::Set, true, &sets);
 }
 
-/// Some events of a file may name the key beside the value, and others in it.
+/// One file may have some keys in the `:key` field and others in the value.
 #[test]
-fn a_key_may_stand_beside_the_value_or_in_it() {
+fn key_field_and_key_in_value_can_be_mixed() {
     let event = |number: usize, rest: &str| format!("{{:process 0, :time {number}, {rest}}}\n");
     for events in [
         [
@@ -375,52 +391,53 @@ fn a_key_may_stand_beside_the_value_or_in_it() {
     ] {
         let lines = events.iter().enumerate();
         let text: String = lines.map(|(number, rest)| event(number, rest)).collect();
-        let answer = answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}"));
-        assert_eq!(answer.finding.validity, Valid, "{text}{}", said(&answer));
+        let result =
+            check_bytes(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}"));
+        assert_eq!(result.finding.validity, Valid, "{text}{}", render(&result));
     }
 }
 
-/// What is read of a register may stand in a list, where nobody wrote one.
+/// A read of a register may wrap its value in a list, as long as no transaction writes a list.
 #[test]
-fn a_register_may_be_read_as_the_list_of_its_value() {
+fn register_read_can_be_a_singleton_list() {
     let cases = [
         (
             "0 invoke txn [[:w x 5]]; 0 ok txn [[:w x 5]]; 1 invoke txn [[:r x nil]]; \
              1 ok txn [[:r x [5]]]",
             Valid,
-            "",
+            Value::Null,
         ),
         (
             "0 invoke txn [[:r x nil]]; 0 ok txn [[:r x []]]; 1 invoke txn [[:r x nil]]; \
              1 ok txn [[:r x nil]]; 0 invoke txn [[:w x 5]]; 0 ok txn [[:w x 5]]",
             Valid,
-            "",
+            Value::Null,
         ),
         (
             "0 invoke txn [[:w x 5]]; 0 ok txn [[:w x 5]]; 1 invoke txn [[:r x nil]]; \
              1 ok txn [[:r x []]]",
             Invalid,
-            "",
+            Value::Null,
         ),
     ];
-    judged(ModelName::RwRegister, true, &cases);
+    assert_cases(ModelName::RwRegister, true, &cases);
 }
 
-/// Operations that are done at once, each with the key of its object.
+/// Checks sequential operations, each given as its function, key, argument and result.
 fn keyed(operations: &[(&str, &str, &str, &str)]) -> Validity {
-    let lines = operations.iter().map(|(f, key, asked, result)| {
+    let lines = operations.iter().map(|(f, key, argument, result)| {
         let line = |kind, value| {
             format!(r#"{{"process":1,"type":"{kind}","f":"{f}","key":"{key}","value":{value}}}"#)
         };
-        format!("{}\n{}\n", line("invoke", asked), line("ok", result))
+        format!("{}\n{}\n", line("invoke", argument), line("ok", result))
     });
     let text: String = lines.collect();
-    let answer = answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}"));
-    answer.finding.validity
+    let result = check_bytes(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}"));
+    result.finding.validity
 }
 
 #[test]
-fn ids_and_queues_are_told_apart_by_their_keys() {
+fn ids_and_queues_are_checked_per_key() {
     let generate = |key| ("generate", key, "null", "1");
     assert_eq!(keyed(&[generate("a"), generate("b")]), Valid);
     assert_eq!(keyed(&[generate("a"), generate("a")]), Invalid);
@@ -435,11 +452,15 @@ fn ids_and_queues_are_told_apart_by_their_keys() {
         ])
     };
     assert_eq!(both("[5]"), Valid);
-    assert_eq!(both("[]"), Invalid, "what came out of a is not that of b");
+    assert_eq!(
+        both("an element drained from a does not count for b"),
+        Invalid,
+        "what came out of a is not that of b"
+    );
 }
 
 #[test]
-fn a_reason_in_the_place_of_an_element_is_none() {
+fn error_of_an_indeterminate_dequeue_is_not_an_element() {
     let text = edn(&[
         "0 invoke enqueue 1",
         "0 ok enqueue 1",
@@ -448,6 +469,6 @@ fn a_reason_in_the_place_of_an_element_is_none() {
         "1 invoke drain nil",
         "1 ok drain []",
     ]);
-    let answer = answer(text.as_bytes(), None, "").unwrap();
-    assert_ne!(answer.finding.validity, Invalid, "{}", said(&answer));
+    let result = check_bytes(text.as_bytes(), None, "").unwrap();
+    assert_ne!(result.finding.validity, Invalid, "{}", render(&result));
 }

@@ -1,20 +1,18 @@
-//! Files that people and their scripts wrote, and what is said where they are none.
+//! Tests histories that were written by hand or by ad hoc scripts, including malformed ones.
 
-use ordeal_checker::judge::{Level, ModelName};
+use ordeal_checker::check::{CheckError, FileError, Level, ModelName, Note};
+use ordeal_checker::finding::Validity;
+use ordeal_checker::history::{MalformedHistory, Process};
 use ordeal_checker::transaction;
-use ordeal_checker::verdict::Validity;
+use serde_json::json;
 
-use crate::foreign_files::{answer, answer_at, edn, said};
-
-fn told(text: &[u8]) -> String {
-    match answer(text, None, "") {
-        Ok(answer) => format!("{} {}", answer.finding.validity, said(&answer)),
-        Err(error) => error.to_string(),
-    }
-}
+use crate::history_file::{
+    check_at, check_bytes, check_text, edn, error_message, invalid_line, malformed, messages,
+    rejection, render,
+};
 
 #[test]
-fn whole_numbers_may_stand_as_tables_save_them() {
+fn integers_can_be_floats_or_strings() {
     let event = |kind: &str, process: &str, time: &str| {
         let rest = r#""f":"write","value":3"#;
         format!(r#"{{"process":{process},"type":"{kind}","time":{time},{rest}}}"#)
@@ -24,60 +22,55 @@ fn whole_numbers_may_stand_as_tables_save_them() {
         format!("[{}]", events.join(","))
     };
     for (process, time) in [("1.0", "20.0"), ("\"1\"", "\"20\"")] {
-        let said = told(file(process, time).as_bytes());
-        assert!(said.starts_with("valid 1 operation"), "{said}");
+        let finding = check_text(&file(process, time)).finding;
+        assert_eq!(
+            (finding.validity, finding.counts.operations),
+            (Validity::Valid, Some(1))
+        );
     }
-    for (process, time, words) in [
-        (
-            "1.5",
-            "20",
-            "field \"process\": expected a whole number from 0, found 1.5",
-        ),
-        (
-            "1",
-            "\"soon\"",
-            "field \"time\": expected nanoseconds as a whole number from 0, found \"soon\"",
-        ),
+    for (process, time, field, value) in [
+        ("1.5", "20", "process", "1.5"),
+        ("1", "\"soon\"", "time", "soon"),
     ] {
-        let said = told(file(process, time).as_bytes());
-        assert!(said.contains(words), "{said}");
+        let message = error_message(&rejection(&file(process, time)));
+        assert!(
+            message.contains(field) && message.contains(value),
+            "{message}"
+        );
     }
 }
 
 #[test]
-fn what_is_no_json_is_told_with_its_own_line() {
+fn invalid_json_is_reported_with_its_line() {
     let text =
-        b"[\n {\"process\": 1,\n  \"type\": \"invoke\",\n  \"value\": NaN,\n  \"f\": \"read\"}]";
-    let said = told(text);
-    assert!(said.contains("line 4: no JSON: expected value"), "{said}");
+        "[\n {\"process\": 1,\n  \"type\": \"invoke\",\n  \"value\": NaN,\n  \"f\": \"read\"}]";
+    assert_eq!(invalid_line(&rejection(text)), 4);
 }
 
 #[test]
-fn what_looks_like_edn_and_is_none_is_not_read_as_such() {
+fn similar_syntax_is_not_detected_as_edn() {
     let mut archive = vec![b'x'; 600];
     archive[257..262].copy_from_slice(b"ustar");
-    for (text, words) in [
-        (
-            &b"{'process': 1, 'type': 'invoke'}"[..],
-            "cannot tell the format",
-        ),
-        (b"{process: 1, type: \"invoke\"}", "cannot tell the format"),
-        (b"# A page\n\nof words", "cannot tell the format"),
-        (&archive, "a tar archive: unpack it first"),
+    let message = error_message(&check_bytes(&archive, None, "").unwrap_err());
+    assert!(message.contains("tar"), "{message}");
+    for text in [
+        "{'process': 1, 'type': 'invoke'}",
+        "{process: 1, type: \"invoke\"}",
+        "# A page\n\nof words",
     ] {
-        let said = told(text);
-        assert!(said.contains(words), "{said}");
+        let error = rejection(text);
+        assert!(
+            matches!(error, CheckError::File(FileError::UnknownFormat(_))),
+            "{error}"
+        );
     }
-    let said = told(b"#jepsen.history.Op{:process 1, :type :invoke, :f :read}");
-    assert!(
-        said.contains("no operation is known to have happened"),
-        "{said}"
-    );
+    let tagged = check_text("#jepsen.history.Op{:process 1, :type :invoke, :f :read}");
+    assert_eq!(tagged.finding.details["type"], "no_completed_operations");
 }
 
-/// A name may mean two things, and only one of them be violated.
+/// The same function names can fit two models, of which the history violates only one.
 #[test]
-fn a_violation_that_a_guess_may_have_made_names_the_other_model() {
+fn violation_of_a_detected_model_suggests_the_alternative() {
     for (events, other) in [
         (
             "1 invoke acquire nil; 1 ok acquire nil; 1 invoke acquire nil; 1 ok acquire nil",
@@ -91,29 +84,32 @@ fn a_violation_that_a_guess_may_have_made_names_the_other_model() {
     ] {
         let events: Vec<&str> = events.split("; ").collect();
         let text = edn(&events);
-        let guessed = answer(text.as_bytes(), None, "").unwrap();
+        let guessed = check_bytes(text.as_bytes(), None, "").unwrap();
         assert_eq!(guessed.finding.validity, Validity::Invalid);
-        let words = format!("say --model {other}");
-        assert!(guessed.notes.iter().any(|note| note.contains(&words)));
-        let asked = answer(text.as_bytes(), Some(other), "").unwrap();
-        assert_ne!(asked.finding.validity, Validity::Invalid);
-        let said = answer(text.as_bytes(), Some(guessed.model), "").unwrap();
-        assert!(said.notes.is_empty(), "{:?}", said.notes);
+        assert!(matches!(
+            guessed.notes[..],
+            [Note::AmbiguousModel { alternative, .. }] if alternative == other
+        ));
+        let requested = check_bytes(text.as_bytes(), Some(other), "").unwrap();
+        assert_ne!(requested.finding.validity, Validity::Invalid);
+        let explicit = check_bytes(text.as_bytes(), Some(guessed.model), "").unwrap();
+        assert_eq!(explicit.notes, []);
     }
 }
 
 #[test]
-fn what_no_client_can_have_done_is_told_without_times_that_the_file_does_not_have() {
-    let said = told(edn(&["1 invoke read nil", "2 ok read nil"]).as_bytes());
-    assert!(
-        said.ends_with("line 2: process p2 completed what it never invoked"),
-        "{said}"
-    );
+fn malformed_history_error_shows_no_invented_times() {
+    let error = rejection(&edn(&["1 invoke read nil", "2 ok read nil"]));
+    insta::assert_snapshot!(error_message(&error));
+    assert!(matches!(
+        malformed(error),
+        (2, MalformedHistory::NotOpen(Process(2), _))
+    ));
 }
 
-/// As a client says it that found no such key, or no such row.
+/// Clients commonly return nil if a key or a row does not exist.
 #[test]
-fn nothing_is_read_as_nil_of_every_object() {
+fn nil_result_means_empty_except_for_sets() {
     use Validity::{Invalid, Valid};
     for (model, f, put, value) in [
         (ModelName::Set, "read", "add", "1"),
@@ -122,41 +118,41 @@ fn nothing_is_read_as_nil_of_every_object() {
         (ModelName::Queue, "dequeue", "enqueue", "1"),
         (ModelName::TotalQueue, "drain", "enqueue", "1"),
     ] {
-        let [asked, seen] = ["invoke", "ok"].map(|kind| format!("1 {kind} {f} nil"));
+        let [requested, seen] = ["invoke", "ok"].map(|kind| format!("1 {kind} {f} nil"));
         let [put, done] = ["invoke", "ok"].map(|kind| format!("0 {kind} {put} {value}"));
-        let first = edn(&[&asked, &seen, &put, &done]);
-        let last = edn(&[&put, &done, &asked, &seen]);
-        let judged = |text: &str| {
-            answer(text.as_bytes(), Some(model), "")
+        let first = edn(&[&requested, &seen, &put, &done]);
+        let last = edn(&[&put, &done, &requested, &seen]);
+        let check = |text: &str| {
+            check_bytes(text.as_bytes(), Some(model), "")
                 .unwrap()
                 .finding
                 .validity
         };
-        // Nobody drained what came after.
+        // The queue is not drained after the enqueue.
         let before = if model == ModelName::TotalQueue {
             Validity::Unknown
         } else {
             Valid
         };
-        // An empty set is written down as one: nil is a read that read nothing.
+        // An empty set is written explicitly, so nil is a read without a result.
         let after = if model == ModelName::Set {
             Valid
         } else {
             Invalid
         };
-        assert_eq!((judged(&first), judged(&last)), (before, after), "{model}");
+        assert_eq!((check(&first), check(&last)), (before, after), "{model}");
     }
 }
 
-/// Jepsen's test of Dgraph has no account before money is on it, and deletes one that is empty.
+/// In Jepsen's Dgraph test, an account exists only while its balance is nonzero.
 #[test]
-fn an_account_that_is_missing_is_empty() {
-    for (seen, validity, words) in [
-        ("{0 95, 3 5}", Validity::Valid, "2 reads found 100 in all"),
-        ("{3 100}", Validity::Valid, "2 reads found 100 in all"),
-        ("{0 95}", Validity::Invalid, "95 in all, and not 100"),
-        ("{}", Validity::Invalid, "0 in all, and not 100"),
-        ("{0 100, 3 nil}", Validity::Invalid, "read nil on account 3"),
+fn missing_account_has_a_zero_balance() {
+    for (seen, violation) in [
+        ("{0 95, 3 5}", None),
+        ("{3 100}", None),
+        ("{0 95}", Some(("total", json!(95)))),
+        ("{}", Some(("total", json!(0)))),
+        ("{0 100, 3 nil}", Some(("type", json!("nil_balance")))),
     ] {
         let read = format!("1 ok read {seen}");
         let events = [
@@ -169,22 +165,26 @@ fn an_account_that_is_missing_is_empty() {
             "1 invoke read nil",
             &read,
         ];
-        let answer = answer(edn(&[&events[..], &reads].concat()).as_bytes(), None, "").unwrap();
-        assert_eq!(answer.finding.validity, validity, "{}", said(&answer));
-        assert!(said(&answer).contains(words), "{}", said(&answer));
+        let finding = check_text(&edn(&[&events[..], &reads].concat())).finding;
+        if let Some((field, value)) = violation {
+            assert_eq!(finding.validity, Validity::Invalid, "{seen}");
+            assert_eq!(finding.anomalies[0].details[field], value, "{seen}");
+        } else {
+            assert_eq!(finding.validity, Validity::Valid, "{seen}");
+            assert_eq!(finding.details["total"], 100, "{seen}");
+        }
     }
 }
 
 #[test]
-fn who_read_only_nil_of_a_set_has_seen_nothing_to_judge() {
-    let said = told(edn(&["0 invoke read-set nil", "0 ok read-set nil"]).as_bytes());
-    let words = "unknown nothing to judge: no read of the set returned more than nil";
-    assert!(said.starts_with(words), "{said}");
+fn set_with_only_nil_reads_is_unknown() {
+    let finding = check_text(&edn(&["0 invoke read-set nil", "0 ok read-set nil"])).finding;
+    assert_eq!(finding.validity, Validity::Unknown);
+    assert_eq!(finding.details["type"], "only_nil_reads");
 }
 
-/// As of a write.
 #[test]
-fn a_transaction_that_only_writes_need_not_be_answered_with_its_steps() {
+fn write_only_transaction_can_complete_with_nil() {
     for (model, step, read) in [
         (ModelName::RwRegister, ":w", "1"),
         (ModelName::ListAppend, ":append", "[1]"),
@@ -193,35 +193,34 @@ fn a_transaction_that_only_writes_need_not_be_answered_with_its_steps() {
     ] {
         let write = format!("0 invoke txn [[{step} 5 1]]");
         for (seen, validity) in [(read, Validity::Valid), ("nil", Validity::Invalid)] {
-            let answered = format!("1 ok txn [[:r 5 {seen}] [:r 6 nil]]");
+            let completion = format!("1 ok txn [[:r 5 {seen}] [:r 6 nil]]");
             let events = [
                 write.as_str(),
                 "0 ok txn nil",
                 "1 invoke txn [[:r 5 nil] [:r 6 nil]]",
-                &answered,
+                &completion,
             ];
-            let judged = answer(edn(&events).as_bytes(), Some(model), "").unwrap();
-            // One read alone shows no fork.
+            let result = check_bytes(edn(&events).as_bytes(), Some(model), "").unwrap();
+            // A single read cannot show a fork.
             let validity = match model {
                 ModelName::LongFork => Validity::Unknown,
                 _ => validity,
             };
             assert_eq!(
-                judged.finding.validity,
+                result.finding.validity,
                 validity,
                 "{model}: {}",
-                said(&judged)
+                render(&result)
             );
         }
     }
     let events = ["0 invoke txn [[:r 5 nil]]", "0 ok txn nil"];
-    let refused = answer(edn(&events).as_bytes(), Some(ModelName::RwRegister), "").unwrap_err();
-    let words = "line 2: p0 txn: a transaction is a list of steps";
-    assert!(refused.to_string().contains(words), "{refused}");
+    let error = check_bytes(edn(&events).as_bytes(), Some(ModelName::RwRegister), "").unwrap_err();
+    assert_eq!(invalid_line(&error), 2);
 }
 
 #[test]
-fn a_failed_compare_and_set_that_explains_a_read_is_named() {
+fn failed_cas_that_explains_a_read_is_reported() {
     let events = [
         "0 invoke write 1",
         "0 ok write 1",
@@ -232,14 +231,16 @@ fn a_failed_compare_and_set_that_explains_a_read_is_named() {
         "0 invoke read nil",
         "0 ok read 2",
     ];
-    let said = told(edn(&events).as_bytes());
-    let words = "p0's cas 1→2 (lines 3 to 4) was recorded as failed, and would explain it";
-    assert!(said.contains(words), "{said}");
-    assert!(!said.contains("cas 5→6"), "{said}");
+    let finding = check_text(&edn(&events)).finding;
+    let failed = finding.anomalies[0].details["failed"].as_array().unwrap();
+    assert_eq!(
+        Vec::from_iter(failed.iter().map(|operation| &operation["event"])),
+        [2]
+    );
 }
 
 #[test]
-fn what_an_object_holds_is_told_with_what_was_left_out() {
+fn explanation_mentions_ignored_operations() {
     let events = [
         "0 invoke add 1",
         "0 ok add 1",
@@ -248,14 +249,13 @@ fn what_an_object_holds_is_told_with_what_was_left_out() {
         "0 invoke read nil",
         "0 ok read #{1}",
     ];
-    let said = told(edn(&events).as_bytes());
-    let words = "How far an order of these gets, without the other one:\n  1. p0's add 2 (lines 3 \
-                 to 4): the object holds {2}";
-    assert!(said.contains(words), "{said}");
+    let result = check_text(&edn(&events));
+    assert_eq!(result.finding.anomalies[0].details["ignored"], 1);
+    insta::assert_snapshot!(render(&result));
 }
 
 #[test]
-fn a_violation_names_the_level_that_was_asked_for() {
+fn violation_names_the_requested_level() {
     let events = [
         "0 invoke txn [[:r :x nil] [:append :x 1]]",
         "1 invoke txn [[:r :x nil] [:append :x 2]]",
@@ -265,15 +265,13 @@ fn a_violation_names_the_level_that_was_asked_for() {
         "0 ok txn [[:r :x [1 2]]]",
     ];
     let level = Level::Isolation(transaction::Level::RepeatableRead);
-    let said = said(&answer_at(edn(&events).as_bytes(), None, level));
-    let words = "rules out snapshot isolation, repeatable read, and whatever is stronger.";
-    assert!(said.contains(words), "{said}");
+    insta::assert_snapshot!(messages(&check_at(edn(&events).as_bytes(), None, level)));
 }
 
 #[test]
-fn lines_of_text_mean_what_they_mean_in_edn() {
+fn console_log_and_edn_give_the_same_result() {
     for (events, validity) in [
-        // It did not happen, for whatever reason.
+        // A failed operation did not take effect, whatever the reason.
         (
             "0 invoke write 3; 0 ok write 3; 1 invoke cas [3 4]; 1 fail cas [3 4]",
             Validity::Valid,
@@ -299,14 +297,14 @@ fn lines_of_text_mean_what_they_mean_in_edn() {
         };
         let text: String = events.iter().map(line).collect();
         for text in [text, edn(&events)] {
-            let judged = answer(text.as_bytes(), None, "").unwrap();
-            assert_eq!(judged.finding.validity, validity, "{text}");
+            let result = check_bytes(text.as_bytes(), None, "").unwrap();
+            assert_eq!(result.finding.validity, validity, "{text}");
         }
     }
 }
 
 #[test]
-fn balances_may_stand_in_a_list() {
+fn balances_can_be_a_list() {
     for (second, validity) in [("[5 15]", Validity::Valid), ("[5 10]", Validity::Invalid)] {
         let second = format!("0 ok read {second}");
         let events = [
@@ -318,35 +316,24 @@ fn balances_may_stand_in_a_list() {
             &second,
         ];
         for initial in ["", "20", "[10 10]"] {
-            let answer = answer(edn(&events).as_bytes(), None, initial).unwrap();
-            assert_eq!(answer.finding.validity, validity, "{}", said(&answer));
+            let result = check_bytes(edn(&events).as_bytes(), None, initial).unwrap();
+            assert_eq!(result.finding.validity, validity, "{}", render(&result));
         }
     }
 }
 
-/// What the object holds is told of those that show the violation, and says so.
+/// The reported state includes only the operations of the contradiction, so the anomaly must also
+/// report that others were ignored.
 #[test]
-fn no_state_is_told_that_never_was() {
+fn partial_state_comes_with_the_ignored_count() {
     let write = |value: u32| format!("write {value}");
     let writes = [write(1), write(2), write(3)];
     let adds = ["add 1", "add 5", "add -1"].map(str::to_owned);
     let appends = ["put \"a\"", "append \"b\"", "append \"c\""].map(str::to_owned);
-    for (changes, read, words) in [
-        (
-            writes,
-            "read 1",
-            "without the other one, the object holds 2, since p0's write 2 (lines 3 to 4)",
-        ),
-        (
-            adds,
-            "read 6",
-            "without the others, the object holds -1, since p0's add -1 (lines 5 to 6)",
-        ),
-        (
-            appends,
-            "get \"ab\"",
-            "without the other one, the object holds \"bc\", since p0's append \"c\" (lines",
-        ),
+    for (changes, read, expected) in [
+        (writes, "read 1", json!([1, "2", 2])),
+        (adds, "read 6", json!([2, "-1", 4])),
+        (appends, "get \"ab\"", json!([1, "\"bc\"", 4])),
     ] {
         let mut events: Vec<String> = Vec::new();
         for change in &changes {
@@ -355,8 +342,13 @@ fn no_state_is_told_that_never_was() {
         let f = read.split(' ').next().unwrap();
         events.extend([format!("1 invoke {f} nil"), format!("1 ok {read}")]);
         let events: Vec<&str> = events.iter().map(String::as_str).collect();
-        let answer = answer(edn(&events).as_bytes(), None, "").unwrap();
-        let message = &answer.finding.anomalies[0].message;
-        assert!(message.contains(words), "{message}");
+        let result = check_bytes(edn(&events).as_bytes(), None, "").unwrap();
+        let details = &result.finding.anomalies[0].details;
+        let actual = json!([
+            details["ignored"],
+            details["state"],
+            details["last_write"]["event"]
+        ]);
+        assert_eq!(actual, expected, "{details}");
     }
 }

@@ -1,13 +1,13 @@
-//! Jepsen's `independent` writes `[key value]` in place of a value: every model reads that as it
-//! reads a key beside the value.
+//! Tests that every model treats `[key value]`, as Jepsen's `independent` writes it, like a
+//! separate key field.
 
+use ordeal_checker::check::ModelName;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::format::{EdnLines, Format, events};
-use ordeal_checker::judge::ModelName;
-use ordeal_checker::verdict::Validity;
 
-use crate::foreign_files::{answer, said};
+use crate::history_file::{check_bytes, error_message, invalid_line, rejection, render};
 
-/// What one client asks and is answered, and whether that may be.
+/// A model, a valid history and an invalid one. Each operation is `function|argument|result`.
 const HISTORIES: [(ModelName, &str, &str); 19] = [
     (
         ModelName::Register,
@@ -101,7 +101,7 @@ const HISTORIES: [(ModelName, &str, &str); 19] = [
         "txn|[[:w 1 5]]|nil; txn|[[:r 1 nil] [:r 2 nil]]|[[:r 1 5] [:r 2 nil]]; \
          txn|[[:w 2 5]]|nil; txn|[[:r 2 nil] [:r 1 nil]]|[[:r 2 5] [:r 1 nil]]",
     ),
-    // What stands there instead of an integer.
+    // Values that are not integers.
     (
         ModelName::Queue,
         r#"enqueue|"a"|nil; enqueue|[1 2]|nil; dequeue|nil|"a"; dequeue|nil|[1 2]"#,
@@ -112,22 +112,22 @@ const HISTORIES: [(ModelName, &str, &str); 19] = [
 #[derive(Clone, Copy, Debug)]
 enum KeyPlace {
     None,
-    Beside(u8),
-    Within(u8),
+    Field(u8),
+    Value(u8),
 }
 
 fn file(history: &str, place: KeyPlace) -> String {
     let event = |kind: &str, f: &str, value: &str| {
         let value = match place {
             KeyPlace::None => format!(":value {value}"),
-            KeyPlace::Beside(key) => format!(":value {value}, :key {key}"),
-            KeyPlace::Within(key) => format!(":value [{key} {value}]"),
+            KeyPlace::Field(key) => format!(":value {value}, :key {key}"),
+            KeyPlace::Value(key) => format!(":value [{key} {value}]"),
         };
         format!("{{:process 0, :type :{kind}, :f :{f}, {value}}}\n")
     };
     let steps = history.split("; ").map(|step| {
-        let [f, asked, answered] = step.split('|').collect::<Vec<_>>().try_into().unwrap();
-        event("invoke", f, asked) + &event("ok", f, answered)
+        let [f, requested, completed] = step.split('|').collect::<Vec<_>>().try_into().unwrap();
+        event("invoke", f, requested) + &event("ok", f, completed)
     });
     steps.collect()
 }
@@ -140,21 +140,24 @@ fn exported(text: &str) -> String {
 }
 
 #[test]
-fn a_key_in_the_value_is_one_for_every_model() {
-    for (model, right, wrong) in HISTORIES {
-        for (history, validity) in [(right, Validity::Valid), (wrong, Validity::Invalid)] {
-            let alone = answer(file(history, KeyPlace::None).as_bytes(), None, "").unwrap();
-            for place in [KeyPlace::None, KeyPlace::Beside(1), KeyPlace::Within(1)] {
+fn every_model_accepts_a_key_in_the_value() {
+    for (model, valid, invalid) in HISTORIES {
+        for (history, validity) in [(valid, Validity::Valid), (invalid, Validity::Invalid)] {
+            let alone = check_bytes(file(history, KeyPlace::None).as_bytes(), None, "").unwrap();
+            for place in [KeyPlace::None, KeyPlace::Field(1), KeyPlace::Value(1)] {
                 let text = file(history, place);
                 for text in [exported(&text), text] {
-                    let judged = |model| {
-                        let judged = answer(text.as_bytes(), model, "");
-                        judged.unwrap_or_else(|error| panic!("{model:?}: {error}\n{text}"))
+                    let check = |model| {
+                        let result = check_bytes(text.as_bytes(), model, "");
+                        result.unwrap_or_else(|error| panic!("{model:?}: {error}\n{text}"))
                     };
-                    let asked = judged(Some(model));
-                    let words = said(&asked);
-                    assert_eq!(asked.finding.validity, validity, "{model}: {words}\n{text}");
-                    let guessed = judged(None);
+                    let requested = check(Some(model));
+                    let output = render(&requested);
+                    assert_eq!(
+                        requested.finding.validity, validity,
+                        "{model}: {output}\n{text}"
+                    );
+                    let guessed = check(None);
                     assert_eq!(guessed.model, alone.model, "{place:?}:\n{text}");
                 }
             }
@@ -162,51 +165,53 @@ fn a_key_in_the_value_is_one_for_every_model() {
     }
 }
 
-/// What is wrong with one object is right with two.
+/// The same ID under one key would be a duplicate.
 #[test]
-fn two_keys_in_values_are_two_objects() {
-    let text = file("generate|nil|5", KeyPlace::Within(1))
-        + &file("generate|nil|5", KeyPlace::Within(2))
-        + &file("generate|nil|6", KeyPlace::Within(2));
-    let judged = answer(text.as_bytes(), None, "").unwrap();
+fn different_keys_in_values_are_different_objects() {
+    let text = file("generate|nil|5", KeyPlace::Value(1))
+        + &file("generate|nil|5", KeyPlace::Value(2))
+        + &file("generate|nil|6", KeyPlace::Value(2));
+    let result = check_bytes(text.as_bytes(), None, "").unwrap();
     assert_eq!(
-        judged.finding.validity,
+        result.finding.validity,
         Validity::Valid,
         "{}",
-        said(&judged)
+        render(&result)
     );
 }
 
 #[test]
-fn transactions_under_two_keys_are_on_objects_of_their_own() {
+fn transactions_under_different_keys_share_no_objects() {
     let write = |f: &str| format!("txn|[[:{f} :x 1]]|nil");
     let read = "txn|[[:r :x nil]]|[[:r :x nil]]";
     for f in ["append", "w"] {
-        for place in [KeyPlace::Beside, KeyPlace::Within] {
+        for place in [KeyPlace::Field, KeyPlace::Value] {
             let one = file(&write(f), place(1));
-            let other = answer((one.clone() + &file(read, place(2))).as_bytes(), None, "");
+            let other = check_bytes((one.clone() + &file(read, place(2))).as_bytes(), None, "");
             assert_eq!(other.unwrap().finding.validity, Validity::Valid, "{one}");
-            let same = answer((one + &file(read, place(1))).as_bytes(), None, "").unwrap();
+            let same = check_bytes((one + &file(read, place(1))).as_bytes(), None, "").unwrap();
             assert_eq!(same.finding.validity, Validity::Invalid);
-            assert!(said(&same).contains("1/x"), "{}", said(&same));
+            assert!(render(&same).contains("1/x"), "{}", render(&same));
         }
     }
 }
 
 #[test]
-fn an_answer_of_another_key_is_refused() {
-    for (f, asked, answered) in [
+fn completion_with_another_key_is_rejected() {
+    let mut messages = String::new();
+    for (f, requested, completed) in [
         ("dequeue", "[1 nil]", "[2 5]"),
         ("drain", "[1 nil]", "[2 [5]]"),
         ("generate", "[1 nil]", "[2 5]"),
         ("read", "[1 nil]", "[2 5]"),
     ] {
         let text = format!(
-            "{{:process 0, :type :invoke, :f :{f}, :value {asked}}}\n\
-             {{:process 0, :type :ok, :f :{f}, :value {answered}}}\n"
+            "{{:process 0, :type :invoke, :f :{f}, :value {requested}}}\n\
+             {{:process 0, :type :ok, :f :{f}, :value {completed}}}\n"
         );
-        let error = answer(text.as_bytes(), None, "").expect_err(&text);
-        let words = "answers for another key than was asked for";
-        assert!(error.to_string().contains(words), "{error}");
+        let error = rejection(&text);
+        assert_eq!(invalid_line(&error), 2, "{error}");
+        messages += &format!("{f} => {}\n", error_message(&error));
     }
+    insta::assert_snapshot!(messages);
 }

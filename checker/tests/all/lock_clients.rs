@@ -1,9 +1,9 @@
-//! Locks whose clients have names: those are told, and may be said.
+//! Tests locks whose clients have names, both in findings and in initial values.
 
-use ordeal_checker::judge::{FileVerdict, ModelName};
-use ordeal_checker::verdict::Validity::{Invalid, Valid};
+use ordeal_checker::check::{FileResult, ModelName};
+use ordeal_checker::finding::Validity::{Invalid, Valid};
 
-use crate::foreign_files::{answer, edn, said};
+use crate::history_file::{check_bytes, edn, render};
 
 const OWNED: [ModelName; 3] = [
     ModelName::OwnerAwareMutex,
@@ -11,12 +11,12 @@ const OWNED: [ModelName; 3] = [
     ModelName::FencedLock,
 ];
 
-fn judged(model: ModelName, events: &[&str], initial: &str) -> FileVerdict {
-    let answer = answer(edn(events).as_bytes(), Some(model), initial);
-    answer.unwrap_or_else(|error| panic!("{model} {initial}: {error}"))
+fn check_lock(model: ModelName, events: &[&str], initial: &str) -> FileResult {
+    let result = check_bytes(edn(events).as_bytes(), Some(model), initial);
+    result.unwrap_or_else(|error| panic!("{model} {initial}: {error}"))
 }
 
-/// Whoever gives it back had it.
+/// A history that is valid only if alice holds the lock initially.
 const HELD: [&str; 4] = [
     "\"alice\" invoke release nil",
     "\"alice\" ok release nil",
@@ -25,35 +25,34 @@ const HELD: [&str; 4] = [
 ];
 
 #[test]
-fn who_holds_a_lock_at_first_is_said_by_name() {
+fn initial_holder_can_be_a_name() {
     for model in OWNED {
         let holder = |name: &str| match model {
             ModelName::FencedLock => format!("[{name:?},7]"),
             _ => format!("{name:?}"),
         };
-        let unsaid = judged(model, &HELD, "");
-        assert_eq!(unsaid.finding.validity, Invalid, "{model}");
-        let words = format!("would explain it: --initial '{}'", holder("alice"));
-        let summary = &unsaid.finding.summary;
-        assert!(summary.ends_with(&words), "{model}: {summary}");
-        let given = judged(model, &HELD, &holder("alice"));
-        assert_eq!(given.finding.validity, Valid, "{}", said(&given));
+        let unspecified = check_lock(model, &HELD, "");
+        assert_eq!(unspecified.finding.validity, Invalid, "{model}");
+        let hint = &unspecified.finding.details["initial_hint"]["value"];
+        assert_eq!(hint.to_string(), holder("alice"), "{model}");
+        let given = check_lock(model, &HELD, &holder("alice"));
+        assert_eq!(given.finding.validity, Valid, "{}", render(&given));
         for other in ["bob", "carol"] {
-            let given = judged(model, &HELD, &holder(other));
+            let given = check_lock(model, &HELD, &holder(other));
             assert_eq!(given.finding.validity, Invalid, "{model} {other}");
-            assert!(!said(&given).contains("21474836"), "{}", said(&given));
+            assert!(!render(&given).contains("21474836"), "{}", render(&given));
         }
     }
     let numbered = HELD.map(|event| event.replace("\"alice\"", "4").replace("\"bob\"", "5"));
     let numbered = numbered.each_ref().map(String::as_str);
     for initial in ["4", "\"4\""] {
-        let given = judged(ModelName::OwnerAwareMutex, &numbered, initial);
-        assert_eq!(given.finding.validity, Valid, "{}", said(&given));
+        let given = check_lock(ModelName::OwnerAwareMutex, &numbered, initial);
+        assert_eq!(given.finding.validity, Valid, "{}", render(&given));
     }
 }
 
 #[test]
-fn who_has_a_name_is_told_by_it() {
+fn findings_refer_to_clients_by_name() {
     let twice = [
         "\"alice\" invoke acquire nil",
         "\"alice\" ok acquire 7",
@@ -61,9 +60,13 @@ fn who_has_a_name_is_told_by_it() {
         "\"bob\" ok acquire 8",
     ];
     for model in OWNED {
-        let told = said(&judged(model, &twice, ""));
-        assert!(told.contains("bob's acquire by bob"), "{told}");
-        assert!(told.contains("client alice"), "{told}");
-        assert!(!told.contains("21474836"), "{told}");
+        let result = check_lock(model, &twice, "");
+        let details = &result.finding.anomalies[0].details;
+        assert_eq!(details["blocked"][0]["process"], "bob");
+        assert!(
+            details["state"].as_str().unwrap().contains("alice"),
+            "{details}"
+        );
+        assert!(!render(&result).contains("21474836"), "{}", render(&result));
     }
 }

@@ -1,7 +1,7 @@
-//! The checker from outside: known histories, random ones against exhaustive search and other
-//! people's checkers, files, and what is told.
+//! Integration tests of the checker: known histories, random histories against exhaustive search
+//! and third-party checkers, file formats, and findings.
 //!
-//! One program, since every model goes through all algorithms, which take long to compile.
+//! They form one binary, because instantiating every algorithm for every model is slow to compile.
 
 #![allow(clippy::unwrap_used)]
 
@@ -18,12 +18,14 @@ mod event_order;
 mod exhaustive;
 mod explanations;
 mod exported;
+mod file_findings;
 mod first_values;
 mod first_values_again;
 mod foreign_files;
 mod fuzz;
 mod guesses;
 mod hand_made;
+mod history_file;
 mod isolation_levels;
 mod keys_in_values;
 mod lock_clients;
@@ -32,6 +34,7 @@ mod models;
 mod monitor;
 mod oracle;
 mod reading;
+mod released_api;
 mod right_objects;
 mod round_trip;
 mod sequential;

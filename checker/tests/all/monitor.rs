@@ -1,16 +1,16 @@
-//! A history that is judged while it grows, against the verdict of each of its beginnings.
+//! Compares [`Monitor`] with [`check`] on every prefix of random histories.
 
 use crate::support::{Random, is_thorough, seeds};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::linearizability::{Monitor, MonitorError, check};
 use ordeal_checker::model::{
     CasRegister, FifoQueue, Keyed, Model, PerKey, RegisterOp, RegisterRet,
 };
 use ordeal_checker::model::{SequenceOp, SequenceRet};
-use ordeal_checker::verdict::Validity;
 
-/// What happens at one time.
+/// The content of an event.
 #[derive(Clone, Debug)]
 enum Action<O, R> {
     Invoke(O),
@@ -20,17 +20,18 @@ enum Action<O, R> {
 type Event<M> = (Time, Process, Action<<M as Model>::Op, <M as Model>::Ret>);
 type Events<M> = Vec<Event<M>>;
 
-/// What clients ask, and what they may hear: an object that now and then does not do as it says.
+/// A generator of operations and results for a model.
 struct EventGenerator<M: Model> {
     model: M,
-    ask: fn(&mut Random, u64) -> M::Op,
-    answer: fn(&M::State, &M::Op, &mut Random) -> M::Ret,
-    /// The object's state as one of the whole, for keys.
+    request: fn(&mut Random, u64) -> M::Op,
+    respond: fn(&M::State, &M::Op, &mut Random) -> M::Ret,
+    /// The number of keys. Each has its own state.
     keys: usize,
     key: fn(&M::Op) -> usize,
 }
 
-/// Up to `count` operations by up to `clients`; one return in `honest` is a lie.
+/// Generates `count` operations, up to `clients` of them concurrent. One in `honest` is
+/// acknowledged without taking effect.
 fn events<M: Model>(
     generator: &EventGenerator<M>,
     seed: u64,
@@ -48,7 +49,7 @@ where
         now += random.below(2);
         let is_full = open.len() as u64 >= clients;
         if begun < count && !is_full && (open.is_empty() || random.below(2) == 0) {
-            let op = (generator.ask)(&mut random, begun);
+            let op = (generator.request)(&mut random, begun);
             events.push((Time(now), Process(begun), Action::Invoke(op.clone())));
             open.push((Process(begun), op, None));
             begun += 1;
@@ -58,16 +59,16 @@ where
         let (process, op, ret) = &mut open[place];
         let state = &mut states[(generator.key)(op)];
         if ret.is_none() {
-            let answer = (generator.answer)(state, op, &mut random);
+            let respond = (generator.respond)(state, op, &mut random);
             if random.below(honest) > 0 {
-                *state = generator.model.step(state, op, Some(&answer)).unwrap();
+                *state = generator.model.step(state, op, Some(&respond)).unwrap();
             }
-            *ret = Some(answer);
+            *ret = Some(respond);
             continue;
         }
         let outcome = match random.below(16) {
             0 => Outcome::Info(Reason::default()),
-            // It did take effect, which is another lie.
+            // Report a failure although the operation took effect.
             1 if honest < u64::MAX => Outcome::Fail(Reason::default()),
             _ => Outcome::Ok(ret.take().unwrap()),
         };
@@ -77,7 +78,7 @@ where
     events
 }
 
-/// The verdict on the events so far, what is open being unknown.
+/// Checks `events`, treating operations in flight as indeterminate.
 fn verdict_of<M: Model>(
     model: &M,
     events: &[Event<M>],
@@ -103,9 +104,9 @@ fn feed<M: Model>(monitor: &mut Monitor<M>, (at, process, step): Event<M>) {
     };
 }
 
-/// After every instant: a violation is told exactly if the history up to then has one. True if it
-/// has in the end.
-fn is_told_at_once<M: Model + Clone>(generator: &EventGenerator<M>, seed: u64) -> bool
+/// Asserts that after every instant, the monitor has reported a violation if and only if the
+/// history so far has one. Returns true if the whole history has one.
+fn is_reported_immediately<M: Model + Clone>(generator: &EventGenerator<M>, seed: u64) -> bool
 where
     M::Op: Clone,
     M::Ret: Clone,
@@ -120,35 +121,35 @@ where
         {
             continue;
         }
-        let was_told = monitor.violation().is_some();
-        let told = monitor.advance(Time(event.0.0 + 1)).unwrap().cloned();
+        let was_reported = monitor.violation().is_some();
+        let reported = monitor.advance(Time(event.0.0 + 1)).unwrap().cloned();
         let expected = verdict_of(&generator.model, &events[..=at]);
         assert_eq!(
-            told.is_some(),
+            reported.is_some(),
             expected.validity() == Validity::Invalid,
             "seed {seed}, after event {at}: {events:?}"
         );
-        if let Some(told) = told.filter(|_| !was_told) {
+        if let Some(reported) = reported.filter(|_| !was_reported) {
             assert!(
-                expected.keys.contains(&told.keys[0]),
-                "seed {seed}: the explanation is that of the history up to then"
+                expected.keys.contains(&reported.keys[0]),
+                "seed {seed}: the explanation must match that of the history so far"
             );
         }
     }
-    let is_told = monitor.violation().is_some();
+    let is_reported = monitor.violation().is_some();
     let (_, verdict) = monitor.finish();
     assert_eq!(
         verdict,
         verdict_of(&generator.model, &events),
         "seed {seed}"
     );
-    is_told
+    is_reported
 }
 
 fn registers() -> EventGenerator<PerKey<u8, CasRegister>> {
     EventGenerator {
         model: PerKey::default(),
-        ask: |random, _| {
+        request: |random, _| {
             let key = u8::try_from(random.below(2)).unwrap();
             let mut value = || i64::try_from(random.below(3)).unwrap();
             let (expect, new) = (Some(value()), value());
@@ -159,7 +160,7 @@ fn registers() -> EventGenerator<PerKey<u8, CasRegister>> {
             };
             Keyed::new(key, op)
         },
-        answer: |state, op, _| match op.op {
+        respond: |state, op, _| match op.op {
             RegisterOp::Read => RegisterRet::Value(*state),
             RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
             RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect } => {
@@ -174,11 +175,11 @@ fn registers() -> EventGenerator<PerKey<u8, CasRegister>> {
 fn queue() -> EventGenerator<FifoQueue> {
     EventGenerator {
         model: FifoQueue,
-        ask: |random, begun| match random.below(2) {
+        request: |random, begun| match random.below(2) {
             0 => SequenceOp::Put(i64::try_from(begun / 2).unwrap()),
             _ => SequenceOp::Take,
         },
-        answer: |state, op, _| match op {
+        respond: |state, op, _| match op {
             SequenceOp::Put(_) => SequenceRet::Done,
             SequenceOp::Take => SequenceRet::Taken(state.front().copied()),
         },
@@ -187,25 +188,25 @@ fn queue() -> EventGenerator<FifoQueue> {
     }
 }
 
-/// With `ORDEAL_SEEDS=0..3000` on as many histories of each kind.
+/// Set `ORDEAL_SEEDS=0..3000` to test more histories of each model.
 #[test]
-fn a_violation_is_told_at_the_first_instant_at_which_it_is_certain() {
-    let count = |told: &dyn Fn(u64) -> bool| {
+fn violation_is_reported_as_soon_as_it_is_certain() {
+    let count = |reported: &dyn Fn(u64) -> bool| {
         let seeds = seeds(0..500);
         let all = seeds.clone().count();
-        let told = seeds.filter(|seed| told(*seed)).count();
+        let reported = seeds.filter(|seed| reported(*seed)).count();
         let few = all / 20;
         assert!(
-            (few..=all - few).contains(&told),
-            "both kinds are there: {told} of {all}"
+            (few..=all - few).contains(&reported),
+            "expected both valid and invalid histories, but {reported} of {all} are invalid"
         );
     };
-    count(&|seed| is_told_at_once(&registers(), seed));
-    count(&|seed| is_told_at_once(&queue(), seed));
+    count(&|seed| is_reported_immediately(&registers(), seed));
+    count(&|seed| is_reported_immediately(&queue(), seed));
 }
 
 #[test]
-fn in_a_long_history_a_violation_is_told_while_it_goes_on() {
+fn long_history_reports_a_violation_before_the_end() {
     let length = if is_thorough() { 4_000 } else { 1_000 };
     for clients in [1, 3, 10] {
         let mut events = events(&registers(), 1, [length, clients, u64::MAX]);
@@ -218,20 +219,20 @@ fn in_a_long_history_a_violation_is_told_while_it_goes_on() {
             .unwrap();
         events[lie].2 = Action::Complete(Outcome::Ok(RegisterRet::Value(Some(9))));
         let mut monitor = Monitor::new(PerKey::<u8, CasRegister>::default(), Budget::default());
-        let told = events.iter().position(|event| {
+        let reported = events.iter().position(|event| {
             feed(&mut monitor, event.clone());
             monitor.violation().is_some()
         });
-        let told = told.unwrap();
+        let reported = reported.unwrap();
         assert!(
-            lie < told && told < lie + lie / 8,
-            "{clients} clients: at {lie}, told at {told}"
+            lie < reported && reported < lie + lie / 8,
+            "{clients} clients: the violation at event {lie} was reported at event {reported}"
         );
     }
 }
 
 #[test]
-fn events_out_of_order_are_refused_and_change_nothing() {
+fn out_of_order_events_are_rejected_without_effect() {
     let mut monitor = Monitor::new(CasRegister, Budget::default());
     monitor
         .invoke(Process(1), Time(5), RegisterOp::Read)

@@ -1,21 +1,20 @@
-//! Banks, registers, queues and ids that do what they should, at work: whatever clients see of them
-//! is never called wrong.
+//! Tests that histories of correct banks, registers, queues and ID generators are never invalid.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{CheckOptions, Checker, ModelName};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::judge::{Judge, ModelName, Question};
-use ordeal_checker::verdict::Validity;
 
 use crate::support::{Random, seeds};
 
-/// What does one thing at a time.
+/// A correct sequential implementation of a model.
 enum Object {
     Bank(BTreeMap<String, i64>),
-    /// Which registers were written.
+    /// Whether each register has been written.
     Registers([bool; 6]),
     Queue(Vec<Value>),
     Ids(u64),
@@ -31,12 +30,12 @@ impl Object {
             ModelName::LongFork => Object::Registers([false; 6]),
             ModelName::TotalQueue => Object::Queue(Vec::new()),
             ModelName::UniqueIds => Object::Ids(0),
-            other => panic!("{other} is judged by an order"),
+            other => panic!("{other} is not simulated here"),
         }
     }
 
-    /// What the operation of that number asks for.
-    fn ask(&self, number: u64, random: &mut Random) -> (&'static str, Value) {
+    /// Returns the function and the argument of the operation with this `number`.
+    fn request(&self, number: u64, random: &mut Random) -> (&'static str, Value) {
         match self {
             Object::Bank(_) if random.chance(2) => ("read", Value::Null),
             Object::Bank(_) => {
@@ -60,8 +59,8 @@ impl Object {
         }
     }
 
-    /// Does it, and gives the answer; nothing where it refuses.
-    fn answer(&mut self, f: &str, value: &Value, random: &mut Random) -> Option<Value> {
+    /// Applies an operation and returns its result, or `None` if it fails.
+    fn apply(&mut self, f: &str, value: &Value, random: &mut Random) -> Option<Value> {
         match self {
             Object::Bank(accounts) if f == "read" => Some(json!(accounts)),
             Object::Bank(accounts) => {
@@ -99,55 +98,56 @@ impl Object {
     }
 }
 
-/// What a client is at: nothing, or an operation, which may be done and then has an answer.
+/// A client's operation in flight, if any: its function, its argument, and its outcome once
+/// applied.
 type Client = Option<(&'static str, Value, Option<Option<Value>>)>;
 
-/// The events of some clients that all work at once.
+/// Generates a history of four concurrent clients.
 fn events(model: ModelName, seed: u64) -> Vec<Event> {
     let mut random = Random(seed);
     let mut object = Object::new(model);
     let mut clients: Vec<(u64, Client)> = (0..4).map(|id| (id, None)).collect();
-    let (mut events, mut asked) = (Vec::new(), 0);
-    let mut note = |process: u64, kind: EventKind, f: &str, value: Value| {
+    let (mut events, mut invoked) = (Vec::new(), 0);
+    let mut record = |process: u64, kind: EventKind, f: &str, value: Value| {
         let index = events.len() as u64;
         let event = json!({"index": index, "process": process, "type": kind, "f": f, "value": value,
                            "time": index});
         events.push(serde_json::from_value(event).unwrap());
     };
-    while asked < 24 || clients.iter().any(|(_, client)| client.is_some()) {
+    while invoked < 24 || clients.iter().any(|(_, client)| client.is_some()) {
         let at = usize::try_from(random.below(4)).unwrap();
         let (process, client) = &mut clients[at];
         match client.take() {
-            None if asked < 24 => {
-                let (f, value) = object.ask(asked, &mut random);
-                asked += 1;
-                note(*process, EventKind::Invoke, f, value.clone());
+            None if invoked < 24 => {
+                let (f, value) = object.request(invoked, &mut random);
+                invoked += 1;
+                record(*process, EventKind::Invoke, f, value.clone());
                 *client = Some((f, value, None));
             }
             None => {}
-            // It gets lost on its way there, or the answer does on its way back.
+            // The request or the response is lost.
             Some((f, value, _)) if random.chance(30) => {
-                note(*process, EventKind::Info, f, value);
+                record(*process, EventKind::Info, f, value);
                 *process += 4;
             }
             Some((f, value, None)) => {
-                let answer = object.answer(f, &value, &mut random);
-                *client = Some((f, value, Some(answer)));
+                let apply = object.apply(f, &value, &mut random);
+                *client = Some((f, value, Some(apply)));
             }
-            Some((f, _, Some(Some(answer)))) => note(*process, EventKind::Ok, f, answer),
-            Some((f, value, Some(None))) => note(*process, EventKind::Fail, f, value),
+            Some((f, _, Some(Some(apply)))) => record(*process, EventKind::Ok, f, apply),
+            Some((f, value, Some(None))) => record(*process, EventKind::Fail, f, value),
         }
     }
     if model == ModelName::TotalQueue {
-        let left = object.answer("drain", &Value::Null, &mut random).unwrap();
-        note(99, EventKind::Invoke, "drain", Value::Null);
-        note(99, EventKind::Ok, "drain", left);
+        let left = object.apply("drain", &Value::Null, &mut random).unwrap();
+        record(99, EventKind::Invoke, "drain", Value::Null);
+        record(99, EventKind::Ok, "drain", left);
     }
     events
 }
 
 #[test]
-fn what_is_right_is_never_called_wrong() {
+fn correct_implementations_are_never_invalid() {
     let models = [
         ModelName::Bank,
         ModelName::LongFork,
@@ -157,16 +157,19 @@ fn what_is_right_is_never_called_wrong() {
     for model in models {
         let (mut valid, mut all) = (0, 0);
         for seed in seeds(0..500) {
-            let mut judge = Judge::asked(model, &Question::default()).unwrap();
+            let mut checker = Checker::new(model, &CheckOptions::default()).unwrap();
             for (line, event) in (1..).zip(events(model, seed)) {
-                judge.see(line, &event).unwrap();
+                checker.record(line, &event).unwrap();
             }
-            let finding = judge.finish(&Budget::default()).finding;
+            let finding = checker.finish(&Budget::default()).finding;
             let is_wrong = finding.validity == Validity::Invalid;
             assert!(!is_wrong, "{model}, seed {seed}: {finding:#?}");
             valid += usize::from(finding.validity == Validity::Valid);
             all += 1;
         }
-        assert!(2 * valid > all, "{model}: {valid} of {all} are decided");
+        assert!(
+            2 * valid > all,
+            "{model}: only {valid} of {all} histories were decided"
+        );
     }
 }

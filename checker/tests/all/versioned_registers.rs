@@ -1,17 +1,17 @@
-//! Registers that tell their versions: which values they have, and how they begin.
+//! Tests the values and initial values of versioned registers.
 
-use ordeal_checker::judge::{FileVerdict, ModelName};
-use ordeal_checker::verdict::Validity::{Invalid, Valid};
+use ordeal_checker::check::{FileResult, ModelName};
+use ordeal_checker::finding::Validity::{Invalid, Valid};
 
-use crate::foreign_files::{answer, edn, said};
+use crate::history_file::{check_bytes, edn, render};
 
-fn judged(events: &[&str], initial: &str) -> FileVerdict {
+fn check_register(events: &[&str], initial: &str) -> FileResult {
     let model = Some(ModelName::VersionedRegister);
-    answer(edn(events).as_bytes(), model, initial).unwrap_or_else(|error| panic!("{error}"))
+    check_bytes(edn(events).as_bytes(), model, initial).unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]
-fn values_may_be_anything() {
+fn values_can_be_any_json() {
     for (one, other) in [
         ("\"a\"", "\"b\""),
         ("true", "false"),
@@ -28,14 +28,14 @@ fn values_may_be_anything() {
                 "1 invoke read [nil nil]".to_owned(),
                 format!("1 ok read [2 {seen}]"),
             ];
-            let answer = judged(&events.each_ref().map(String::as_str), "");
-            assert_eq!(answer.finding.validity, validity, "{}", said(&answer));
+            let result = check_register(&events.each_ref().map(String::as_str), "");
+            assert_eq!(result.finding.validity, validity, "{}", render(&result));
         }
     }
 }
 
 #[test]
-fn one_may_begin_in_any_version() {
+fn initial_value_can_have_any_version() {
     let read = ["0 invoke read [nil nil]", "0 ok read [5 9]"];
     let written = ["0 invoke write [nil 3]", "0 ok write [6 3]"];
     let compared = ["0 invoke cas [nil [9 3]]", "0 ok cas [6 [9 3]]"];
@@ -48,20 +48,25 @@ fn one_may_begin_in_any_version() {
         (&written, "[5,null]"),
         (&text, "[5,\"a\"]"),
     ] {
-        let unsaid = judged(events, "");
-        assert_eq!(unsaid.finding.validity, Invalid, "{}", said(&unsaid));
-        let words = format!("would explain it: --initial '{first}'");
-        let summary = &unsaid.finding.summary;
-        assert!(summary.ends_with(&words), "{summary}");
-        let answer = judged(events, first);
-        assert_eq!(answer.finding.validity, Valid, "{}", said(&answer));
+        let unspecified = check_register(events, "");
+        assert_eq!(
+            unspecified.finding.validity,
+            Invalid,
+            "{}",
+            render(&unspecified)
+        );
+        assert_eq!(
+            unspecified.finding.details["initial_hint"]["value"].to_string(),
+            first
+        );
+        let result = check_register(events, first);
+        assert_eq!(result.finding.validity, Valid, "{}", render(&result));
     }
-    // A value alone was written once.
+    // An initial value without a version is at version 1.
     let first = ["0 invoke read [nil nil]", "0 ok read [1 9]"];
-    assert_eq!(judged(&first, "9").finding.validity, Valid);
-    let answer = judged(&read, "9");
-    assert_eq!(answer.finding.validity, Invalid, "{}", said(&answer));
-    let other = judged(&["0 invoke read [nil nil]", "0 ok read [nil nil]"], "[5 8]");
-    let words = "the first write 8 (version 5)";
-    assert!(said(&other).contains(words), "{}", said(&other));
+    assert_eq!(check_register(&first, "9").finding.validity, Valid);
+    let result = check_register(&read, "9");
+    assert_eq!(result.finding.validity, Invalid, "{}", render(&result));
+    let other = check_register(&["0 invoke read [nil nil]", "0 ok read [nil nil]"], "[5 8]");
+    insta::assert_snapshot!(render(&other));
 }

@@ -1,38 +1,37 @@
-//! Random histories with clocks and numbers that are wrong: there may be no verdict, and never a
-//! wrong one.
+//! Tests random histories with wrong clocks or indices. The result may be unknown, but never wrong.
 
 use std::collections::BTreeMap;
 
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::ModelName;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{History, Outcome};
-use ordeal_checker::judge::ModelName;
 use ordeal_checker::linearizability::check;
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
-use ordeal_checker::verdict::Validity;
 use serde_json::{Value, json};
 
 use crate::event_order::in_every_format;
-use crate::foreign_files::{answer, said};
+use crate::history_file::{check_bytes, render};
 use crate::support::generator::{generator_of_registers, history_of};
 use crate::support::{Random, seeds};
 
-/// What a register was asked and answered, as `write 3` in a file.
-fn in_words(op: RegisterOp, ret: Option<&RegisterRet>) -> [String; 2] {
-    let (f, asked) = match op {
+/// Returns the function and value of an operation's invocation and completion, like `write 3`.
+fn event_texts(op: RegisterOp, ret: Option<&RegisterRet>) -> [String; 2] {
+    let (f, request) = match op {
         RegisterOp::Write(new) => ("write", json!(new)),
         _ => ("read", Value::Null),
     };
     let seen = match ret {
         Some(RegisterRet::Value(seen)) => json!(seen),
-        _ => asked.clone(),
+        _ => request.clone(),
     };
-    [asked, seen].map(|value| format!("{f} {value}"))
+    [request, seen].map(|value| format!("{f} {value}"))
 }
 
-/// A line of a file, and when it really was.
+/// The true time of an event, its client, and its text.
 type TimedLine = (u64, u64, String);
 
-/// Who did what, one client after the other where no two operations overlap.
+/// Converts `history` to events in time order, reusing a client for operations that do not overlap.
 fn lines_of(history: &History<RegisterOp, RegisterRet>) -> Vec<TimedLine> {
     let (mut lines, mut free) = (Vec::new(), Vec::new());
     let mut clients = 0;
@@ -40,15 +39,15 @@ fn lines_of(history: &History<RegisterOp, RegisterRet>) -> Vec<TimedLine> {
         let begun = one.invoked().0;
         let at = free.iter().position(|(since, _)| *since < begun);
         let client = at.map_or_else(|| (clients, clients += 1).0, |at| free.swap_remove(at).1);
-        let [asked, answer] = in_words(*one.op(), one.outcome().ok());
-        lines.push((begun, client, format!("{client} invoke {asked}")));
+        let [request, result] = event_texts(*one.op(), one.outcome().ok());
+        lines.push((begun, client, format!("{client} invoke {request}")));
         let kind = match one.outcome() {
             Outcome::Ok(_) => "ok",
             Outcome::Fail(_) => "fail",
             Outcome::Info(_) => "info",
         };
         if let Some(over) = one.completed() {
-            lines.push((over.0, client, format!("{client} {kind} {answer}")));
+            lines.push((over.0, client, format!("{client} {kind} {result}")));
             free.push((over.0, client));
         }
     }
@@ -56,7 +55,7 @@ fn lines_of(history: &History<RegisterOp, RegisterRet>) -> Vec<TimedLine> {
     lines
 }
 
-/// True where some client's own times go back.
+/// Returns true if some client's own times decrease under `clock`.
 fn shows_a_step(lines: &[TimedLine], clock: &dyn Fn(&TimedLine) -> u64) -> bool {
     let mut latest = BTreeMap::new();
     let mut times = lines.iter().map(|line| (line.1, clock(line)));
@@ -67,9 +66,10 @@ fn shows_a_step(lines: &[TimedLine], clock: &dyn Fn(&TimedLine) -> u64) -> bool 
     })
 }
 
-/// Clocks that are set back, or apart, and events that are numbered client by client.
+/// Covers clocks that go back, clocks that are skewed, and indices that are assigned client by
+/// client.
 #[test]
-fn no_verdict_is_wrong_whatever_clocks_and_lines_say() {
+fn wrong_clocks_never_cause_a_wrong_result() {
     let mut decided = [0_u64; 3];
     let all = seeds(0..3_000);
     let count = all.end - all.start;
@@ -86,8 +86,8 @@ fn no_verdict_is_wrong_whatever_clocks_and_lines_say() {
         let lines = lines_of(&history);
         let end = lines.last().map_or(1, |(at, ..)| at + 1);
         let (moment, by) = (random.below(end), 1 + random.below(2 * end));
-        let whose = random.below(clients + 1);
-        let is_slow = |client: u64| whose == clients || client == whose;
+        let affected = random.below(clients + 1);
+        let is_slow = |client: u64| affected == clients || client == affected;
         let stepped = |(at, client, _): &TimedLine| {
             1_000 + at
                 - if *at >= moment && is_slow(*client) {
@@ -105,25 +105,25 @@ fn no_verdict_is_wrong_whatever_clocks_and_lines_say() {
             (&by_client, &|(at, ..)| 1_000 + at, true),
         ];
         for ((lines, clock, is_indexed), decided) in files.into_iter().zip(&mut decided) {
-            // A clock that was wrong from the first on is like any other.
+            // A clock step that no client observes cannot be detected.
             if !is_indexed && !shows_a_step(lines, clock) {
                 continue;
             }
             let places = (0..).zip(lines).map(|(index, line)| {
-                // Clocks that differ by a tick do not contradict each other.
+                // Scale the times, because a difference of one tick is not a contradiction.
                 let time = i64::try_from(3 * clock(line)).unwrap();
                 (is_indexed.then_some(index), Some(time))
             });
-            let events: Vec<&str> = lines.iter().map(|(.., words)| words.as_str()).collect();
+            let events: Vec<&str> = lines.iter().map(|(.., text)| text.as_str()).collect();
             let [text, ..] = in_every_format(&events, &places.collect::<Vec<_>>());
-            let answer = answer(text.as_bytes(), Some(ModelName::Register), "").unwrap();
-            let said_so = answer.finding.validity;
-            if said_so != Validity::Unknown {
-                assert_eq!(said_so, truth, "seed {seed}: {}\n{text}", said(&answer));
+            let result = check_bytes(text.as_bytes(), Some(ModelName::Register), "").unwrap();
+            let validity = result.finding.validity;
+            if validity != Validity::Unknown {
+                assert_eq!(validity, truth, "seed {seed}: {}\n{text}", render(&result));
                 *decided += 1;
             }
         }
     }
-    println!("of {count} each {decided:?} are decided");
+    println!("decided {decided:?} of {count} histories of each kind");
     assert!(decided.iter().all(|some| 4 * some > count), "{decided:?}");
 }

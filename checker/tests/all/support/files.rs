@@ -1,20 +1,23 @@
-//! The histories with known verdicts, where they are at hand.
+//! Finds the optional directory of third-party histories with known results.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// `../shared/histories`, or the folder that `ORDEAL_HISTORIES` names.
-pub(crate) fn folder() -> Option<PathBuf> {
+/// Returns the directory that `ORDEAL_HISTORIES` names, or else `../shared/histories`, if it
+/// exists.
+pub(crate) fn directory() -> Option<PathBuf> {
     let named = env::var_os("ORDEAL_HISTORIES").map(PathBuf::from);
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    named.or(Some(beside)).filter(|folder| folder.is_dir())
+    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
+    named
+        .or(Some(default))
+        .filter(|directory| directory.is_dir())
 }
 
-/// What is in a folder, in the order of names.
-pub(crate) fn within(folder: &Path) -> Vec<PathBuf> {
-    let mut files: Vec<_> = fs::read_dir(folder)
+/// Returns the entries of `directory`, sorted by name.
+pub(crate) fn within(directory: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<_> = fs::read_dir(directory)
         .unwrap()
         .map(|file| file.unwrap().path())
         .collect();
@@ -22,14 +25,14 @@ pub(crate) fn within(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Every history in all folders; none where there is no such folder.
+/// Returns every history file, recursively, or nothing if the directory does not exist.
 pub(crate) fn all() -> Vec<PathBuf> {
-    let mut folders: Vec<PathBuf> = folder().into_iter().collect();
+    let mut directories: Vec<PathBuf> = directory().into_iter().collect();
     let mut files = Vec::new();
-    while let Some(folder) = folders.pop() {
-        for path in within(&folder) {
+    while let Some(directory) = directories.pop() {
+        for path in within(&directory) {
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if !path.ends_with("EXPECTED") && !path.ends_with("README.md") {
                 files.push(path);
             }

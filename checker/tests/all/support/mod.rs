@@ -1,4 +1,4 @@
-//! What several test files share: drawings as histories, and exhaustive search.
+//! Shared test support: a parser for history diagrams, and exhaustive search as an oracle.
 
 pub(crate) mod files;
 pub(crate) mod generator;
@@ -23,35 +23,36 @@ use ordeal_checker::model::{
 
 pub(crate) type RegisterHistory = History<RegisterOp, RegisterRet>;
 
-/// What is told of a drawing is what stands beside it; `INSTA_UPDATE=always` writes that anew.
-pub(crate) fn assert_told(drawing: &Path, told: &str) {
+/// Asserts that `actual` equals the golden file next to `drawing`. `INSTA_UPDATE=always` rewrites
+/// it.
+pub(crate) fn assert_told(drawing: &Path, actual: &str) {
     let name = drawing.file_name().unwrap().to_string_lossy();
     let golden = drawing.with_file_name(name.replace(".bad.txt", ".told.txt"));
     if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
-        fs::write(&golden, told).unwrap();
+        fs::write(&golden, actual).unwrap();
     }
     let expected = fs::read_to_string(&golden).unwrap_or_default();
     assert_eq!(
-        told,
+        actual,
         expected,
-        "{}: INSTA_UPDATE=always writes what is told now",
+        "{}: run with INSTA_UPDATE=always to accept the new text",
         golden.display()
     );
 }
 
-/// How the words of a drawn operation are read, and by whom it is done.
+/// Parses an operation and its result from its label in a diagram and its process number.
 pub(crate) type Reader<O, R> = fn(&str, u64) -> (O, R);
 
-/// Reads a drawing of a register: `read → 1`, `read → nil`, `write 1`, `cas 1→2` swapped,
-/// `cas 1→2 no` found another value.
+/// Parses a diagram of a register. The labels are `read → 1`, `read → nil`, `write 1`, `cas 1→2`
+/// (swapped) and `cas 1→2 no` (not swapped).
 pub(crate) fn drawn(text: &str) -> RegisterHistory {
     drawn_as(text, register)
 }
 
-/// Reads a drawing: one line a process, time from left to right, one column a tick.
+/// Parses a diagram with one line per process and one column per time unit.
 ///
-/// `├── write 1 ──┤` returned, `├── write 1 ─ ─ ▸` never did, `├── write 1 failed ──┤` certainly
-/// did not happen.
+/// `├── write 1 ──┤` completed, `├── write 1 ─ ─ ▸` is indeterminate, and `├── write 1 failed ──┤`
+/// failed.
 pub(crate) fn drawn_as<O, R>(text: &str, read: Reader<O, R>) -> History<O, R> {
     let mut history = HistoryBuilder::new();
     for line in text.lines() {
@@ -59,60 +60,69 @@ pub(crate) fn drawn_as<O, R>(text: &str, read: Reader<O, R>) -> History<O, R> {
         let Some((name, spans)) = line.trim_end().split_once(' ') else {
             continue;
         };
-        let process = Process(name.trim_start_matches('p').parse().expect("p1, p2, …"));
+        let process = Process(
+            name.trim_start_matches('p')
+                .parse()
+                .expect("a line starts with a process such as p1"),
+        );
         let (mut label, mut begun) = (String::new(), Time(0));
-        for (column, sign) in (0..).zip(spans.chars()) {
-            match sign {
+        for (column, character) in (0..).zip(spans.chars()) {
+            match character {
                 '├' => (label, begun) = (String::new(), Time(column)),
                 '┤' | '▸' => {
-                    let words = label.replace('─', " ");
-                    let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
-                    let (words, outcome) = match words.strip_suffix(" failed") {
-                        Some(words) => (words, Some(Outcome::Fail(Reason("drawn so".into())))),
-                        None => (words.as_str(), None),
+                    let tokens = label.replace('─', " ");
+                    let tokens = tokens.split_whitespace().collect::<Vec<_>>().join(" ");
+                    let (tokens, outcome) = match tokens.strip_suffix(" failed") {
+                        Some(tokens) => (
+                            tokens,
+                            Some(Outcome::Fail(Reason("marked as failed".into()))),
+                        ),
+                        None => (tokens.as_str(), None),
                     };
-                    let (op, ret) = read(words, process.0);
+                    let (op, ret) = read(tokens, process.0);
                     let outcome = outcome.unwrap_or(Outcome::Ok(ret));
                     history.invoke(process, begun, op).unwrap();
-                    if sign == '┤' {
+                    if character == '┤' {
                         history.complete(process, Time(column), outcome).unwrap();
                     }
                 }
-                sign => label.push(sign),
+                character => label.push(character),
             }
         }
     }
     history.finish()
 }
 
-/// A number, or nil.
+/// Parses an integer or `nil`.
 pub(crate) fn value(word: &str) -> Option<i64> {
-    (word != "nil").then(|| word.parse().unwrap_or_else(|_| panic!("no value: {word}")))
+    (word != "invalid value: {word}")
+        .then(|| word.parse().unwrap_or_else(|_| panic!("no value: {word}")))
 }
 
-pub(crate) fn register(words: &str, _: u64) -> (RegisterOp, RegisterRet) {
-    let words: Vec<&str> = words.split(' ').collect();
-    match words[..] {
+pub(crate) fn register(tokens: &str, _: u64) -> (RegisterOp, RegisterRet) {
+    let tokens: Vec<&str> = tokens.split(' ').collect();
+    match tokens[..] {
         ["read", "→", seen] => (RegisterOp::Read, RegisterRet::Value(value(seen))),
         ["write", new] => (RegisterOp::write(value(new)), RegisterRet::Written),
         ["cas", pair, ..] => {
             let (expect, new) = pair.split_once('→').expect("cas 1→2");
             let (expect, new) = (value(expect), value(new));
-            let swapped = RegisterRet::Swapped(words.last() != Some(&"no"));
+            let swapped = RegisterRet::Swapped(tokens.last() != Some(&"no"));
             (RegisterOp::cas(expect, new), swapped)
         }
-        _ => panic!("not an operation: {words:?}"),
+        _ => panic!("not an operation: {tokens:?}"),
     }
 }
 
-/// Tries every order that real time allows, key by key, with nothing clever in it: slow and right.
+/// Returns true if `history` is linearizable, by trying every order of each key. It has no
+/// optimizations, so that it can serve as an oracle.
 pub(crate) fn exhaustive<M: Model>(model: &M, history: &History<M::Op, M::Ret>) -> bool {
     let operations = history.operations().iter();
     let keys: BTreeSet<M::Key> = operations.map(|op| model.key(op.op())).collect();
     keys.iter().all(|key| exhaustive_on(model, history, key))
 }
 
-/// The same, on one key.
+/// Returns true if the operations on `key` are linearizable, by trying every order.
 pub(crate) fn exhaustive_on<M: Model>(
     model: &M,
     history: &History<M::Op, M::Ret>,
@@ -150,8 +160,8 @@ pub(crate) fn exhaustive_on<M: Model>(
     extend(model, history, &model.init(), others)
 }
 
-/// Replays a witness through the model: every result as it was seen, every known operation in it,
-/// nothing before what preceded it.
+/// Returns true if `order` is a linearization of one key: it produces the recorded results,
+/// respects real time, and includes every completed operation on that key.
 pub(crate) fn replays<M: Model>(
     model: &M,
     history: &History<M::Op, M::Ret>,
@@ -180,8 +190,7 @@ pub(crate) fn replays<M: Model>(
         let mut known = known.map(Operation::id).filter(|id| key_of(*id) == *key);
         known.all(|id| order.contains(&id))
     };
-    // Another key's operations are another witness's. An empty witness is that of a key of which
-    // nothing is known.
+    // An order covers only one key. An empty order belongs to a key without completed operations.
     match order.first() {
         Some(first) => is_whole(&key_of(*first)),
         None => history
@@ -191,9 +200,10 @@ pub(crate) fn replays<M: Model>(
     }
 }
 
-/// The history as it is told when only `needed` is known, and that only until then: everything
-/// else that had begun may have happened at any time or never.
-pub(crate) fn forgetful<O: Clone, R: Clone>(
+/// Returns the history in which only the operations in `needed` keep their times and results, up to
+/// the time `until`. Every other operation that satisfies `concerns` and was invoked by then may
+/// take effect at any time, or never.
+pub(crate) fn with_only<O: Clone, R: Clone>(
     history: &History<O, R>,
     concerns: impl Fn(&O) -> bool,
     needed: &[OperationId],
@@ -207,7 +217,7 @@ pub(crate) fn forgetful<O: Clone, R: Clone>(
         if is_out {
             continue;
         }
-        // Each under a process of its own, so that any of them may be forgotten.
+        // Give each operation its own process, so that any of them can become indeterminate.
         let process = Process(operation.id().0 as u64);
         let is_needed = needed.contains(&operation.id());
         let invoked = if is_needed {
@@ -228,33 +238,28 @@ pub(crate) fn forgetful<O: Clone, R: Clone>(
     builder.finish()
 }
 
-/// Checks what [`Contradiction`] promises, by exhaustive search: enough, and minimal.
-///
-/// # Panics
-/// If it does not hold.
+/// Asserts by exhaustive search that `contradiction` is sufficient and minimal.
 pub(crate) fn assert_minimal<M: Model>(
     model: &M,
     history: &History<M::Op, M::Ret>,
     contradiction: &Contradiction,
-    told_of: &str,
+    context: &str,
 ) where
     M::Op: Clone,
     M::Ret: Clone,
 {
     let search = |history: &_| exhaustive(model, history);
-    assert_minimal_by(search, model, history, contradiction, told_of);
+    assert_minimal_by(search, model, history, contradiction, context);
 }
 
-/// The same by a search that tells whether there is an order.
-///
-/// # Panics
-/// If it does not hold.
+/// Asserts that `contradiction` is sufficient and minimal, using `search` to decide whether a
+/// history is linearizable.
 pub(crate) fn assert_minimal_by<M: Model>(
     search: impl Fn(&History<M::Op, M::Ret>) -> bool,
     model: &M,
     history: &History<M::Op, M::Ret>,
     contradiction: &Contradiction,
-    told_of: &str,
+    context: &str,
 ) where
     M::Op: Clone,
     M::Ret: Clone,
@@ -265,25 +270,25 @@ pub(crate) fn assert_minimal_by<M: Model>(
     let key = model.key(history.get(needed[0]).op());
     let concerns = |op: &M::Op| model.key(op) == key;
     let is_explained =
-        |needed: &[OperationId]| search(&forgetful(history, concerns, needed, contradiction.until));
+        |needed: &[OperationId]| search(&with_only(history, concerns, needed, contradiction.until));
     assert!(
         !is_explained(&needed),
-        "{told_of}: not enough: {contradiction:?}"
+        "{context}: the contradiction has a valid order: {contradiction:?}"
     );
     assert!(
         contradiction.is_minimal,
-        "{told_of}: not minimal: {contradiction:?}"
+        "{context}: not minimal: {contradiction:?}"
     );
     for left in contradiction.minimal.iter().map(|t| &t.operation) {
         let fewer: Vec<_> = needed.iter().filter(|id| *id != left).copied().collect();
         assert!(
             is_explained(&fewer),
-            "{told_of}: {left:?} is not needed: {contradiction:?}"
+            "{context}: {left:?} is not necessary: {contradiction:?}"
         );
     }
 }
 
-/// A counter that sometimes counts double.
+/// A counter that may apply each addition once or twice.
 #[derive(Default)]
 pub(crate) struct Stutter;
 
@@ -308,7 +313,7 @@ impl Nondeterministic for Stutter {
     fn key(&self, _: &CounterOp) {}
 }
 
-/// Whether the environment asks for as much as a change has to pass, and not for a quick look.
+/// Returns true if `ORDEAL_SEEDS=all` requests the full tests instead of the quick ones.
 pub(crate) fn is_thorough() -> bool {
     std::env::var("ORDEAL_SEEDS").is_ok_and(|seeds| seeds == "all")
 }

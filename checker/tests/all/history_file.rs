@@ -1,0 +1,115 @@
+//! Test support: writes histories to temporary files and checks them.
+
+use std::fmt::Write as _;
+use std::io::Write as _;
+
+use ordeal_checker::check::{
+    CheckError, CheckOptions, FileError, FileResult, Level, ModelName, check_file,
+};
+use ordeal_checker::history::MalformedHistory;
+
+/// Checks a file with the contents `bytes`.
+pub(crate) fn check_with(bytes: &[u8], options: &CheckOptions) -> Result<FileResult, CheckError> {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(bytes).unwrap();
+    check_file(file.path(), options)
+}
+
+/// Checks a file with the contents `bytes`. An empty `initial` leaves the initial value unspecified.
+pub(crate) fn check_bytes(
+    bytes: &[u8],
+    model: Option<ModelName>,
+    initial: &str,
+) -> Result<FileResult, CheckError> {
+    let mut options = CheckOptions::default();
+    options.model = model;
+    if !initial.is_empty() {
+        options.initial = initial.parse().unwrap();
+    }
+    check_with(bytes, &options)
+}
+
+/// Checks a well-formed file at `level`.
+pub(crate) fn check_at(bytes: &[u8], model: Option<ModelName>, level: Level) -> FileResult {
+    let mut options = CheckOptions::default();
+    (options.model, options.level) = (model, Some(level));
+    check_with(bytes, &options).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// Checks a well-formed file with the default options.
+pub(crate) fn check_text(text: &str) -> FileResult {
+    check_bytes(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
+}
+
+/// Returns the error for a file that must be rejected.
+pub(crate) fn rejection(text: &str) -> CheckError {
+    check_bytes(text.as_bytes(), None, "").expect_err(text)
+}
+
+/// Returns the line number of a syntax error or an invalid operation.
+pub(crate) fn invalid_line(error: &CheckError) -> usize {
+    match error {
+        CheckError::File(FileError::Format { source, .. }) => source.line,
+        other => panic!("expected a format error, got {other:?}"),
+    }
+}
+
+/// Returns the line number and the cause of an error in the order of a process's events.
+pub(crate) fn malformed(error: CheckError) -> (usize, MalformedHistory) {
+    match error {
+        CheckError::File(FileError::Malformed { line, source, .. }) => (line, source),
+        other => panic!("expected a malformed history, got {other:?}"),
+    }
+}
+
+/// Returns the message of `error`, with `FILE` instead of the temporary path.
+pub(crate) fn error_message(error: &CheckError) -> String {
+    let (CheckError::Unsupported { path, .. }
+    | CheckError::File(
+        FileError::Io { path, .. }
+        | FileError::Format { path, .. }
+        | FileError::Malformed { path, .. }
+        | FileError::Empty(path, _)
+        | FileError::UnknownFormat(path)
+        | FileError::UnknownModel { path, .. },
+    )) = error
+    else {
+        panic!("unexpected error: {error:?}");
+    };
+    error.to_string().replace(path.to_str().unwrap(), "FILE")
+}
+
+/// Returns the summary, the anomalies and the notes of `result`, one per line.
+pub(crate) fn messages(result: &FileResult) -> String {
+    let finding = &result.finding;
+    let mut text = format!("{}: {}\n", finding.validity, finding.details);
+    for anomaly in &finding.anomalies {
+        writeln!(text, "{}: {}", anomaly.kind, anomaly.details).unwrap();
+    }
+    for note in &result.notes {
+        writeln!(text, "note: {note}").unwrap();
+    }
+    text
+}
+
+/// Returns all the text of `result`, including its explanation.
+pub(crate) fn render(result: &FileResult) -> String {
+    messages(result) + result.explanation.as_deref().unwrap_or_default()
+}
+
+/// Converts events of the form `process type f value` to EDN, one map per line. The value may be
+/// followed by more keys.
+pub(crate) fn edn(events: &[&str]) -> String {
+    let line = |event: &&str| {
+        let mut fields = event.splitn(4, ' ');
+        let mut field = || fields.next().unwrap();
+        let (process, kind, f, rest) = (field(), field(), field(), field());
+        format!("{{:process {process}, :type :{kind}, :f :{f}, :value {rest}}}\n")
+    };
+    events.iter().map(line).collect()
+}
+
+/// Converts events that are separated by semicolons to EDN, as [`edn`] does.
+pub(crate) fn script(events: &str) -> String {
+    edn(&Vec::from_iter(events.split("; ").map(str::trim)))
+}
