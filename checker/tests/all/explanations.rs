@@ -137,7 +137,7 @@ where
             let fewer: Vec<_> = needed.iter().filter(|id| *id != left).copied().collect();
             assert!(
                 self.is_explained(&facts(&fewer)),
-                "{context}: {left:?} is not needed: {text}"
+                "{context}: {left:?} is not necessary: {text}"
             );
         }
         let without = KnownFacts {
