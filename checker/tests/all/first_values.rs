@@ -2,11 +2,12 @@
 
 use std::io::Write;
 
-use ordeal_checker::judge::{FileVerdict, Level, ModelName, Question, judge_file};
+use ordeal_checker::check::FileResult;
+use ordeal_checker::judge::{Level, ModelName, Question, judge_file};
 use ordeal_checker::transaction;
 use ordeal_checker::verdict::Validity::{Invalid, Unknown, Valid};
 
-use crate::foreign_files::{answer, edn, said};
+use crate::history_file::{check_bytes as answer, edn, render as said};
 
 /// A model, a first value, a history that needs it, and what would say so.
 const FIRSTS: [(ModelName, &str, &str, &str); 10] = [
@@ -85,12 +86,12 @@ fn every_object_may_begin_with_a_value_and_the_answer_says_where_one_would_expla
         let judged = |initial| answer(text.as_bytes(), Some(model), initial).unwrap();
         let without = judged("");
         assert_eq!(without.finding.validity, Invalid, "{model}");
-        let summary = &without.finding.summary;
+        let summary = &without.finding.details.to_string();
         assert!(summary.contains(words), "{model}: {summary}");
         let given = judged(initial);
         assert_eq!(given.finding.validity, Valid, "{model}: {}", said(&given));
         let count = events.len() / 2;
-        let summary = given.finding.summary;
+        let summary = given.finding.details.to_string();
         assert!(
             summary.starts_with(&count.to_string()),
             "{model}: {summary}"
@@ -119,7 +120,7 @@ fn first_values_may_be_given_by_key() {
         "0 ok read [:y nil]",
     ]);
     let judged = |initial| answer(text.as_bytes(), None, initial).unwrap();
-    let summary = judged("").finding.summary;
+    let summary = judged("").finding.details.to_string();
     assert!(
         summary.contains("--initial '{\"12\":1,\"x\":0}'"),
         "{summary}"
@@ -130,7 +131,7 @@ fn first_values_may_be_given_by_key() {
     assert_eq!(judged("0").finding.validity, Invalid);
     let stranger = judged("{12 1, x 0, z 4}");
     assert_eq!(
-        stranger.notes,
+        Vec::from_iter(stranger.notes.iter().map(ToString::to_string)),
         ["--initial names what no operation is on: z"]
     );
 }
@@ -155,7 +156,7 @@ fn what_an_object_began_with_is_told_as_such() {
 }
 
 /// Of transactions, at that level.
-fn at(level: Level, text: &str, initial: &str) -> FileVerdict {
+fn at(level: Level, text: &str, initial: &str) -> FileResult {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(text.as_bytes()).unwrap();
     let mut question = Question::default();
@@ -223,7 +224,7 @@ fn transactions_begin_with_what_is_said_or_else_registers_with_what_is_read_firs
     let given = answer(edn(&read_again).as_bytes(), None, "8").unwrap();
     assert_eq!(given.finding.validity, Valid, "{}", said(&given));
     assert_eq!(
-        stranger.notes,
+        Vec::from_iter(stranger.notes.iter().map(ToString::to_string)),
         ["--initial names what no operation is on: y"]
     );
 }
@@ -362,7 +363,7 @@ fn nothing_may_be_said_to_be_there_at_first_of_every_model() {
         let judged = |initial| {
             let answer = answer(text.as_bytes(), Some(*model), initial);
             let answer = answer.unwrap_or_else(|error| panic!("{name} {initial}: {error}"));
-            (answer.finding.validity, answer.finding.summary)
+            (answer.finding.validity, answer.finding.details.to_string())
         };
         let unsaid = judged("");
         assert_ne!(unsaid.0, Invalid, "{name}: {}", unsaid.1);
@@ -397,7 +398,7 @@ fn each_of_several_queues_may_begin_with_something_else() {
     assert_eq!(judged("{a [1], b [2]}").finding.validity, Valid);
     assert_eq!(judged("{a [1]}").finding.validity, Invalid);
     assert_eq!(
-        judged("{a [1], c [2]}").notes,
+        Vec::from_iter(judged("{a [1], c [2]}").notes.iter().map(ToString::to_string)),
         ["--initial names what no operation is on: c"]
     );
     let wrong = answer(text.as_bytes(), Some(ModelName::TotalQueue), "{a 1}").unwrap_err();
@@ -424,7 +425,7 @@ fn a_first_value_that_is_a_map_is_told_as_it_can_be_given() {
         assert_eq!(judged.finding.validity, Invalid);
         let words = format!("would explain it: --initial '{told}'");
         assert!(
-            judged.finding.summary.ends_with(&words),
+            judged.finding.details.to_string().ends_with(&words),
             "{}",
             said(&judged)
         );

@@ -1,9 +1,9 @@
 //! Transactions that write again what was there at first: a read of it condemns nobody.
 
-use ordeal_checker::judge::ModelName;
+use ordeal_checker::check::ModelName;
 use ordeal_checker::verdict::Validity::{self, Invalid, Unknown, Valid};
 
-use crate::foreign_files::{answer, edn, said};
+use crate::history_file::{check_bytes as answer, edn, render as said};
 use crate::support::{Random, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};

@@ -34,6 +34,7 @@ mod models;
 mod monitor;
 mod oracle;
 mod reading;
+mod readme;
 mod released_api;
 mod right_objects;
 mod round_trip;

@@ -8,7 +8,7 @@ use ordeal_checker::judge::{JudgeError, ModelName, Options, Report, Subject, che
 use ordeal_checker::verdict::Validity;
 use serde_json::json;
 
-use crate::foreign_files::answer;
+use crate::history_file::check_bytes as answer;
 
 /// What is read: the events, or the line of the error; the torn line; and the format.
 type Read = (Result<Vec<Event>, usize>, Option<usize>, Format);

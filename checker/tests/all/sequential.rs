@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::foreign_files::{answer_at, edn, said};
+use crate::history_file::{check_at as answer_at, edn, render as said};
 use crate::support::{Random, seeds};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::Level;
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
-use ordeal_checker::judge::Level;
 use ordeal_checker::model::{CasRegister, Keyed, Model, PerKey, RegisterOp, RegisterRet};
 use ordeal_checker::sequential::{Decision, check};
 use ordeal_checker::verdict::Validity;
