@@ -25,8 +25,42 @@
 //! file therefore needs a fraction of its size in memory, unless most of its operations are on one
 //! key. `benches/README.md` has measurements.
 
-pub use crate::judge::file::check_file;
-pub use crate::judge::{
-    CheckError, CheckOptions, CheckResult, Checker, EventError, FileError, FileResult, Initial,
-    Level, ModelName, Note, ParseInitialError, UnsupportedOptions,
-};
+mod checker;
+mod checks;
+mod clients;
+mod clock;
+mod dispute;
+mod error;
+pub(crate) mod facts;
+mod feed;
+mod file;
+mod file_state;
+mod guess;
+mod initial;
+mod keys;
+mod level;
+mod lines;
+mod look_ahead;
+mod model_name;
+mod models;
+mod object;
+mod operations;
+mod options;
+mod reading;
+mod sinks;
+mod source;
+mod transactions;
+mod values;
+
+use sinks::EventSink;
+
+pub use checker::{CheckResult, Checker};
+pub use error::{CheckError, EventError, FileError, UnsupportedOptions};
+pub use facts::Note;
+pub(crate) use file::check_file_with;
+pub use file::{FileResult, check_file};
+pub(crate) use guess::guess;
+pub use initial::{Initial, ParseInitialError};
+pub use level::Level;
+pub use model_name::ModelName;
+pub use options::CheckOptions;

@@ -52,13 +52,15 @@ pub mod finding;
 pub mod format;
 pub mod history;
 mod indirect;
-pub mod judge;
 pub mod linearizability;
 pub mod model;
 pub mod render;
 pub mod sequential;
 pub mod transaction;
 pub mod verdict;
+
+#[allow(deprecated)]
+pub use compat::judge;
 
 /// Compiles and runs the examples in the README.
 #[cfg(doctest)]

@@ -45,5 +45,6 @@
 //! [`Contradiction::is_minimal`]: crate::linearizability::Contradiction::is_minimal
 //! [`Prefix`]: crate::linearizability::Prefix
 
+#[allow(deprecated)]
 pub use crate::compat::{Anomaly, Finding};
 pub use crate::finding::Validity;

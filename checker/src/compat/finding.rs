@@ -9,6 +9,7 @@ use crate::finding::{self, Details, Validity};
 
 /// An anomaly as a rendered message. [`finding::Anomaly`] is its successor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[deprecated(note = "use `finding::Anomaly`, which has typed fields")]
 pub struct Anomaly {
     /// The kind of anomaly, such as `nonlinearizable` or `lost_write`.
     pub kind: String,
@@ -27,6 +28,7 @@ pub struct Anomaly {
 
 /// The result of one check as rendered messages. [`finding::Finding`] is its successor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[deprecated(note = "use `finding::Finding`, which has typed fields")]
 pub struct Finding {
     /// The name of the check, such as `linearizability` or `lost_writes`.
     pub check: String,

@@ -4,20 +4,28 @@ use std::path::{Path, PathBuf};
 
 use super::Finding;
 use crate::budget::Budget;
-use crate::check::{self, CheckOptions, Checker, FileResult, Initial, ModelName};
+use crate::check::{self, CheckOptions, Checker, ParseInitialError, check_file_with};
 use crate::format::Format;
 use crate::history::Event;
-use crate::judge::file::check_file_with;
 
 pub use super::subject::Subject;
+// Enums are re-exported, because variants cannot be imported through a type alias.
 pub use crate::check::{
-    CheckError as NotJudged, CheckOptions as Question, EventError as Unjudgeable,
-    FileError as JudgeError, ParseInitialError as NoValue,
-    UnsupportedOptions as UnsupportedQuestion,
+    CheckError as NotJudged, EventError as Unjudgeable, FileError as JudgeError, Initial, Level,
+    ModelName, UnsupportedOptions as UnsupportedQuestion,
 };
+
+/// The former name of [`CheckOptions`].
+#[deprecated(note = "renamed to `check::CheckOptions`")]
+pub type Question = CheckOptions;
+
+/// The former name of [`ParseInitialError`].
+#[deprecated(note = "renamed to `check::ParseInitialError`")]
+pub type NoValue = ParseInitialError;
 
 /// The options of [`check_file`].
 #[derive(Clone, Copy, Debug, Default)]
+#[deprecated(note = "use `check::CheckOptions`")]
 pub struct Options {
     /// The format of the file. It is detected if `None`.
     pub format: Option<Format>,
@@ -29,6 +37,7 @@ pub struct Options {
 
 /// The result of [`check_file`].
 #[derive(Clone, Debug)]
+#[deprecated(note = "use `check::FileResult`")]
 pub struct Report {
     /// The path of the file.
     pub path: PathBuf,
@@ -50,6 +59,7 @@ pub struct Report {
 ///
 /// # Errors
 /// If the file cannot be read, is not a valid history, or its format or model cannot be detected.
+#[deprecated(note = "use `check::check_file`")]
 pub fn check_file(path: &Path, options: &Options) -> Result<Report, JudgeError> {
     let options = CheckOptions {
         format: options.format,
@@ -77,6 +87,7 @@ pub fn check_file(path: &Path, options: &Options) -> Result<Report, JudgeError> 
 /// The result of [`judge_file`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[deprecated(note = "use `check::FileResult`")]
 pub struct FileVerdict {
     /// The path of the file.
     pub path: PathBuf,
@@ -100,8 +111,9 @@ pub struct FileVerdict {
 ///
 /// # Errors
 /// As for [`check::check_file`].
+#[deprecated(note = "use `check::check_file`")]
 pub fn judge_file(path: &Path, question: &Question) -> Result<FileVerdict, NotJudged> {
-    let result: FileResult = check::check_file(path, question)?;
+    let result = check::check_file(path, question)?;
     Ok(FileVerdict {
         path: result.path,
         format: result.format,
@@ -116,6 +128,7 @@ pub fn judge_file(path: &Path, question: &Question) -> Result<FileVerdict, NotJu
 
 /// The result of [`Judge::finish`].
 #[derive(Clone, Debug)]
+#[deprecated(note = "use `check::CheckResult`")]
 pub struct Judged {
     /// The number of events in the history.
     pub events: usize,
@@ -127,6 +140,7 @@ pub struct Judged {
 
 /// A [`Checker`] whose result holds rendered messages instead of typed fields.
 #[derive(Debug)]
+#[deprecated(note = "use `check::Checker`")]
 pub struct Judge(Checker);
 
 impl Judge {
@@ -182,6 +196,7 @@ impl Judge {
 
 impl Initial {
     /// The former name of [`Initial::is_unspecified`].
+    #[deprecated(note = "renamed to `is_unspecified`")]
     pub fn is_unsaid(&self) -> bool {
         self.is_unspecified()
     }

@@ -24,12 +24,14 @@ pub type Step = OrderStep;
 
 impl Linearizability {
     /// Converts the result to a finding that holds rendered messages.
+    #[deprecated(note = "use `to_finding`, which returns typed fields")]
     pub fn finding(&self) -> Finding {
         self.to_finding().into()
     }
 
     /// Converts the result to a finding that holds rendered messages, calling `interval` to
     /// describe when or where each operation happened.
+    #[deprecated(note = "use `to_finding` for typed fields, or `explain_by` for text")]
     pub fn finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
         let locate = |operation: &OperationSummary| Location {
             label: Some(interval(operation)),

@@ -1,19 +1,20 @@
-//! The models of the first interface, which is closed: later ones are in [`ModelName`] alone.
+//! The models of the first file-checking API. [`ModelName`] is the successor.
 
 use std::fmt;
 
 use crate::check::ModelName;
+use crate::check::guess;
 use crate::history::Event;
-use crate::judge::guess::guess;
 
-/// An object that a file can be judged as; [`ModelName`] has more.
+/// A model that a file can be checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[deprecated(note = "use `check::ModelName`, which has more models")]
 pub enum Subject {
-    /// Registers with compare-and-set, one or one per key.
+    /// A register with compare-and-set.
     Register,
-    /// Strings with append, one per key.
+    /// A string with get, put and append.
     Kv,
-    /// A set, read as a whole.
+    /// A set.
     Set,
     /// A first-in first-out queue.
     Queue,
@@ -23,9 +24,9 @@ pub enum Subject {
     Counter,
     /// A lock that only its holder may release: [`ModelName::OwnerAwareMutex`].
     Mutex,
-    /// A lock that gives a larger token to each holder.
+    /// A lock with increasing fencing tokens.
     FencedLock,
-    /// Transactions on registers, searched for an order as one object: any values will do.
+    /// Transactions on registers, checked as one object. Values may be written more than once.
     Registers,
     /// Transactions that append to lists and read them.
     ListAppend,
@@ -34,7 +35,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// All, with the names that a command line takes.
+    /// All subjects, with their command-line names.
     pub const ALL: [(&'static str, Subject); 11] = [
         ("register", Subject::Register),
         ("kv", Subject::Kv),
@@ -49,18 +50,17 @@ impl Subject {
         ("rw-register", Subject::RwRegister),
     ];
 
-    /// What is judged, and by which names of operations it is known, in one line.
+    /// Returns a one-line description of the model and its functions.
     pub fn summary(self) -> &'static str {
         ModelName::from(self).summary()
     }
 
-    /// What these events are of, if it can be told from the names of their operations, and is one
-    /// of these.
+    /// Detects the model of `events`. Returns `None` if it is ambiguous or not a subject.
     pub fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Subject> {
         Subject::of(guess(events)?)
     }
 
-    /// That of a model, if it has one.
+    /// Returns the subject that corresponds to `model`, if there is one.
     pub(super) fn of(model: ModelName) -> Option<Subject> {
         if model == ModelName::OwnerAwareMutex {
             return Some(Subject::Mutex);
@@ -70,7 +70,7 @@ impl Subject {
     }
 }
 
-/// Models have the same order, and later ones come after these.
+/// Relies on `ModelName` starting with the same variants as `Subject`, in the same order.
 impl From<Subject> for ModelName {
     fn from(subject: Subject) -> Self {
         match subject {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subject_is_the_model_of_the_same_name_but_for_the_mutex() {
+    fn subjects_map_to_equally_named_models_except_mutex() {
         for (name, subject) in Subject::ALL {
             let model = ModelName::from(subject);
             let is_same = format!("{subject:?} {name}") == format!("{model:?} {model}");

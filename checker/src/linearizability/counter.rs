@@ -170,10 +170,10 @@ fn enough(mut adds: Vec<(i64, u32)>, missing: i64) -> Option<Vec<u32>> {
 #[cfg(test)]
 mod tests {
     use crate::budget::Budget;
+    use crate::finding::Validity;
     use crate::history::{History, HistoryBuilder, Outcome, Process, Time};
     use crate::linearizability::{Decision, Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
-    use crate::verdict::Validity;
 
     /// Returns 800 adds of `by` with a read after every tenth. One read is wrong by `off`.
     fn history(by: i64, off: i64) -> History<CounterOp, CounterRet> {

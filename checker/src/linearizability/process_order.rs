@@ -23,10 +23,10 @@ use super::meter::Meter;
 use super::object::{Modelled, States};
 use super::problem::{Answer, OPEN, Problem};
 use super::{Contradiction, Decision, KeyVerdict, check_key};
+use crate::finding::Validity;
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
 use crate::model::Model;
-use crate::verdict::Validity;
 
 /// Returns the final verdict for a key, and whether more memory might change it. `strict` is the
 /// result with events in file order. `loose` has the same operations, ordered by timestamps only.

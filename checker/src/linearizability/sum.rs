@@ -360,10 +360,10 @@ impl<'p> CounterFrontier<'p> {
 #[cfg(test)]
 mod tests {
     use crate::budget::Budget;
+    use crate::finding::Validity;
     use crate::history::{History, HistoryBuilder, Outcome, Process, Time};
     use crate::linearizability::{Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
-    use crate::verdict::Validity;
 
     /// Returns 40 indeterminate adds of different amounts, of which every fourth took effect, and
     /// one client that alternates adds and reads. Its second-to-last read is wrong by `off`.

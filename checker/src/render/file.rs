@@ -4,12 +4,12 @@ use std::fmt::{self, Display, Formatter};
 
 use super::explanation::width::abbreviate;
 use super::{counted, grouped};
-use crate::finding::Validity;
-use crate::judge::ModelName;
-use crate::judge::facts::{
+use crate::check::ModelName;
+use crate::check::facts::{
     Conditional, DuplicateElements, InitialHint, Nonsequential, Note, ObjectTotals, Order,
     Sequential, Undecided,
 };
+use crate::finding::Validity;
 
 /// The maximum length, in bytes, of an `--initial` argument that a hint shows.
 const ARGUMENT_MAX: usize = 200;

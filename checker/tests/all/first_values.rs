@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use ordeal_checker::check::FileResult;
-use ordeal_checker::judge::{Level, ModelName, Question, judge_file};
+use ordeal_checker::check::{CheckOptions, Level, ModelName, check_file};
 use ordeal_checker::transaction;
 use ordeal_checker::verdict::Validity::{Invalid, Unknown, Valid};
 
@@ -159,12 +159,12 @@ fn what_an_object_began_with_is_told_as_such() {
 fn at(level: Level, text: &str, initial: &str) -> FileResult {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(text.as_bytes()).unwrap();
-    let mut question = Question::default();
+    let mut question = CheckOptions::default();
     question.level = Some(level);
     if !initial.is_empty() {
         question.initial = initial.parse().unwrap();
     }
-    judge_file(file.path(), &question).unwrap()
+    check_file(file.path(), &question).unwrap()
 }
 
 /// That only reads tell what was there at first.
@@ -398,7 +398,12 @@ fn each_of_several_queues_may_begin_with_something_else() {
     assert_eq!(judged("{a [1], b [2]}").finding.validity, Valid);
     assert_eq!(judged("{a [1]}").finding.validity, Invalid);
     assert_eq!(
-        Vec::from_iter(judged("{a [1], c [2]}").notes.iter().map(ToString::to_string)),
+        Vec::from_iter(
+            judged("{a [1], c [2]}")
+                .notes
+                .iter()
+                .map(ToString::to_string)
+        ),
         ["--initial names what no operation is on: c"]
     );
     let wrong = answer(text.as_bytes(), Some(ModelName::TotalQueue), "{a 1}").unwrap_err();

@@ -21,7 +21,9 @@ fn readme_shows_the_real_explanation() {
     ] {
         let [invoked, completed] = [20 * process - 10, 20 * process].map(|ms| Time(ms * 1_000_000));
         history.invoke(Process(process), invoked, op).unwrap();
-        history.complete(Process(process), completed, Outcome::Ok(ret)).unwrap();
+        history
+            .complete(Process(process), completed, Outcome::Ok(ret))
+            .unwrap();
     }
     let result = check(&CasRegister, &history.finish(), &Budget::default());
     let actual = result.explain().unwrap();
@@ -32,6 +34,9 @@ fn readme_shows_the_real_explanation() {
     if sample != actual && std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(README, format!("{before}{MARKER}{actual}```{after}")).unwrap();
     } else {
-        assert_eq!(sample, actual, "run with INSTA_UPDATE=always to update the README");
+        assert_eq!(
+            sample, actual,
+            "run with INSTA_UPDATE=always to update the README"
+        );
     }
 }

@@ -17,9 +17,9 @@
 use std::collections::VecDeque;
 
 use super::recheck::{KnownFacts, Recheck, SMALL};
+use crate::finding::Validity;
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
-use crate::verdict::Validity;
 
 /// The total number of configurations for all rechecks. Beyond it, the remaining operations are
 /// kept untested, unless the history is small.

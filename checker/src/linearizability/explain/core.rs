@@ -23,13 +23,13 @@ use std::collections::BTreeSet;
 use super::bisection::{Bisection, CHECK_COST};
 use super::budget::ExplanationBudget;
 use super::recheck::{FactPairs, Recheck, judge};
+use crate::finding::Validity;
 use crate::history::{OperationId, Recall, Time};
 use crate::indirect::SortIndirectly;
 use crate::linearizability::OperationSummary;
 use crate::linearizability::object::{Fact, Object};
 use crate::linearizability::problem::Problem;
 use crate::model::RegisterStep;
-use crate::verdict::Validity;
 
 /// The maximum number of operations for bisecting a whole history. More would be too slow.
 const BISECTED_MAX: u32 = 5_000;

@@ -21,9 +21,9 @@ use std::collections::BTreeSet;
 
 use super::core::Core;
 use super::longest_order::LongestOrder;
+use crate::finding::Validity;
 use crate::history::{OperationId, Recall};
 use crate::linearizability::object::{Fact, States};
-use crate::verdict::Validity;
 
 /// The maximum number of groups to consider.
 const GROUPS_MAX: usize = 64;

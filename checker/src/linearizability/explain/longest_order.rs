@@ -7,6 +7,7 @@ use super::budget::ExplanationBudget;
 use super::core::{Core, is_needed};
 use super::prefix;
 use super::recheck::relevant;
+use crate::finding::Validity;
 use crate::history::{OperationId, Recall};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::CompactFrontier;
@@ -15,7 +16,6 @@ use crate::linearizability::problem::Problem;
 use crate::linearizability::reachable::reachable;
 use crate::linearizability::search::{DepthFirstSearch, Heuristics, SearchOutcome};
 use crate::linearizability::{OperationSummary, OrderStep, Prefix};
-use crate::verdict::Validity;
 
 /// The maximum number of configurations for finding the order.
 const STATES_MAX: u64 = 20_000;

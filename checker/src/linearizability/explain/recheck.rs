@@ -14,6 +14,7 @@
 //! that is undecided, the selection becomes a separate history for the full portfolio.
 
 use super::budget::ExplanationBudget;
+use crate::finding::Validity;
 use crate::history::{Recall, Time};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::{CompactFrontier, CompactOutcome};
@@ -22,7 +23,6 @@ use crate::linearizability::object::{Fact, Object, States};
 use crate::linearizability::portfolio;
 use crate::linearizability::problem::{Answer, PackedEvent, Problem};
 use crate::linearizability::reachable::reachable;
-use crate::verdict::Validity;
 
 /// The maximum number of configurations per recheck. If it is exceeded, the operation is kept.
 const STATES_MAX: u64 = 20_000;

@@ -1,0 +1,229 @@
+//! Checks each key for linearizability, and looks for likely causes of a violation: an undeclared
+//! initial value, or a write that was recorded as failed but took effect.
+
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Mutex;
+
+use serde_json::Value;
+
+use super::packed::{OrderBy, PackedOperations, setup_duration};
+use super::record::{ObjectRecord, Ops, setup};
+use crate::budget::Budget;
+use crate::check::CheckResult;
+use crate::check::facts::ObjectTotals;
+use crate::check::initial::Initial;
+use crate::check::models::FileModel;
+use crate::check::source::locate;
+use crate::finding::{Anomaly, Validity};
+use crate::history::{Operation, OperationId};
+use crate::linearizability::facts::{CitedOperation, Locator};
+use crate::linearizability::{
+    Contradiction, Decision, KeyContext, KeyHistory, KeyReport, KeyVerdict, OperationSummary,
+    check_each, explanation, merge, order_of, totals,
+};
+use crate::model::{Model, RegisterStep};
+
+/// The budget for testing one possible cause of a violation.
+pub(super) const HYPOTHESIS_BUDGET: Budget = Budget {
+    states_max: 20_000,
+    bytes_max: 32 << 20,
+    wall_max: None,
+};
+/// The number of operations on a key above which only the cheapest hypotheses are tested.
+pub(super) const LONG_HISTORY: usize = 50_000;
+
+/// One key while it is being checked.
+struct KeyCase<'o, M: FileModel> {
+    record: &'o ObjectRecord<'o, M>,
+    key: &'o str,
+    packed: &'o PackedOperations<M::Op, M::Ret>,
+    by: OrderBy,
+}
+
+impl<M: FileModel> KeyCase<'_, M> {
+    /// Decodes the key's operations, preceded by those that set up its value in `initial`.
+    fn operations(&self, initial: &Initial, by: OrderBy) -> Ops<M> {
+        self.packed.operations(by, setup::<M>(initial, self.key))
+    }
+
+    /// Returns the number of operations that set up the key's initial value.
+    fn setup_len(&self) -> usize {
+        setup::<M>(&self.record.file.initial, self.key).len()
+    }
+
+    fn history(&self, loose: Option<OrderBy>) -> KeyHistory<M::Op, M::Ret> {
+        let initial = &self.record.file.initial;
+        KeyHistory {
+            key: (self.record.file.format_key)(self.key),
+            operations: self.operations(initial, self.by),
+            loose: loose.map(|by| self.record.by_client(self.operations(initial, by))),
+        }
+    }
+
+    /// Builds the key's report. For a violation, also returns an initial value that explains it.
+    fn report(&self, verdict: &KeyVerdict) -> (KeyReport, Option<Value>) {
+        let (file, model) = (self.record.file, &self.record.model);
+        let setup_len = self.setup_len();
+        // A valid key is not decoded again.
+        let spans = LazyCell::new(|| self.packed.spans(self.by, setup_len));
+        let operations = LazyCell::new(|| self.operations(&file.initial, self.by));
+        let (failed, initial) = match &verdict.decision {
+            Decision::Invalid(contradiction) => (
+                self.explaining_failures(&operations, contradiction),
+                self.explaining_initial(&operations),
+            ),
+            Decision::Valid { .. } | Decision::Unknown(_) => (Vec::new(), None),
+        };
+        let location = |summary: &OperationSummary| {
+            let mut span = spans[summary.operation.0];
+            // Omit a completion that the search ignored.
+            span.end = summary.returned.and(span.end);
+            file.source.location(&span)
+        };
+        let moment = |time| {
+            let index = operations
+                .iter()
+                .position(|op| op.returned() == Some(time))?;
+            file.source.moment(&spans[index])
+        };
+        let is_read = |id: OperationId| {
+            let operation = &operations[id.0];
+            let step = model.as_register(operation.op(), operation.outcome().ok());
+            matches!(step, Some(RegisterStep::Read(_)))
+        };
+        let mut report = verdict.report(&KeyContext {
+            locator: Locator {
+                names: file.names(),
+                locate: &location,
+            },
+            moment: &moment,
+            is_read: &is_read,
+            failed: &failed,
+            is_only_key: self.record.keys.len() == 1,
+        });
+        report.operations = report.operations.saturating_sub(setup_len);
+        if let Some(anomaly) = &mut report.anomaly {
+            locate(anomaly, &spans);
+        }
+        (report, initial)
+    }
+
+    /// Returns the failed operations that would resolve `contradiction` if they had taken effect.
+    fn explaining_failures(
+        &self,
+        all: &Ops<M>,
+        contradiction: &Contradiction,
+    ) -> Vec<CitedOperation> {
+        let is_involved = |operation: &&Operation<_, _>| {
+            let mut minimal = contradiction.minimal.iter();
+            minimal.any(|summary| summary.operation == operation.id())
+        };
+        let involved: Ops<M> = all.iter().filter(is_involved).cloned().collect();
+        let history = if all.len() <= LONG_HISTORY {
+            &all[..]
+        } else {
+            &[]
+        };
+        let timing = (self.by, setup_duration(self.setup_len()));
+        let ObjectRecord {
+            failed,
+            model,
+            file,
+            ..
+        } = self.record;
+        let found = failed.witnesses(
+            model,
+            self.key,
+            &involved,
+            history,
+            timing,
+            &HYPOTHESIS_BUDGET,
+        );
+        let cited = found.iter().map(|(operation, span)| {
+            let description = model.describe_invocation(operation.op());
+            let location = file.source.location(span);
+            CitedOperation::new(file.names(), operation.process(), description, location)
+        });
+        cited.collect()
+    }
+
+    /// Returns an initial value that makes the key linearizable, unless the user specified one.
+    fn explaining_initial(&self, operations: &Ops<M>) -> Option<Value> {
+        let initial = &self.record.file.initial;
+        if !initial.is_unspecified() {
+            return None;
+        }
+        let attempts = if operations.len() > LONG_HISTORY {
+            1
+        } else {
+            usize::MAX
+        };
+        // Allow only enough states for an order that needs little backtracking.
+        let mut budget = HYPOTHESIS_BUDGET;
+        budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
+        let mut candidates = M::candidates(operations).into_iter().take(attempts);
+        candidates.find(|value| {
+            let operations = self.operations(&initial.with(value.clone()), self.by);
+            order_of(&self.record.model, &operations, &budget).is_some()
+        })
+    }
+}
+
+/// Checks every key for linearizability with events in the order `by`, confirming violations in the
+/// order `loose` if there is one. Adds the anomalies in `duplicates` to the result.
+pub(super) fn check_keys<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    duplicates: Vec<Anomaly>,
+    (by, loose): (OrderBy, Option<OrderBy>),
+    budget: &Budget,
+) -> (CheckResult, ObjectTotals) {
+    let case = |index: usize| KeyCase {
+        record,
+        key: &record.keys[index].0,
+        packed: &record.keys[index].1,
+        by,
+    };
+    let initials = Mutex::new(BTreeMap::new());
+    let reports = check_each(
+        &record.model,
+        record.keys.len(),
+        budget,
+        |index| case(index).history(loose),
+        |index, verdict| {
+            let (report, initial) = case(index).report(&verdict);
+            if let Some(initial) = initial {
+                let mut initials = initials.lock().expect("inserting does not panic");
+                initials.insert(case(index).key.to_owned(), initial);
+            }
+            report
+        },
+    );
+    let initials = initials.into_inner().expect("inserting does not panic");
+    let totals = totals(&reports);
+    let facts = ObjectTotals {
+        initial_hint: (!initials.is_empty())
+            .then(|| record.initial_hint(initials, totals.keys_invalid)),
+        duplicate_reads: duplicates.len(),
+        totals,
+    };
+    let mut explanation = explanation(&reports);
+    let mut finding = merge(reports, &facts);
+    if !duplicates.is_empty() {
+        let mut text = String::new();
+        for anomaly in &duplicates {
+            let _ = writeln!(text, "{}", anomaly.details);
+        }
+        text.extend(explanation.map(|rest| format!("\n{rest}")));
+        explanation = Some(text);
+        finding.validity = Validity::Invalid;
+        finding.anomalies.splice(0..0, duplicates);
+    }
+    let result = CheckResult {
+        events: record.file.source.events(),
+        finding,
+        explanation,
+    };
+    (result, facts)
+}

@@ -1,0 +1,135 @@
+//! Finds operations that were recorded as failed, but would explain a violation if they took
+//! effect.
+//!
+//! A client that reports a timeout as a failure can record a failed write whose value is later
+//! read. Naming that write points the user to the bug in the client.
+
+use super::packed::{Invocation, OrderBy, PackedOperations};
+use crate::budget::Budget;
+use crate::check::models::FileModel;
+use crate::check::source::{SourcePosition, SourceSpan};
+use crate::history::{Operation, OperationId};
+use crate::indirect::{IndirectMap, SortIndirectly};
+use crate::linearizability::order_of;
+use crate::model::{Model, WithNames};
+
+/// The maximum number of failed operations to keep.
+const KEPT_MAX: usize = 100_000;
+/// The maximum number of failed operations to report for one violation.
+const REPORTED_MAX: usize = 2;
+/// The maximum number of failed operations to test against a key's whole history. The latest ones
+/// are tested.
+const TRIED_MAX: usize = 16;
+
+/// The failed operations that could have changed the state, by key.
+pub(super) struct FailedOperations<M: Model> {
+    keys: IndirectMap<String, KeyFailures<M>>,
+    count: usize,
+}
+
+struct KeyFailures<M: Model> {
+    operations: PackedOperations<M::Op, M::Ret>,
+    spans: Vec<SourceSpan>,
+}
+
+/// A failed operation that would explain a violation, and its position in the file.
+type FailureWitness<M> = (Operation<<M as Model>::Op, <M as Model>::Ret>, SourceSpan);
+
+impl<M: Model> Default for FailedOperations<M> {
+    fn default() -> Self {
+        FailedOperations {
+            keys: IndirectMap::new(),
+            count: 0,
+        }
+    }
+}
+
+impl<M: FileModel> FailedOperations<M> {
+    /// Stores an operation on `key` that failed at the position `end`.
+    pub(super) fn push(
+        &mut self,
+        key: String,
+        invocation: &Invocation<M::Op>,
+        end: SourcePosition,
+    ) {
+        if self.count == KEPT_MAX {
+            return;
+        }
+        self.count += 1;
+        let key = self.keys.slot(key).get_or_insert_with(|| KeyFailures {
+            operations: PackedOperations::default(),
+            spans: Vec::new(),
+        });
+        key.operations.push(invocation, None);
+        key.spans.push(invocation.span(end));
+    }
+
+    /// Returns the failed operations that resolve `contradiction`. If there are none, returns a
+    /// single one that makes `history` valid up to the end of the contradiction.
+    ///
+    /// The second step is needed because a failed operation may depend on one outside the
+    /// contradiction, as a compare-and-set depends on a write. Times in both slices are `delay`
+    /// later than in the file.
+    pub(super) fn witnesses(
+        &self,
+        model: &WithNames<'_, M>,
+        key: &str,
+        contradiction: &[Operation<M::Op, M::Ret>],
+        history: &[Operation<M::Op, M::Ret>],
+        (by, delay): (OrderBy, u64),
+        budget: &Budget,
+    ) -> Vec<FailureWitness<M>> {
+        let Some(failed) = self.keys.get(key) else {
+            return Vec::new();
+        };
+        let end = contradiction.iter().filter_map(Operation::returned).max();
+        let mut failures = failed.operations.delayed(by, delay);
+        failures.retain(|one| Some(one.invoked()) <= end);
+        let needed = failed.required(&failures, model, contradiction, budget);
+        if !needed.is_empty() {
+            return needed;
+        }
+        let history = &history[..history.partition_point(|one| Some(one.invoked()) <= end)];
+        failures.retain(|one| Some(one.invoked()) <= history.last().map(Operation::invoked));
+        failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
+        failures.truncate(TRIED_MAX);
+        // Each failed operation is optional, so if all together do not explain it, none does alone.
+        let needed = failed.required(&failures, model, history, budget);
+        if needed.len() < 2 {
+            return needed;
+        }
+        let alone = |one| failed.required(one, model, history, budget).pop();
+        Vec::from_iter(failures.chunks(1).find_map(alone))
+    }
+}
+
+impl<M: FileModel> KeyFailures<M> {
+    /// Searches for a valid order of `contradiction` with `failures` added as indeterminate
+    /// operations, and returns the failures that the order uses.
+    fn required(
+        &self,
+        failures: &[Operation<M::Op, M::Ret>],
+        model: &WithNames<'_, M>,
+        contradiction: &[Operation<M::Op, M::Ret>],
+        budget: &Budget,
+    ) -> Vec<FailureWitness<M>> {
+        if failures.is_empty() {
+            return Vec::new();
+        }
+        // The id of a failure is the number of its invocation in the file.
+        let mut all: Vec<_> = contradiction.iter().map(|one| (one, None)).collect();
+        all.extend(failures.iter().map(|one| (one, Some(one.id().0 as u64))));
+        all.sort_indirectly(|(one, _)| one.invoked());
+        let mut operations: Vec<_> = all.iter().map(|(one, _)| (*one).clone()).collect();
+        for (rank, operation) in operations.iter_mut().enumerate() {
+            operation.renumber(OperationId(rank));
+        }
+        let order = order_of(model, &operations, budget).unwrap_or_default();
+        let witnesses = order.into_iter().filter_map(|id| {
+            let began = all[id.0].1?;
+            let span = *self.spans.iter().find(|span| span.begin.event == began)?;
+            Some((operations[id.0].clone(), span))
+        });
+        witnesses.take(REPORTED_MAX).collect()
+    }
+}

@@ -1,0 +1,200 @@
+//! Checks objects for sequential consistency, which orders operations only within each client.
+//!
+//! Linearizability implies sequential consistency and is faster to check, so it is checked first.
+//! Any other history needs a search over all keys together, because sequential consistency is not
+//! compositional. Each key is searched alone before that, since a violation on a single key is
+//! easier to understand.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::case::{HYPOTHESIS_BUDGET, LONG_HISTORY};
+use super::packed::OrderBy;
+use super::record::{KeyOperations, ObjectRecord, setup};
+use crate::budget::Budget;
+use crate::check::CheckResult;
+use crate::check::facts::{InitialHint, Nonsequential, ObjectTotals, Sequential};
+use crate::check::initial::Initial;
+use crate::check::models::FileModel;
+use crate::check::source::SourceSpan;
+use crate::finding::{Anomaly, Finding, Validity};
+use crate::history::{Operation, OperationId, Process};
+use crate::indirect::SortIndirectly;
+use crate::linearizability::facts::CitedOperation;
+use crate::model::Model;
+use crate::sequential::{Decision, ObjectOperation, decide};
+
+/// The search of a single key gets 1/`KEY_SHARES` of the state budget. The search of all keys gets
+/// the full budget in addition.
+const KEY_SHARES: u64 = 16;
+/// The maximum number of blocked operations that an anomaly describes.
+const BLOCKED_MAX: usize = 8;
+
+/// An operation with the index of its key and its position in the file.
+struct KeyedOperation<M: Model> {
+    operation: Operation<M::Op, M::Ret>,
+    key: u32,
+    span: SourceSpan,
+}
+
+/// Checks `record` for sequential consistency, given the result of its linearizability check.
+pub(super) fn check<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    linearizability: &ObjectTotals,
+    budget: &Budget,
+) -> CheckResult {
+    let totals = &linearizability.totals;
+    let (validity, facts, anomaly) = if totals.validity == Validity::Valid {
+        (
+            Validity::Valid,
+            Sequential::Linearizable(totals.clone()),
+            None,
+        )
+    } else {
+        search_keys(record, linearizability, budget)
+    };
+    let mut finding = Finding::new("sequential consistency", validity, &facts);
+    finding.property = Some("sequential consistency".to_owned());
+    finding.counts.operations = Some(totals.operations as u64);
+    finding.anomalies.extend(anomaly);
+    finding.statistics = BTreeMap::from([
+        ("operations".into(), json!(totals.operations)),
+        ("keys".into(), json!(totals.keys)),
+        ("level".into(), json!("sequential")),
+    ]);
+    CheckResult {
+        events: record.file.source.events(),
+        finding,
+        explanation: None,
+    }
+}
+
+/// Searches each key alone, and then all keys together unless one of them is invalid.
+fn search_keys<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    linearizability: &ObjectTotals,
+    budget: &Budget,
+) -> (Validity, Sequential, Option<Anomaly>) {
+    let keys = &record.keys[..];
+    let mut share = *budget;
+    share.states_max /= KEY_SHARES;
+    let search = |keys, budget| search(record, keys, &record.file.initial, budget);
+    let single = keys.iter().filter(|_| keys.len() > 1);
+    let mut single = single.map(|key| (Some(&key.0), search(std::slice::from_ref(key), &share)));
+    let invalid = single.find(|(_, (decision, _))| matches!(decision, Decision::Invalid { .. }));
+    let (key, (decision, searched)) = invalid.unwrap_or_else(|| (None, search(keys, budget)));
+    let operations = linearizability.totals.operations;
+    match decision {
+        Decision::Valid { .. } => (Validity::Valid, Sequential::Consistent { operations }, None),
+        Decision::Unknown => (
+            Validity::Unknown,
+            Sequential::BudgetExhausted { operations },
+            None,
+        ),
+        Decision::Invalid { prefix } => {
+            let key = key.and_then(|key| (record.file.format_key)(key));
+            let anomaly = anomaly(record, &searched, &prefix).with_key(key.clone());
+            // Initial values that make every key linearizable also fix this violation.
+            let hint = linearizability.initial_hint.clone();
+            let hint = hint.filter(|hint| hint.keys_explained == hint.keys_invalid);
+            let facts = Sequential::Inconsistent {
+                key,
+                operations: searched.len(),
+                initial_hint: hint.or_else(|| explaining_initial(record)),
+            };
+            (Validity::Invalid, facts, Some(anomaly))
+        }
+    }
+}
+
+/// Looks for an initial value that makes a history with a single key sequentially consistent.
+fn explaining_initial<M: FileModel>(record: &ObjectRecord<'_, M>) -> Option<InitialHint> {
+    let keys @ [(key, packed)] = &record.keys[..] else {
+        return None;
+    };
+    let operations = packed.operations(OrderBy::Position, Vec::new());
+    if !record.file.initial.is_unspecified() || operations.len() > LONG_HISTORY {
+        return None;
+    }
+    let value = M::candidates(&operations).into_iter().find(|value| {
+        let initial = record.file.initial.with(value.clone());
+        let (decision, _) = search(record, keys, &initial, &HYPOTHESIS_BUDGET);
+        matches!(decision, Decision::Valid { .. })
+    })?;
+    Some(record.initial_hint(BTreeMap::from([(key.clone(), value)]), 1))
+}
+
+/// Searches for a sequentially consistent order of the operations on `keys`, starting from
+/// `initial`. Also returns those operations, in file order.
+fn search<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    keys: &[KeyOperations<M>],
+    initial: &Initial,
+    budget: &Budget,
+) -> (Decision, Vec<KeyedOperation<M>>) {
+    let model = &record.model;
+    let (mut all, mut states) = (Vec::new(), Vec::with_capacity(keys.len()));
+    for (index, (key, packed)) in (0..).zip(keys) {
+        let setup = setup::<M>(initial, key);
+        states.push(setup.iter().fold(model.init(), |state, (op, ret)| {
+            model.step(&state, op, Some(ret)).unwrap_or(state)
+        }));
+        let operations = packed.operations(OrderBy::Position, Vec::new());
+        let operations = record.by_client(operations).into_iter();
+        let spans = packed.spans(OrderBy::Position, 0);
+        all.extend(
+            operations
+                .zip(spans)
+                .map(|(operation, span)| KeyedOperation {
+                    operation,
+                    key: index,
+                    span,
+                }),
+        );
+    }
+    all.sort_indirectly(|keyed| keyed.span.begin.event);
+    for (index, keyed) in all.iter_mut().enumerate() {
+        keyed.operation.renumber(OperationId(index));
+    }
+    let operations = all.iter().map(|keyed| ObjectOperation {
+        object: keyed.key,
+        operation: &keyed.operation,
+    });
+    let operations: Vec<_> = operations.collect();
+    (decide(model, &operations, states, budget), all)
+}
+
+/// Builds the anomaly from each client's first completed operation that is not in `prefix`, the
+/// longest valid order of `operations`.
+fn anomaly<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    operations: &[KeyedOperation<M>],
+    prefix: &[OperationId],
+) -> Anomaly {
+    let mut is_ordered = vec![false; operations.len()];
+    prefix.iter().for_each(|id| is_ordered[id.0] = true);
+    let mut blocked: BTreeMap<Process, &KeyedOperation<M>> = BTreeMap::new();
+    for (keyed, is_ordered) in operations.iter().zip(is_ordered) {
+        if keyed.operation.outcome().ok().is_some() && !is_ordered {
+            blocked.entry(keyed.operation.process()).or_insert(keyed);
+        }
+    }
+    let cited = blocked.iter().take(BLOCKED_MAX).map(|(process, keyed)| {
+        let operation = &keyed.operation;
+        let description = record
+            .model
+            .describe(operation.op(), operation.outcome().ok());
+        let location = record.file.source.location(&keyed.span);
+        CitedOperation::new(record.file.names(), *process, description, location)
+    });
+    let facts = Nonsequential {
+        ordered: prefix.len(),
+        blocked: cited.collect(),
+        blocked_clients: blocked.len(),
+    };
+    let mut anomaly = Anomaly::new("nonsequential", &facts);
+    let invocations = blocked.values().map(|keyed| keyed.span.begin);
+    (anomaly.events, anomaly.lines) = invocations.map(|at| (at.index, at.line)).unzip();
+    anomaly
+}
