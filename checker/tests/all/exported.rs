@@ -1,18 +1,18 @@
-//! What is exported and read again is judged the same, of every model and with values of all kinds,
-//! in the same words; and it says what Jepsen's checkers know.
+//! Tests that an EDN export has the same finding as the original history, for every model and for
+//! values of every type.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
+use ordeal_checker::check::{CheckOptions, ModelName, check_file};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::format::{EdnLines, Reading};
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::{ModelName, Question, judge_file};
-use ordeal_checker::verdict::Validity;
 use serde_json::{Value, json};
 
 use crate::support::{Random, seeds};
 
-/// What each model is asked.
+/// Returns the functions that `model` supports.
 fn operations(model: ModelName) -> &'static [&'static str] {
     match model {
         ModelName::Register => &["read", "write", "cas"],
@@ -29,7 +29,7 @@ fn operations(model: ModelName) -> &'static [&'static str] {
         | ModelName::OwnerAwareMutex
         | ModelName::ReentrantLock
         | ModelName::FencedLock => &["acquire", "release"],
-        // Transactions, also as some call them.
+        // Transactions may also use the functions `read` and `write`.
         _ => &["txn", "read", "write"],
     }
 }
@@ -38,7 +38,7 @@ fn has_steps(model: ModelName) -> bool {
     operations(model)[0] == "txn"
 }
 
-/// One that does one thing at a time, in the words of files.
+/// A sequential implementation of `model` that works on JSON values.
 struct Object {
     model: ModelName,
     random: Random,
@@ -47,18 +47,18 @@ struct Object {
 
 #[derive(Clone, Default)]
 struct State {
-    /// What is in it, or the one value of a register.
+    /// The elements of a collection, or the single value of a register.
     held: Vec<Value>,
-    /// The lists and registers of transactions.
+    /// The lists or registers of transactions, by key.
     named: BTreeMap<String, Value>,
     text: String,
     count: i64,
-    /// How often something was done by half.
+    /// The number of operations whose effect was discarded. The bank loses one unit for each.
     lost: i64,
 }
 
 impl Object {
-    /// Another one each time, but for empty lists.
+    /// Returns a value of a random type. It is unique to `number`, unless it is an empty list.
     fn value(&mut self, number: u64) -> Value {
         match self.random.below(if has_steps(self.model) { 6 } else { 7 }) {
             0 => json!(number),
@@ -71,7 +71,7 @@ impl Object {
         }
     }
 
-    /// Steps by their names, or by those that others give them.
+    /// Returns random steps, using either the short or the long function names.
     fn steps(&mut self, number: u64) -> Value {
         let names = [["r", "w"], ["read", "write"]];
         let [read, write] = names[usize::from(self.random.chance(2))];
@@ -91,7 +91,7 @@ impl Object {
         steps.collect()
     }
 
-    fn ask(&mut self, f: &str, number: u64) -> Value {
+    fn argument(&mut self, f: &str, number: u64) -> Value {
         match (f, self.model) {
             _ if has_steps(self.model) => self.steps(number),
             ("read", ModelName::VersionedRegister) => json!([null, null]),
@@ -107,36 +107,36 @@ impl Object {
         }
     }
 
-    fn answer(&mut self, f: &str, asked: &Value) -> Value {
+    fn result(&mut self, f: &str, argument: &Value) -> Value {
         let pushes = ["add", "enqueue", "push"].contains(&f) && self.model != ModelName::Counter;
         match (f, self.model) {
             _ if has_steps(self.model) => {
-                let steps = asked.as_array().unwrap().iter();
+                let steps = argument.as_array().unwrap().iter();
                 return steps.map(|step| self.step(step)).collect();
             }
             ("write", ModelName::VersionedRegister) => {
                 (self.state.count, self.state.held) =
-                    (self.state.count + 1, vec![asked[1].clone()]);
-                return json!([self.state.count, asked[1]]);
+                    (self.state.count + 1, vec![argument[1].clone()]);
+                return json!([self.state.count, argument[1]]);
             }
             ("read", ModelName::VersionedRegister) => {
                 return json!([self.state.count, self.state.held.last()]);
             }
-            ("write", _) => self.state.held = vec![asked.clone()],
+            ("write", _) => self.state.held = vec![argument.clone()],
             ("cas", _) => {
-                let swaps = self.state.held.last().unwrap_or(&Value::Null) == &asked[0];
+                let swaps = self.state.held.last().unwrap_or(&Value::Null) == &argument[0];
                 if swaps {
-                    self.state.held = vec![asked[1].clone()];
+                    self.state.held = vec![argument[1].clone()];
                 }
                 return json!(swaps);
             }
-            _ if pushes => self.state.held.push(asked.clone()),
-            ("remove", _) => self.state.held.retain(|one| one != asked),
-            ("contains", _) => return json!(self.state.held.contains(asked)),
-            ("add", _) => self.state.count += asked.as_i64().unwrap(),
+            _ if pushes => self.state.held.push(argument.clone()),
+            ("remove", _) => self.state.held.retain(|one| one != argument),
+            ("contains", _) => return json!(self.state.held.contains(argument)),
+            ("add", _) => self.state.count += argument.as_i64().unwrap(),
             ("transfer" | "acquire" | "generate", _) => self.state.count += 1,
-            ("put", _) => self.state.text = asked.as_str().unwrap().to_owned(),
-            ("append", _) => self.state.text += asked.as_str().unwrap(),
+            ("put", _) => self.state.text = argument.as_str().unwrap().to_owned(),
+            ("append", _) => self.state.text += argument.as_str().unwrap(),
             ("get", _) => return json!(self.state.text),
             ("pop", _) => return json!(self.state.held.pop()),
             ("dequeue", _) if self.state.held.is_empty() => return Value::Null,
@@ -153,12 +153,12 @@ impl Object {
         }
         match (f, self.model) {
             ("acquire", ModelName::FencedLock) | ("generate", _) => json!(self.state.count),
-            _ if self.random.chance(2) => asked.clone(),
+            _ if self.random.chance(2) => argument.clone(),
             _ => Value::Null,
         }
     }
 
-    /// What one step of a transaction did.
+    /// Applies one step of a transaction, and returns it with its result.
     fn step(&mut self, step: &Value) -> Value {
         let (f, name, new) = (&step[0], step[1].to_string(), &step[2]);
         let held = self.state.named.entry(name).or_default();
@@ -174,7 +174,8 @@ impl Object {
     }
 }
 
-/// Clients one after the other, some with names, and now and then something is lost: a file.
+/// Generates a sequential history as JSON Lines. Some clients have names, and some operations have
+/// no effect.
 fn history(model: ModelName, seed: u64) -> String {
     let mut object = Object {
         model,
@@ -182,38 +183,38 @@ fn history(model: ModelName, seed: u64) -> String {
         state: State::default(),
     };
     let mut clients = [json!("reader"), json!(3), json!("a \"b\""), json!(4)];
-    let (mut events, care) = (Vec::new(), 5 + object.random.below(20));
+    let (mut events, loss_interval) = (Vec::new(), 5 + object.random.below(20));
     for number in 1..12 {
         let all = operations(model);
-        // What is taken was given, and who has a lock gives it back.
+        // Each client acquires and then releases a lock, so lock operations are not random.
         let is_lock = all[0] == "acquire";
-        let place = if is_lock {
+        let index = if is_lock {
             number - 1
         } else {
             object.random.below(all.len() as u64)
         };
-        let f = all[usize::try_from(place).unwrap() % all.len()];
+        let f = all[usize::try_from(index).unwrap() % all.len()];
         let client = if is_lock {
             (number - 1) / 2 % 4
         } else {
             object.random.below(4)
         };
         let client = &mut clients[usize::try_from(client).unwrap()];
-        let asked = object.ask(f, number);
-        let mut note = |kind: &str, value: Value| {
+        let argument = object.argument(f, number);
+        let mut record = |kind: &str, value: Value| {
             let index = events.len();
             let event = json!({"index": index, "time": 1_000 * index, "process": client,
                                "type": kind, "f": f, "value": value});
             events.push(event.to_string() + "\n");
         };
-        note("invoke", asked.clone());
-        let (before, answer) = (object.state.clone(), object.answer(f, &asked));
-        if !object.random.chance(care) {
-            note("ok", answer);
+        record("invoke", argument.clone());
+        let (before, result) = (object.state.clone(), object.result(f, &argument));
+        if !object.random.chance(loss_interval) {
+            record("ok", result);
             continue;
         }
         let end = ["fail", "info", "ok"][usize::try_from(object.random.below(3)).unwrap()];
-        note(end, if end == "ok" { answer } else { Value::Null });
+        record(end, if end == "ok" { result } else { Value::Null });
         object.state = before;
         object.state.lost += 1;
         if let Some(retired) = client.as_u64().filter(|_| end == "info") {
@@ -223,7 +224,7 @@ fn history(model: ModelName, seed: u64) -> String {
     events.concat()
 }
 
-/// As `ordeal export` writes it.
+/// Converts a history to EDN, as `ordeal export` does.
 fn exported(text: &str) -> String {
     let input = Cursor::new(text.to_owned());
     let mut reading = Reading::open(input, None).unwrap().unwrap();
@@ -234,23 +235,31 @@ fn exported(text: &str) -> String {
 }
 
 #[test]
-fn what_is_exported_is_judged_the_same_in_the_same_words() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("history");
+fn export_preserves_the_finding() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("history");
     for (name, model) in ModelName::ALL {
         let (mut valid, mut invalid) = (0, 0);
         for seed in seeds(0..500) {
             let text = history(*model, seed);
             let again = exported(&text);
             assert_eq!(exported(&again), again, "{name}, seed {seed}");
-            assert!(!again.contains("[[\""), "steps have keywords: {again}");
+            assert!(
+                !again.contains("[[\""),
+                "step functions must be keywords: {again}"
+            );
             for model in [Some(*model), None] {
-                let mut question = Question::default();
-                question.model = model;
+                let mut options = CheckOptions::default();
+                options.model = model;
                 let [before, after] = [&text, &again].map(|text| {
                     std::fs::write(&path, text).unwrap();
-                    let answer = judge_file(&path, &question).map_err(|error| error.to_string());
-                    answer.map(|one| (one.model, one.finding, one.explanation, one.notes))
+                    let result = check_file(&path, &options).map_err(|error| error.to_string());
+                    result.map(|mut one| {
+                        // An export normalizes function names and repeats arguments in completions.
+                        let anomalies = one.finding.anomalies.iter_mut();
+                        anomalies.for_each(|anomaly| anomaly.operations.clear());
+                        (one.model, one.finding, one.explanation, one.notes)
+                    })
                 });
                 assert_eq!(after, before, "{name}, seed {seed}:\n{text}{again}");
                 let validity = after.map(|(_, finding, ..)| finding.validity);
@@ -267,10 +276,10 @@ fn what_is_exported_is_judged_the_same_in_the_same_words() {
 }
 
 #[test]
-fn answers_alone_are_judged_the_same_once_they_are_exported() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("history");
-    // Of one client they are in order, and of nobody in particular they are not.
+fn export_preserves_completions_without_invocations() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("history");
+    // The completions of one client are ordered, but anonymous completions are not.
     for (client, validity) in [
         ("", Validity::Valid),
         (":process 1, ", Validity::Invalid),
@@ -280,9 +289,9 @@ fn answers_alone_are_judged_the_same_once_they_are_exported() {
         let text = event("[:r :x []]") + &event("[:r :x [7]]") + &event("[:append :x 7]");
         let [before, after] = [text.clone(), exported(&text)].map(|text| {
             std::fs::write(&path, &text).unwrap();
-            let answer = judge_file(&path, &Question::default());
-            let answer = answer.unwrap_or_else(|error| panic!("{error}: {text}"));
-            (answer.finding, answer.notes)
+            let result = check_file(&path, &CheckOptions::default());
+            let result = result.unwrap_or_else(|error| panic!("{error}: {text}"));
+            (result.finding, result.notes)
         });
         assert_eq!(before.0.validity, validity, "{text}");
         assert_eq!(after, before, "{text}");

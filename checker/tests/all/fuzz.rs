@@ -1,6 +1,7 @@
-//! No bytes make a parser panic, and an error names its line.
+//! Fuzzes the parsers: no input may cause a panic, and every error must have a valid line number.
 //!
-//! `PROPTEST_CASES=100000 cargo test --release -p ordeal-checker --test all fuzz` is a campaign.
+//! For a longer run, use `PROPTEST_CASES=100000 cargo test --release -p ordeal-checker --test all
+//! fuzz`.
 
 use std::collections::BTreeMap;
 use std::io::{BufReader, Cursor, Write};
@@ -9,9 +10,9 @@ use std::sync::OnceLock;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName, check_file};
 use ordeal_checker::format::{EdnLines, Format, Reading, events};
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::{Initial, Level, ModelName, Question, judge_file};
 use proptest::prelude::*;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::{Value, json};
@@ -28,8 +29,8 @@ const SAMPLES: [&str; 4] = [
     "INFO  jepsen.util - 1\t:invoke\t:cas\t[1 2]\nINFO  jepsen.util - 1   :fail   :cas    [1 2]\n",
 ];
 
-/// The same kinds of files as they are kept: other ages of a log, UTF-16, packed.
-fn kept() -> Vec<Vec<u8>> {
+/// Returns more sample files: other log layouts, and the samples in UTF-16, gzip and zstd.
+fn sample_variants() -> Vec<Vec<u8>> {
     let texts = [
         ":nemesis\t:info\t:start\tnil\n3\t:invoke\t:cas\t[1 2]\n3\t:fail\t:cas\t[1 2]\t:lost\n",
         "2024-08-10 07:24:27,635{GMT}\tINFO\t[jepsen worker 3] jepsen.util: 3\t:ok\t:read\t9\n",
@@ -38,15 +39,15 @@ fn kept() -> Vec<Vec<u8>> {
     ];
     let plain = texts.map(|text| text.as_bytes().to_vec());
     let wide = SAMPLES.map(|text| utf16(text, true));
-    let packed = SAMPLES.map(|text| packed(text.as_bytes()));
+    let gzip = SAMPLES.map(|text| gzip(text.as_bytes()));
     let frames = SAMPLES.map(|text| compress_to_vec(text.as_bytes(), CompressionLevel::Fastest));
-    [plain, wide, packed, frames].concat()
+    [plain, wide, gzip, frames].concat()
 }
 
-fn utf16(text: &str, is_big: bool) -> Vec<u8> {
+fn utf16(text: &str, is_big_endian: bool) -> Vec<u8> {
     let units = text.encode_utf16();
     let bytes = units.flat_map(|unit| {
-        if is_big {
+        if is_big_endian {
             unit.to_be_bytes()
         } else {
             unit.to_le_bytes()
@@ -55,14 +56,14 @@ fn utf16(text: &str, is_big: bool) -> Vec<u8> {
     bytes.collect()
 }
 
-fn packed(bytes: &[u8]) -> Vec<u8> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(bytes).unwrap();
-    packed.finish().unwrap()
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(bytes).unwrap();
+    gzip.finish().unwrap()
 }
 
-/// What a file of whatever kind says.
-fn opened(bytes: Vec<u8>) -> Vec<Event> {
+/// Returns the events before the first error in a file of any format and encoding.
+fn read_any(bytes: Vec<u8>) -> Vec<Event> {
     match Reading::open(Cursor::new(bytes), None) {
         Ok(Some(reading)) => reading
             .map_while(Result::ok)
@@ -72,7 +73,7 @@ fn opened(bytes: Vec<u8>) -> Vec<Event> {
     }
 }
 
-/// Any data that JSON can say.
+/// Generates arbitrary JSON values.
 fn value() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -98,7 +99,7 @@ fn read(bytes: Vec<u8>, format: Format) -> Result<Vec<Event>, usize> {
 }
 
 #[test]
-fn the_samples_are_read() {
+fn samples_are_detected_and_parsed() {
     for (sample, (_, format)) in SAMPLES.iter().zip(Format::ALL) {
         assert_eq!(Format::guess(sample), Some(format));
         let events = read(sample.as_bytes().to_vec(), format).unwrap();
@@ -107,7 +108,7 @@ fn the_samples_are_read() {
 }
 
 #[test]
-fn where_a_buffer_ends_makes_no_difference() {
+fn buffer_size_does_not_affect_parsing() {
     for (sample, (_, format)) in SAMPLES.iter().zip(Format::ALL) {
         let whole = read(sample.as_bytes().to_vec(), format);
         for capacity in 1..40 {
@@ -121,7 +122,7 @@ fn where_a_buffer_ends_makes_no_difference() {
 }
 
 #[test]
-fn comments_tags_and_equal_keys_are_read_as_edn_has_them() {
+fn parses_edn_comments_tags_and_repeated_keys() {
     let text = b"; {:process 9}\n[#jepsen.op{:process 1 :type :ok, ; so\n :f :read :value 1 \
         :time 5 :value -2.5e1}\n#_{:process 2} {:process +3N, :type :info, :time 7, \"f\" \"read\" \
         :error \\(} #_ ignored] #_ [:too] #_{}";
@@ -135,14 +136,14 @@ fn comments_tags_and_equal_keys_are_read_as_edn_has_them() {
     assert_eq!(
         read(after.to_vec(), Format::Edn),
         Err(1),
-        "it goes on after what is ignored"
+        "parsing continues after a discarded form"
     );
     assert_eq!(read(b"[{:process 1 :type}]".to_vec(), Format::Edn), Err(1));
     assert_eq!(read(b"\n[:process]".to_vec(), Format::Edn), Err(2));
 }
 
 #[test]
-fn an_error_names_its_line() {
+fn errors_have_line_numbers() {
     assert_eq!(
         read(
             b"{:process 1, :type :invoke}\n{:process 1\n :type}".to_vec(),
@@ -153,7 +154,7 @@ fn an_error_names_its_line() {
     assert_eq!(read(b"\n{\"process\":-1}".to_vec(), Format::Jsonl), Err(2));
 }
 
-/// The beginnings of the histories with known verdicts, where they are at hand.
+/// Returns the samples, and the first 4,000 bytes of each known history that is available.
 fn real_files() -> &'static [Vec<u8>] {
     static FILES: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
     FILES.get_or_init(|| {
@@ -163,18 +164,18 @@ fn real_files() -> &'static [Vec<u8>] {
             bytes.truncate(4_000);
             bytes
         });
-        samples.chain(kept()).chain(known).collect()
+        samples.chain(sample_variants()).chain(known).collect()
     })
 }
 
-/// What goes wrong with a file: a byte changes, a piece is missing, stands twice, or at its end.
+/// A corruption of a file: a changed byte, a deleted, repeated or inserted range, or a truncation.
 #[derive(Clone, Debug)]
 enum Edit {
     Byte(prop::sample::Index, u8),
     Drop(prop::sample::Index, usize),
     Double(prop::sample::Index, usize),
     Insert(prop::sample::Index, &'static str),
-    Cut(prop::sample::Index),
+    Truncate(prop::sample::Index),
 }
 
 fn edit() -> impl Strategy<Value = Edit> {
@@ -183,13 +184,13 @@ fn edit() -> impl Strategy<Value = Edit> {
         (at(), any::<u8>()).prop_map(|(at, byte)| Edit::Byte(at, byte)),
         (at(), 1..200_usize).prop_map(|(at, length)| Edit::Drop(at, length)),
         (at(), 1..200_usize).prop_map(|(at, length)| Edit::Double(at, length)),
-        (at(), prop::sample::select(WORDS)).prop_map(|(at, word)| Edit::Insert(at, word)),
-        at().prop_map(Edit::Cut),
+        (at(), prop::sample::select(TOKENS)).prop_map(|(at, token)| Edit::Insert(at, token)),
+        at().prop_map(Edit::Truncate),
     ]
 }
 
-/// What parsers stumble over.
-const WORDS: &[&str] = &[
+/// Tokens that are likely to confuse a parser.
+const TOKENS: &[&str] = &[
     "[",
     "]",
     "{",
@@ -218,24 +219,24 @@ const WORDS: &[&str] = &[
 fn edited(mut bytes: Vec<u8>, edits: &[Edit]) -> Vec<u8> {
     for edit in edits {
         let length = bytes.len();
-        let place = |at: &prop::sample::Index| if length == 0 { 0 } else { at.index(length) };
+        let offset = |at: &prop::sample::Index| if length == 0 { 0 } else { at.index(length) };
         match edit {
-            Edit::Byte(at, byte) if length > 0 => bytes[place(at)] = *byte,
+            Edit::Byte(at, byte) if length > 0 => bytes[offset(at)] = *byte,
             Edit::Byte(..) => {}
             Edit::Drop(at, count) => {
-                let from = place(at);
+                let from = offset(at);
                 bytes.drain(from..(from + count).min(length));
             }
             Edit::Double(at, count) => {
-                let from = place(at);
+                let from = offset(at);
                 let piece = bytes[from..(from + count).min(length)].to_vec();
                 bytes.splice(from..from, piece);
             }
-            Edit::Insert(at, word) => {
-                let from = place(at);
-                bytes.splice(from..from, word.bytes());
+            Edit::Insert(at, token) => {
+                let from = offset(at);
+                bytes.splice(from..from, token.bytes());
             }
-            Edit::Cut(at) => bytes.truncate(place(at)),
+            Edit::Truncate(at) => bytes.truncate(offset(at)),
         }
     }
     bytes
@@ -243,19 +244,19 @@ fn edited(mut bytes: Vec<u8>, edits: &[Edit]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+    fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         for (_, format) in Format::ALL {
             let _ = read(bytes.clone(), format);
         }
-        opened(bytes);
+        read_any(bytes);
     }
 
-    /// Whatever an event says is the same when it is read again, however the file is kept.
+    /// An exported event is read back unchanged in every encoding.
     #[test]
-    fn what_is_written_reads_back(value in value(), words in any::<String>()) {
+    fn exported_event_round_trips(value in value(), text in any::<String>()) {
         let event = json!({
             "index": 0, "process": 3, "type": "invoke", "f": "any", "time": 5, "value": value,
-            "error": {"code": "", "message": words},
+            "error": {"code": "", "message": text},
         });
         let event: Event = serde_json::from_value(event).unwrap();
         let line = EdnLines::default().line(&event) + "\n";
@@ -263,27 +264,27 @@ proptest! {
             line.clone().into_bytes(),
             utf16(&line, true),
             utf16(&line, false),
-            packed(line.as_bytes()),
+            gzip(line.as_bytes()),
             compress_to_vec(line.as_bytes(), CompressionLevel::Fastest),
         ] {
-            prop_assert_eq!(opened(bytes), [event.clone()], "{}", line);
+            prop_assert_eq!(read_any(bytes), [event.clone()], "{}", line);
         }
     }
 
     #[test]
-    fn a_first_value_is_read_as_it_is_told(value in value(), words in any::<String>()) {
-        let _ = words.parse::<Initial>();
+    fn initial_value_round_trips(value in value(), text in any::<String>()) {
+        let _ = text.parse::<Initial>();
         let initial: Initial = value.to_string().parse().unwrap();
         prop_assert_eq!(initial.to_string().parse::<Initial>(), Ok(initial));
     }
 
     #[test]
-    fn mutated_files_never_panic_and_errors_name_a_line_of_them(
+    fn mutated_file_errors_have_valid_lines(
         file in any::<prop::sample::Index>(),
         edits in proptest::collection::vec(edit(), 1..8),
     ) {
         let bytes = edited(file.get(real_files()).clone(), &edits);
-        opened(bytes.clone());
+        read_any(bytes.clone());
         let lines = bytes.iter().filter(|byte| **byte == b'\n').count() + 1;
         for (_, format) in Format::ALL {
             if let Err(line) = read(bytes.clone(), format) {
@@ -292,9 +293,9 @@ proptest! {
         }
     }
 
-    /// Whatever is left of a history: a verdict or an error.
+    /// Checking a corrupted history returns a result or an error, and never panics.
     #[test]
-    fn mutated_files_are_judged_or_refused(
+    fn checking_mutated_files_never_panics(
         file in any::<prop::sample::Index>(),
         edits in proptest::collection::vec(edit(), 1..4),
         model in prop::option::of(prop::sample::select(ModelName::ALL)),
@@ -308,14 +309,14 @@ proptest! {
             file
         };
         file.flush().unwrap();
-        let mut question = Question::default();
-        question.model = model.map(|(_, model)| model);
-        question.level = level.map(|(_, level)| level);
-        question.initial = initial.map_or_else(Initial::default, |value| {
+        let mut options = CheckOptions::default();
+        options.model = model.map(|(_, model)| model);
+        options.level = level.map(|(_, level)| level);
+        options.initial = initial.map_or_else(Initial::default, |value| {
             value.to_string().parse().unwrap()
         });
-        question.budget = Budget::states(10_000);
-        if let Err(error) = judge_file(file.path(), &question) {
+        options.budget = Budget::states(10_000);
+        if let Err(error) = check_file(file.path(), &options) {
             prop_assert!(!error.to_string().is_empty());
         }
     }

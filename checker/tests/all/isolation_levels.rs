@@ -1,67 +1,67 @@
-//! Random small histories of transactions against an exhaustive search for an execution, at every
-//! isolation level.
+//! Compares the transaction checker with an exhaustive search, on small random histories and at
+//! every isolation level.
 
 use std::collections::BTreeMap;
 
-use crate::support::levels::{keeps, keeps_from};
-use crate::support::serial::{Transactions, asked};
+use crate::support::levels::{satisfies, satisfies_from};
+use crate::support::serial::{Transactions, invocation_of};
 use crate::support::{Random, seeds};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{self, CheckOptions, Checker, ModelName};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, HistoryBuilder, Outcome, Process, Reason, Time};
-use ordeal_checker::judge::{self, Judge, ModelName, Question};
-use ordeal_checker::transaction::{Elements, Kind, Level, Name, Step, isolation};
-use ordeal_checker::verdict::Validity;
+use ordeal_checker::transaction::{Elements, Kind, Level, Name, Step, analyze};
 use serde_json::{Value, json};
 
 type State = BTreeMap<Name, Vec<i64>>;
 
-/// Some transactions, with what they read in a database that keeps as much as `care` says: all of
-/// one state, the last one or an old one; each read of a state of its own, or of what somebody has
-/// half done; or anything.
+/// A simulated database whose isolation depends on `laxity`.
 struct Database {
     kind: Kind,
     random: Random,
     states: Vec<State>,
-    /// What was there while transactions wrote, also those that failed.
-    half_done: Vec<State>,
+    /// The intermediate states of all transactions, including failed ones.
+    intermediate: Vec<State>,
     value: i64,
-    /// What was in a list at first is appended again.
-    is_again: bool,
-    care: u64,
+    /// Whether the initial element of a list has been appended again.
+    has_repeated_initial: bool,
+    /// The source of reads. 0: the latest state. 1: a recent snapshot. 2: a recent state for each
+    /// read. 3: also intermediate states. 4: also random values.
+    laxity: u64,
 }
 
 impl Database {
     fn new(kind: Kind, seed: u64) -> Self {
         let mut random = Random(seed);
-        let mut first = State::new();
+        let mut initial_state = State::new();
         if random.chance(3) {
-            first.insert(Name::Number(0), vec![-1]);
+            initial_state.insert(Name::Number(0), vec![-1]);
         }
-        let care = random.below(5);
+        let laxity = random.below(5);
         Database {
             kind,
             random,
-            states: vec![first],
-            half_done: Vec::new(),
+            states: vec![initial_state],
+            intermediate: Vec::new(),
             value: 0,
-            is_again: false,
-            care,
+            has_repeated_initial: false,
+            laxity,
         }
     }
 
-    /// Any state but those that are too old.
+    /// Returns one of the three latest states or, if `laxity` allows, an intermediate state.
     fn state(&mut self) -> State {
-        if self.care > 2 && !self.half_done.is_empty() && self.random.chance(2) {
-            let at = self.random.below(self.half_done.len() as u64);
-            return self.half_done[usize::try_from(at).unwrap()].clone();
+        if self.laxity > 2 && !self.intermediate.is_empty() && self.random.chance(2) {
+            let at = self.random.below(self.intermediate.len() as u64);
+            return self.intermediate[usize::try_from(at).unwrap()].clone();
         }
         let back = self.random.below(3.min(self.states.len() as u64));
         let last = self.states.len() - 1;
         self.states[last - usize::try_from(back).unwrap()].clone()
     }
 
-    fn transaction(&mut self, is_left: bool) -> Vec<Step> {
-        let mut snapshot = match self.care {
+    fn transaction(&mut self, takes_effect: bool) -> Vec<Step> {
+        let mut snapshot = match self.laxity {
             0 => self.states.last().unwrap().clone(),
             _ => self.state(),
         };
@@ -70,21 +70,23 @@ impl Database {
         for _ in 0..1 + self.random.below(3) {
             let name = Name::Number(i64::try_from(self.random.below(3)).unwrap());
             if self.random.chance(2) {
-                if self.care > 1 {
+                if self.laxity > 1 {
                     snapshot = self.state();
                 }
                 let mut seen = snapshot.get(&name).cloned().unwrap_or_default();
-                if self.care == 4 && self.random.chance(6) {
+                if self.laxity == 4 && self.random.chance(6) {
                     seen = vec![i64::try_from(self.random.below(6)).unwrap()];
                 }
                 steps.push(Step::Read(name, Some(Elements::from(&seen[..]))));
                 continue;
             }
-            // Now and then a value is written twice, or the first value again: to a list once.
+            // Occasionally write a value twice, or write the initial value again (to a list, only
+            // once).
             self.value += i64::from(!self.random.chance(80));
-            let first = self.states[0].get(&name).map(|held| held[0]);
-            let again = first.filter(|_| !self.is_again && self.random.chance(4));
-            self.is_again |= again.is_some() && self.kind == Kind::ListAppend;
+            let initial_state = self.states[0].get(&name).map(|held| held[0]);
+            let again =
+                initial_state.filter(|_| !self.has_repeated_initial && self.random.chance(4));
+            self.has_repeated_initial |= again.is_some() && self.kind == Kind::ListAppend;
             let value = again.unwrap_or(self.value);
             let step = match self.kind {
                 Kind::ListAppend => Step::Append(name.clone(), value),
@@ -98,9 +100,9 @@ impl Database {
                 held.push(value);
             }
             steps.push(step);
-            self.half_done.push(next.clone());
+            self.intermediate.push(next.clone());
         }
-        if is_left {
+        if takes_effect {
             self.states.push(next);
         }
         steps
@@ -121,29 +123,30 @@ fn history(kind: Kind, seed: u64) -> Transactions {
         let (process, since) = free.swap_remove(at);
         let from = now.max(since);
         let to = from + 1 + database.random.below(12);
-        let fate = database.random.below(12);
-        let steps = database.transaction(fate > 1 || fate == 1 && seed.is_multiple_of(2));
-        let (process, asked) = (Process(process), asked(&steps));
-        let outcome = match fate {
+        let outcome_roll = database.random.below(12);
+        let steps =
+            database.transaction(outcome_roll > 1 || outcome_roll == 1 && seed.is_multiple_of(2));
+        let (process, invocation) = (Process(process), invocation_of(&steps));
+        let outcome = match outcome_roll {
             0 => Outcome::Fail(Reason::default()),
             1 => Outcome::Info(Reason::default()),
             _ => Outcome::Ok(steps),
         };
-        builder.invoke(process, Time(from), asked).unwrap();
+        builder.invoke(process, Time(from), invocation).unwrap();
         builder.complete(process, Time(to), outcome).unwrap();
-        if fate != 1 {
+        if outcome_roll != 1 {
             free.push((process.0, to + 1));
         }
     }
     builder.finish()
 }
 
-/// How many histories had which verdict at a level.
+/// The number of histories with each result at one level.
 #[derive(Debug, Default)]
 struct Counts {
     valid: u64,
     invalid: u64,
-    /// A value was written twice, or nothing is known to have happened.
+    /// Histories in which a value was written twice, or no transaction is known to have committed.
     undecided: u64,
 }
 
@@ -151,41 +154,37 @@ fn compare(kind: Kind) {
     let mut counts: BTreeMap<Level, Counts> = BTreeMap::new();
     for seed in seeds(0..3_000) {
         let history = history(kind, seed);
-        let verdict = isolation(kind, &history, &Budget::default());
+        let analysis = analyze(kind, &history, &Budget::default());
         for (_, level) in Level::ALL {
             let counts = counts.entry(level).or_default();
-            let validity = verdict.validity(level);
-            let finding = verdict.finding(level);
+            let validity = analysis.validity(level);
+            let finding = analysis.finding(level);
             assert_eq!(finding.validity, validity);
             assert_eq!(
                 validity == Validity::Invalid,
                 !finding.anomalies.is_empty(),
-                "seed {seed}, {level}: what is told rules it out: {finding:#?}"
+                "seed {seed}, {level}: only an invalid finding has anomalies: {finding:#?}"
             );
             if validity == Validity::Unknown {
-                let why = verdict.serializability().undecided.as_deref();
-                let is_known = ["written to it twice", "known to have happened"];
-                let is_known = is_known
-                    .iter()
-                    .any(|known| why.unwrap_or_default().contains(known));
+                let reasons = finding.details["undecided"].as_array().unwrap();
+                let is_expected = reasons.iter().any(|reason| {
+                    reason["type"] == "ambiguous_writes" || reason["type"] == "nothing_committed"
+                });
                 assert!(
-                    is_known,
-                    "seed {seed}, {level}: {verdict:#?} of {history:#?}"
+                    is_expected,
+                    "seed {seed}, {level}: {analysis:#?} of {history:#?}"
                 );
                 counts.undecided += 1;
                 continue;
             }
-            let keeps = keeps(kind, &history, level);
+            let satisfies = satisfies(kind, &history, level);
             assert_eq!(
                 validity == Validity::Valid,
-                keeps,
-                "seed {seed}, {level}: {verdict:#?} of {history:#?}"
+                satisfies,
+                "seed {seed}, {level}: {analysis:#?} of {history:#?}"
             );
-            if keeps {
-                counts.valid += 1
-            } else {
-                counts.invalid += 1
-            }
+            counts.valid += u64::from(satisfies);
+            counts.invalid += u64::from(!satisfies);
         }
     }
     for (level, counts) in &counts {
@@ -200,16 +199,16 @@ fn compare(kind: Kind) {
 }
 
 #[test]
-fn of_lists_every_level_has_the_verdict_of_exhaustive_search() {
+fn list_levels_match_exhaustive_search() {
     compare(Kind::ListAppend);
 }
 
 #[test]
-fn of_registers_every_level_has_the_verdict_of_exhaustive_search() {
+fn register_levels_match_exhaustive_search() {
     compare(Kind::RwRegister);
 }
 
-/// The same as a file has it, in the order of time.
+/// Converts `history` to the events of a file, sorted by time.
 fn events(kind: Kind, history: &Transactions) -> Vec<Event> {
     let step = |step: &Step| match (step, kind) {
         (Step::Append(name, value), _) => json!(["append", name.to_string(), value]),
@@ -223,8 +222,8 @@ fn events(kind: Kind, history: &Transactions) -> Vec<Event> {
     let steps = |steps: &Vec<Step>| steps.iter().map(step).collect::<Value>();
     let mut events = Vec::new();
     for one in history.operations() {
-        let (end, answer) = match one.outcome() {
-            Outcome::Ok(did) => ("ok", steps(did)),
+        let (end, result) = match one.outcome() {
+            Outcome::Ok(completed) => ("ok", steps(completed)),
             Outcome::Fail(_) => ("fail", Value::Null),
             Outcome::Info(_) => ("info", Value::Null),
         };
@@ -234,13 +233,14 @@ fn events(kind: Kind, history: &Transactions) -> Vec<Event> {
             events.push((time, serde_json::from_value(event).unwrap()));
         };
         event(one.invoked(), "invoke", steps(one.op()));
-        event(one.completed().unwrap(), end, answer);
+        event(one.completed().unwrap(), end, result);
     }
     events.sort_by_key(|(time, _)| *time);
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-/// What was there at first is said: rightly in half of the histories.
+/// Compares the results when an initial state is declared. The declaration is wrong for some
+/// histories.
 fn compare_from(kind: Kind) {
     let model = match kind {
         Kind::ListAppend => ModelName::ListAppend,
@@ -251,30 +251,33 @@ fn compare_from(kind: Kind) {
         let history = history(kind, seed);
         let (start, initial) = match (seed % 2, kind) {
             (0, _) => (State::new(), "nil"),
-            (_, Kind::ListAppend) => (first(), "{0 [-1], 1 nil, 2 []}"),
-            (_, Kind::RwRegister) => (first(), "{0 -1, 1 nil, 2 nil}"),
+            (_, Kind::ListAppend) => (initial_state(), "{0 [-1], 1 nil, 2 []}"),
+            (_, Kind::RwRegister) => (initial_state(), "{0 -1, 1 nil, 2 nil}"),
         };
         let events = events(kind, &history);
         for (_, level) in Level::ALL {
-            let mut question = Question::default();
-            question.level = Some(judge::Level::Isolation(level));
-            question.initial = initial.parse().unwrap();
-            let mut judge = Judge::asked(model, &question).unwrap();
-            events.iter().for_each(|event| judge.see(1, event).unwrap());
-            let finding = judge.finish(&Budget::default()).finding;
-            let keeps = match finding.validity {
+            let mut options = CheckOptions::default();
+            options.level = Some(check::Level::Isolation(level));
+            options.initial = initial.parse().unwrap();
+            let mut checker = Checker::new(model, &options).unwrap();
+            events
+                .iter()
+                .for_each(|event| checker.record(1, event).unwrap());
+            let finding = checker.finish(&Budget::default()).finding;
+            let satisfies = match finding.validity {
                 Validity::Unknown => continue,
                 validity => validity == Validity::Valid,
             };
-            let told = format!("seed {seed}, {level}, from {initial}: {finding:#?}, {events:#?}");
+            let context =
+                format!("seed {seed}, {level}, from {initial}: {finding:#?}, {events:#?}");
             assert_eq!(
-                keeps,
-                keeps_from(start.clone(), kind, &history, level),
-                "{told}"
+                satisfies,
+                satisfies_from(start.clone(), kind, &history, level),
+                "{context}"
             );
-            assert!(!finding.summary.contains("held at first"), "{told}");
-            valid += u32::from(keeps);
-            invalid += u32::from(!keeps);
+            assert_eq!(finding.details["inferred_initial_values"], 0, "{context}");
+            valid += u32::from(satisfies);
+            invalid += u32::from(!satisfies);
         }
     }
     assert!(
@@ -283,12 +286,12 @@ fn compare_from(kind: Kind) {
     );
 }
 
-fn first() -> State {
+fn initial_state() -> State {
     State::from([(Name::Number(0), vec![-1])])
 }
 
 #[test]
-fn from_first_values_that_are_said_every_level_has_the_verdict_of_exhaustive_search() {
+fn levels_with_initial_values_match_exhaustive_search() {
     compare_from(Kind::ListAppend);
     compare_from(Kind::RwRegister);
 }

@@ -1,39 +1,42 @@
-//! Files that end too early, and files that begin like another format's.
+//! Tests parsing: truncated files, format detection, error messages and special values.
 
 use std::io::{Cursor, Write};
 
-use ordeal_checker::format::{Format, Reading};
+use ordeal_checker::check::{CheckError, CheckOptions, FileError, FileResult, ModelName};
+use ordeal_checker::finding::Validity;
+use ordeal_checker::format::{Format, FormatError, Reading};
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::{JudgeError, ModelName, Options, Report, Subject, check_file};
-use ordeal_checker::verdict::Validity;
 use serde_json::json;
 
-use crate::history_file::check_bytes as answer;
+use crate::history_file::{check_bytes, check_with};
 
-/// What is read: the events, or the line of the error; the torn line; and the format.
+/// The events or the line of the first error, the number of the truncated line, and the format.
 type Read = (Result<Vec<Event>, usize>, Option<usize>, Format);
 
 fn read(text: &[u8], format: Option<Format>) -> Read {
     let mut reading = Reading::open(Cursor::new(text.to_vec()), format)
         .unwrap()
-        .expect("its format can be told");
+        .expect("the format is detected");
     let events = reading.by_ref().map(|line| line.map(|(_, event)| event));
     let events: Result<Vec<Event>, _> = events.collect();
     let (torn, format) = (reading.torn(), reading.format());
     (events.map_err(|error| error.line), torn, format)
 }
 
-fn judge(text: &str, format: Option<Format>) -> Result<Report, JudgeError> {
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(text.as_bytes()).unwrap();
-    let options = Options {
-        format,
-        ..Options::default()
-    };
-    check_file(file.path(), &options)
+fn check(text: &str, format: Option<Format>) -> Result<FileResult, CheckError> {
+    let mut options = CheckOptions::default();
+    options.format = format;
+    check_with(text.as_bytes(), &options)
 }
 
-/// A write and a read of another value, one event a line, in each format that has such lines.
+fn format_error(result: Result<FileResult, CheckError>) -> FormatError {
+    match result {
+        Err(CheckError::File(FileError::Format { source, .. })) => source,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Returns the four lines of a history in which a read returns a value that was never written.
 fn lines(format: Format) -> [String; 4] {
     let events = [
         (1, "invoke", "write", Some(5), 10),
@@ -66,14 +69,14 @@ fn lines(format: Format) -> [String; 4] {
 }
 
 #[test]
-fn a_file_that_is_cut_anywhere_in_its_last_line_is_judged_without_it() {
+fn truncated_last_line_is_skipped() {
     for (_, format) in Format::ALL {
         let lines = lines(format);
         let before = lines[..3].join("\n") + "\n";
-        let whole = before.clone() + &lines[3] + "\n";
-        let judged = judge(&whole, Some(format)).unwrap();
+        let complete = before.clone() + &lines[3] + "\n";
+        let result = check(&complete, Some(format)).unwrap();
         assert_eq!(
-            (judged.finding.validity, judged.torn),
+            (result.finding.validity, result.torn),
             (Validity::Invalid, None)
         );
         let kept = read(before.as_bytes(), Some(format)).0;
@@ -81,33 +84,33 @@ fn a_file_that_is_cut_anywhere_in_its_last_line_is_judged_without_it() {
             let text = [before.as_bytes(), &lines[3].as_bytes()[..cut]].concat();
             let (events, torn, _) = read(&text, Some(format));
             assert_eq!(events, kept, "{format} cut at {cut}");
-            // A line of words is no operation before it says so.
-            let is_said = format != Format::Console || cut >= "INFO  jepsen.util - ".len();
-            assert_eq!(torn, is_said.then_some(4), "{format} cut at {cut}");
+            // A log line is not recognized as an operation until its prefix is complete.
+            let is_recognized = format != Format::Console || cut >= "INFO  jepsen.util - ".len();
+            assert_eq!(torn, is_recognized.then_some(4), "{format} cut at {cut}");
         }
-        let cut = &whole[..whole.len() - 3];
-        let judged = judge(cut, Some(format)).unwrap();
-        // The read may have come back with anything; that of words perhaps with what is there.
+        let cut = &complete[..complete.len() - 3];
+        let result = check(cut, Some(format)).unwrap();
+        // The read is indeterminate. In a text log, the truncated value may also be complete.
         let validity = match format {
             Format::Console => Validity::Unknown,
             _ => Validity::Valid,
         };
-        assert_eq!(judged.finding.validity, validity, "{format}");
-        assert_eq!((judged.torn, judged.events), (Some(4), 3), "{format}");
-        let found = judge(cut, None).unwrap();
+        assert_eq!(result.finding.validity, validity, "{format}");
+        assert_eq!((result.torn, result.events), (Some(4), 3), "{format}");
+        let found = check(cut, None).unwrap();
         assert_eq!((found.torn, found.events), (Some(4), 3), "{format}");
     }
 }
 
 #[test]
-fn a_last_line_that_is_whole_counts_without_its_end_where_that_can_be_told() {
+fn complete_last_line_needs_no_newline() {
     for (_, format) in Format::ALL {
         let (events, torn, _) = read(lines(format).join("\n").as_bytes(), Some(format));
-        let is_words = format == Format::Console;
-        let counted = if is_words { (3, Some(4)) } else { (4, None) };
+        let is_log = format == Format::Console;
+        let counted = if is_log { (3, Some(4)) } else { (4, None) };
         assert_eq!((events.unwrap().len(), torn), counted, "{format}");
     }
-    let asked = "0 :invoke :cas [1 2]\n0 :info ";
+    let invocation = "0 :invoke :cas [1 2]\n0 :info ";
     for (last, count) in [
         (":cas [1 2]", 2),
         (":read nil", 2),
@@ -118,7 +121,7 @@ fn a_last_line_that_is_whole_counts_without_its_end_where_that_can_be_told() {
         (":write [[1 2]", 1),
         (":write", 1),
     ] {
-        let text = format!("{asked}{last}");
+        let text = format!("{invocation}{last}");
         let (events, torn, _) = read(text.as_bytes(), Some(Format::Console));
         assert_eq!(events.unwrap().len(), count, "{text}");
         assert_eq!(torn, (count == 1).then_some(2), "{text}");
@@ -126,51 +129,55 @@ fn a_last_line_that_is_whole_counts_without_its_end_where_that_can_be_told() {
 }
 
 #[test]
-fn a_last_line_of_words_that_would_be_a_violation_decides_once_it_has_its_end() {
-    let asked = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read ";
+fn violation_on_unterminated_log_line_is_unknown() {
+    let invocation = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read ";
     for (last, validity, torn) in [
         ("1", Validity::Valid, Some(4)),
         ("2", Validity::Unknown, Some(4)),
         ("2\n", Validity::Invalid, None),
         ("nil", Validity::Invalid, None),
     ] {
-        let judged = judge(&format!("{asked}{last}"), None).unwrap();
-        assert_eq!((judged.finding.validity, judged.torn), (validity, torn));
-        let is_doubted = judged.finding.summary.contains("line 4, the last, decides");
-        assert_eq!(is_doubted, validity == Validity::Unknown);
+        let result = check(&format!("{invocation}{last}"), None).unwrap();
+        assert_eq!((result.finding.validity, result.torn), (validity, torn));
+        let is_truncated = result.finding.details["type"] == "truncated_last_line";
+        assert_eq!(is_truncated, validity == Validity::Unknown);
     }
 }
 
 #[test]
-fn what_is_wrong_elsewhere_stays_an_error() {
-    let [asked, answered, ..] = lines(Format::Jsonl);
-    let half = &asked[..asked.len() - 4];
+fn other_defects_are_errors() {
+    let [invocation, completion, ..] = lines(Format::Jsonl);
+    let half = &invocation[..invocation.len() - 4];
     let edn = lines(Format::Edn);
     let half_edn = &edn[0][..edn[0].len() - 4];
-    let other = asked.replace("\"time\":10", "\"time\":\"10\"");
+    let other = invocation.replace("\"time\":10", "\"time\":\"10\"");
     for (format, text, line) in [
-        // Its end is there.
-        (Format::Jsonl, format!("{asked}\n{half}\n"), 2),
-        // It is not the last.
-        (Format::Jsonl, format!("{half}\n{answered}"), 1),
-        // It is whole, or not JSON, or wrong before it is cut.
-        (Format::Jsonl, format!("{asked}\n{other}"), 2),
-        (Format::Jsonl, format!("{asked}\n{{]"), 2),
+        // The line has its newline.
+        (Format::Jsonl, format!("{invocation}\n{half}\n"), 2),
+        // The line is not the last.
+        (Format::Jsonl, format!("{half}\n{completion}"), 1),
+        // The line is complete but invalid, or has a syntax error before its end.
+        (Format::Jsonl, format!("{invocation}\n{other}"), 2),
+        (Format::Jsonl, format!("{invocation}\n{{]"), 2),
         (Format::Edn, format!("{}\n{half_edn}\n", edn[0]), 3),
-        // The map has lines of its own.
+        // The map spans several lines.
         (
             Format::Edn,
             format!("{}\n{{:process 1,\n :type :ok", edn[0]),
             3,
         ),
-        // So has what is no map of lines.
+        // The events are wrapped in a vector.
         (Format::Edn, format!("[{}\n{half_edn}", edn[0]), 2),
-        // It shares its line.
+        // The map shares its line with another.
         (Format::Edn, format!("{}\n{} {half_edn}", edn[0], edn[1]), 2),
         (Format::Edn, format!("{}\n:process", edn[0]), 2),
-        (Format::Json, format!("[{asked},\n{half}"), 2),
-        (Format::Json, format!("{asked}\n{{\n\"process\": 1"), 3),
-        (Format::Json, format!("{asked}\n{answered}, {half}"), 2),
+        (Format::Json, format!("[{invocation},\n{half}"), 2),
+        (Format::Json, format!("{invocation}\n{{\n\"process\": 1"), 3),
+        (
+            Format::Json,
+            format!("{invocation}\n{completion}, {half}"),
+            2,
+        ),
     ] {
         let (events, torn, _) = read(text.as_bytes(), Some(format));
         assert_eq!((events, torn), (Err(line), None), "{format}: {text}");
@@ -178,17 +185,16 @@ fn what_is_wrong_elsewhere_stays_an_error() {
 }
 
 #[test]
-fn nothing_but_a_torn_line_is_nothing_to_judge() {
+fn file_with_only_a_torn_line_is_an_error() {
     for (_, format) in Format::ALL {
         let line = &lines(format)[0];
-        let error = judge(&line[..line.len() - 3], Some(format)).unwrap_err();
-        let words = error.to_string();
-        assert!(words.contains("line 1: the file ends"), "{format}: {words}");
+        let error = format_error(check(&line[..line.len() - 3], Some(format)));
+        assert_eq!((error.line, error.is_torn), (1, true), "{format}");
     }
 }
 
 #[test]
-fn brackets_close_as_they_opened() {
+fn mismatched_brackets_are_errors() {
     let map = "{:process 1, :type :invoke, :f :read}";
     for (text, line) in [
         (format!("[{map}\n{map})"), 2),
@@ -210,7 +216,7 @@ fn brackets_close_as_they_opened() {
     }
 }
 
-/// Many lines that say what both tools say, more than is looked at for a guess.
+/// Returns `count` writes as lines that are valid in both ordeal's and Jepsen's JSON formats.
 fn common(count: u64) -> String {
     let lines = (0..count).flat_map(|write| {
         [("invoke", 2 * write), ("ok", 2 * write + 1)].map(|(kind, index)| {
@@ -225,9 +231,12 @@ fn common(count: u64) -> String {
 }
 
 #[test]
-fn json_lines_are_jepsens_from_the_first_that_only_jepsen_writes() {
+fn switches_to_jepsen_json_mid_file() {
     let common = common(2_000);
-    assert!(common.len() > 128 << 10, "more than any buffer");
+    assert!(
+        common.len() > 128 << 10,
+        "the text must exceed every buffer"
+    );
     let at = |index: u64, process: serde_json::Value, more: serde_json::Value| {
         let mut line = json!({
             "index": index, "process": process, "type": "info", "f": "read", "value": null,
@@ -242,21 +251,21 @@ fn json_lines_are_jepsens_from_the_first_that_only_jepsen_writes() {
         json!("nemesis"),
         json!({"f": "start", "value": "n1"}),
     );
-    let asked = |index: u64| at(index, json!(1), json!({"type": "invoke"}));
+    let invocation = |index: u64| at(index, json!(1), json!({"type": "invoke"}));
     let lost = |index: u64| at(index, json!(1), json!({}));
     for (only_jepsens, is_jepsen) in [
         (nemesis.clone(), true),
         (
-            asked(4_000) + &at(4_001, json!(1), json!({"error": "timeout"})),
+            invocation(4_000) + &at(4_001, json!(1), json!({"error": "timeout"})),
             true,
         ),
         (
-            asked(4_000) + &at(4_001, json!(1), json!({"error": ["lost", "so", 1]})),
+            invocation(4_000) + &at(4_001, json!(1), json!({"error": ["lost", "so", 1]})),
             true,
         ),
-        // A process goes on after an unknown outcome.
-        (asked(4_000) + &lost(4_001) + &asked(4_002), true),
-        (asked(4_000) + &lost(4_001), false),
+        // A process continues after an indeterminate operation.
+        (invocation(4_000) + &lost(4_001) + &invocation(4_002), true),
+        (invocation(4_000) + &lost(4_001), false),
     ] {
         let next = 4_000 + only_jepsens.lines().count() as u64;
         let after = at(next, json!(9), json!({"type": "invoke"}));
@@ -270,10 +279,10 @@ fn json_lines_are_jepsens_from_the_first_that_only_jepsen_writes() {
             Format::Jsonl
         };
         assert_eq!(format, expected, "{only_jepsens}");
-        let is_ours = read(text.as_bytes(), Some(Format::Jsonl)).0.is_ok();
-        let goes_on = only_jepsens.lines().count() == 3;
-        assert_eq!(is_ours, !is_jepsen || goes_on, "{only_jepsens}");
-        let report = judge(&text, None).unwrap();
+        let is_native = read(text.as_bytes(), Some(Format::Jsonl)).0.is_ok();
+        let continues = only_jepsens.lines().count() == 3;
+        assert_eq!(is_native, !is_jepsen || continues, "{only_jepsens}");
+        let report = check(&text, None).unwrap();
         assert_eq!(
             (report.format, report.finding.validity),
             (expected, Validity::Valid)
@@ -282,42 +291,81 @@ fn json_lines_are_jepsens_from_the_first_that_only_jepsen_writes() {
 }
 
 #[test]
-fn a_wrong_line_of_ours_is_not_taken_for_jepsens() {
+fn invalid_native_line_does_not_switch_format() {
     let text = common(2_000);
     let wrong = text.replacen("\"time\":39990", "\"time\":-7", 1);
     assert_ne!(wrong, text);
-    let error = judge(&wrong, None).unwrap_err().to_string();
-    let words =
-        "line 4000: field \"time\": expected nanoseconds as a whole number from 0, found -7";
-    assert!(error.ends_with(words), "{error}");
+    let error = format_error(check(&wrong, None));
+    assert_eq!(error.line, 4000);
+    assert!(error.what.contains("-7"), "{error}");
 }
 
-fn said(model: Subject, text: &str) -> Result<Validity, String> {
-    let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(text.as_bytes()).unwrap();
-    let options = Options {
-        model: Some(model),
-        ..Options::default()
-    };
-    let report = check_file(file.path(), &options);
-    report
-        .map(|report| report.finding.validity)
-        .map_err(|error| error.to_string())
+#[test]
+fn parse_error_wording() {
+    let nested = format!("{{:value {}", "[".repeat(70));
+    let cases: [(Format, &[u8]); 25] = [
+        (Format::Edn, b"{:process 1"),
+        (Format::Edn, b"{:process 1]"),
+        (Format::Edn, b"{:process}"),
+        (Format::Edn, b"[{:process 1 :type :invoke}"),
+        (Format::Edn, b"]"),
+        (Format::Edn, b":process"),
+        (Format::Edn, b"{:value #tag}"),
+        (Format::Edn, b"{:value \"a"),
+        (Format::Edn, b"{:value \"\\q\"}"),
+        (Format::Edn, b"{:value \"\\u12x\"}"),
+        (Format::Edn, b"{:value \"\\ud800\"}"),
+        (Format::Edn, b"{:value \"\xff\"}"),
+        (Format::Edn, nested.as_bytes()),
+        (Format::Edn, b"{:process -1 :type :invoke}"),
+        (Format::Edn, b"{:type :invoke} {:type :invoke}"),
+        (
+            Format::Edn,
+            b"{:process :a :type :invoke} {:process :a :type :invoke}",
+        ),
+        (Format::Edn, b"{:process :a :type :ok}"),
+        (Format::Edn, b"{:type :invoke :time 1} {:type :ok}"),
+        (Format::Json, b"[{\"process\":1,\"type\":\"invoke\"}"),
+        (Format::Json, b"[3]"),
+        (Format::Json, b"{\"process\":}"),
+        (Format::Jsonl, b"{\"index\":0"),
+        (Format::Console, b"0 :invoke :write 1\nhello\n"),
+        (Format::Console, b"0 :invoke :write 1"),
+        (Format::Console, b"\xff\n"),
+    ];
+    let mut lines = Vec::from(cases.map(|(format, bytes)| {
+        let mut events = ordeal_checker::format::events(Cursor::new(bytes.to_vec()), format);
+        let error = events.find_map(Result::err).unwrap();
+        let input = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]);
+        format!("{format} {} => {error}", input.replace('\n', "\\n"))
+    }));
+    for magic in [&b"\xFD7zXZ"[..], b"BZh", b"PK\x03\x04", b"JEPSEN"] {
+        let error = Reading::open(magic, None).unwrap_err();
+        lines.push(format!("{} => {error}", magic.escape_ascii()));
+    }
+    insta::assert_snapshot!(lines.join("\n"));
 }
 
-/// `write 1 nil nil`: what is done, with what, and what comes back.
-fn alone(steps: &[[&str; 3]]) -> String {
-    let lines = steps.iter().map(|[f, asked, answered]| {
+fn validity_of(model: ModelName, text: &str) -> Validity {
+    check_bytes(text.as_bytes(), Some(model), "")
+        .unwrap()
+        .finding
+        .validity
+}
+
+/// Returns a history of one client. Each entry is a function, its argument and its result.
+fn single_client(steps: &[[&str; 3]]) -> String {
+    let lines = steps.iter().map(|[f, invocation, completion]| {
         format!(
-            "{{:process 1, :type :invoke, :f :{f}, :value {asked}}}\n\
-             {{:process 1, :type :ok, :f :{f}, :value {answered}}}\n"
+            "{{:process 1, :type :invoke, :f :{f}, :value {invocation}}}\n\
+             {{:process 1, :type :ok, :f :{f}, :value {completion}}}\n"
         )
     });
     lines.collect()
 }
 
 #[test]
-fn nil_is_written_where_it_is_read() {
+fn nil_is_writable_except_to_queues() {
     use Validity::{Invalid, Valid};
     for (steps, validity) in [
         ("write 1 1; write nil nil; read nil nil", Valid),
@@ -339,11 +387,11 @@ fn nil_is_written_where_it_is_read() {
         ),
     ] {
         let steps = steps.split("; ").map(|step| {
-            let words: Vec<&str> = step.split(' ').collect();
-            words.try_into().unwrap()
+            let fields: Vec<&str> = step.split(' ').collect();
+            fields.try_into().unwrap()
         });
-        let text = alone(&steps.collect::<Vec<[&str; 3]>>());
-        assert_eq!(said(Subject::Register, &text), Ok(validity), "{text}");
+        let text = single_client(&steps.collect::<Vec<[&str; 3]>>());
+        assert_eq!(validity_of(ModelName::Register, &text), validity, "{text}");
     }
     for (seen, validity) in [("nil", Valid), ("\"\"", Valid), ("\"a\"", Invalid)] {
         let steps = [
@@ -351,16 +399,21 @@ fn nil_is_written_where_it_is_read() {
             ["put", "nil", "nil"],
             ["get", "nil", seen],
         ];
-        assert_eq!(said(Subject::Kv, &alone(&steps)), Ok(validity), "{seen}");
+        assert_eq!(
+            validity_of(ModelName::Kv, &single_client(&steps)),
+            validity,
+            "{seen}"
+        );
     }
-    // There nil is that nothing is there.
-    let refused = said(Subject::Queue, &alone(&[["enqueue", "nil", "nil"]])).unwrap_err();
-    let words = "line 1: p1 enqueue: expected an integer, found null";
-    assert!(refused.contains(words), "{refused}");
+    // A queue cannot hold nil, because a dequeue returns nil for an empty queue.
+    let text = single_client(&[["enqueue", "nil", "nil"]]);
+    let error = format_error(check_bytes(text.as_bytes(), Some(ModelName::Queue), ""));
+    assert_eq!(error.line, 1);
+    assert!(error.what.contains("null"), "{error}");
 }
 
 #[test]
-fn a_read_of_a_set_that_came_back_nil_says_nothing_of_it() {
+fn nil_read_of_a_set_is_ignored() {
     use Validity::{Invalid, Valid};
     for (add, ask, seen, validity) in [
         ("5", "nil", "nil", Valid),
@@ -369,25 +422,25 @@ fn a_read_of_a_set_that_came_back_nil_says_nothing_of_it() {
         ("[7 5]", "[7 nil]", "[7 nil]", Valid),
         ("[7 5]", "[7 nil]", "[7 []]", Invalid),
     ] {
-        let text = alone(&[["add", add, add], ["read", ask, seen]]);
-        assert_eq!(said(Subject::Set, &text), Ok(validity), "{text}");
+        let text = single_client(&[["add", add, add], ["read", ask, seen]]);
+        assert_eq!(validity_of(ModelName::Set, &text), validity, "{text}");
     }
-    // What other reads saw still counts.
-    let text = alone(&[
+    // The results of the other reads are still checked.
+    let text = single_client(&[
         ["add", "5", "5"],
         ["read", "nil", "nil"],
         ["read", "nil", "[6]"],
     ]);
-    assert_eq!(said(Subject::Set, &text), Ok(Invalid));
+    assert_eq!(validity_of(ModelName::Set, &text), Invalid);
 }
 
 #[test]
-fn the_clients_of_a_lock_are_not_mistaken_for_each_other() {
+fn lock_models_keep_large_process_numbers_distinct() {
     let line = |process: u64, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
     };
     let large = (1 << 32) + 5;
-    // Who has it asks again, and then the second gives it back.
+    // The holder acquires the lock again, and then the process `second` releases it.
     let lock = |second: u64, end: &str| {
         [
             line(5, "invoke", "acquire", "nil"),
@@ -399,56 +452,64 @@ fn the_clients_of_a_lock_are_not_mistaken_for_each_other() {
         ]
         .concat()
     };
-    let said_of = |model, text: &str| {
-        let answer = answer(text.as_bytes(), Some(model), "");
-        answer
-            .map(|answer| answer.finding.validity)
-            .map_err(|error| error.to_string())
-    };
     let owned = [
         ModelName::OwnerAwareMutex,
         ModelName::ReentrantLock,
         ModelName::FencedLock,
     ];
     for model in owned {
-        let refused = said_of(model, &lock(large, "fail")).unwrap_err();
-        let words = "line 5: p5′ release: its process has the number 4294967301, and the clients";
-        assert!(refused.contains(words), "{model}: {refused}");
-        // The later life of a client that retired gives back what that one got.
+        let error = format_error(check_bytes(lock(large, "fail").as_bytes(), Some(model), ""));
+        assert_eq!(error.line, 5, "{model}");
+        assert!(error.what.contains("4294967301"), "{model}: {error}");
+        // A client's next incarnation may release the lock that the previous one acquired.
         assert_eq!(
-            said_of(model, &lock(large, "info")),
-            Ok(Validity::Valid),
+            validity_of(model, &lock(large, "info")),
+            Validity::Valid,
             "{model}"
         );
         assert_eq!(
-            said_of(model, &lock(6, "info")),
-            Ok(Validity::Invalid),
+            validity_of(model, &lock(6, "info")),
+            Validity::Invalid,
             "{model}"
         );
     }
-    // Whoever releases a mutex frees it.
+    // Any process may release a plain mutex.
     for second in [large, 6] {
-        let freed = said_of(ModelName::Mutex, &lock(second, "fail"));
-        assert_eq!(freed, Ok(Validity::Valid), "{second}");
+        assert_eq!(
+            validity_of(ModelName::Mutex, &lock(second, "fail")),
+            Validity::Valid,
+            "{second}"
+        );
     }
-    // That of `check_file` has an owner, whether it is asked for or guessed.
-    let stolen = lock(6, "fail");
-    assert_eq!(said(Subject::Mutex, &stolen), Ok(Validity::Invalid));
-    let unfenced = alone(&[["acquire", "nil", "nil"]])
-        + &alone(&[["release", "nil", "nil"]]).replace(":process 1", ":process 2");
-    let guessed = judge(&unfenced, None).unwrap();
-    assert_eq!(guessed.model, Subject::Mutex);
-    assert_eq!(guessed.finding.validity, Validity::Invalid);
-    // Elsewhere a number is a name.
-    let write = alone(&[["write", "1", "1"]]).replace(":process 1", ":process 4294967301");
-    assert_eq!(said(Subject::Register, &write), Ok(Validity::Valid));
+    // Other models accept any process number.
+    let write = single_client(&[["write", "1", "1"]]).replace(":process 1", ":process 4294967301");
+    assert_eq!(validity_of(ModelName::Register, &write), Validity::Valid);
 }
 
-/// As Jepsen's tests of Hazelcast record it.
 #[test]
-fn a_token_may_stand_beside_who_got_it() {
+#[allow(deprecated)]
+fn deprecated_mutex_subject_has_an_owner() {
+    use ordeal_checker::judge::{Options, Subject, check_file};
+    let stolen = single_client(&[["acquire", "nil", "nil"]])
+        + &single_client(&[["release", "nil", "nil"]]).replace(":process 1", ":process 2");
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(stolen.as_bytes()).unwrap();
+    for model in [Some(Subject::Mutex), None] {
+        let options = Options {
+            model,
+            ..Options::default()
+        };
+        let report = check_file(file.path(), &options).unwrap();
+        assert_eq!(report.model, Subject::Mutex);
+        assert_eq!(report.finding.validity, Validity::Invalid);
+    }
+}
+
+/// Jepsen's Hazelcast tests record the fencing token in a map, together with its client.
+#[test]
+fn fencing_token_may_be_inside_a_map() {
     let lock = |second: u64| {
-        let asked = |process: u64, f: &str| {
+        let invocation = |process: u64, f: &str| {
             format!("{{:process {process}, :type :invoke, :f :{f}, :value 5}}\n")
         };
         let done = |process: u64, f: &str, fence: u64| {
@@ -456,15 +517,18 @@ fn a_token_may_stand_beside_who_got_it() {
             format!("{{:process {process}, :type :ok, :f :{f}, :value {value}}}\n")
         };
         let held = |process: u64, fence: u64| {
-            asked(process, "acquire")
+            invocation(process, "acquire")
                 + &done(process, "acquire", fence)
-                + &asked(process, "release")
+                + &invocation(process, "release")
                 + &done(process, "release", 0)
         };
         held(1, 7) + &held(2, second)
     };
     for (second, validity) in [(8, Validity::Valid), (7, Validity::Invalid)] {
-        assert_eq!(said(Subject::FencedLock, &lock(second)), Ok(validity));
-        assert_eq!(said(Subject::Mutex, &lock(second)), Ok(Validity::Valid));
+        assert_eq!(validity_of(ModelName::FencedLock, &lock(second)), validity);
+        assert_eq!(
+            validity_of(ModelName::OwnerAwareMutex, &lock(second)),
+            Validity::Valid
+        );
     }
 }

@@ -1,17 +1,19 @@
-//! Random small histories of transactions against an exhaustive search for a serial order.
+//! Compares the check for strict serializability with an exhaustive search, on small random
+//! histories.
 //!
-//! The verdict is that of the search, both ways, or says what it leaves open.
+//! The results must agree, unless the checker reports a reason for being undecided.
 
 use std::collections::BTreeMap;
 
-use crate::support::serial::{Transactions, asked, is_strictly_serializable};
+use crate::support::serial::{Transactions, invocation_of, is_strictly_serializable};
 use crate::support::{Random, seeds};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
-use ordeal_checker::transaction::{Elements, Kind, Name, Step, check};
-use ordeal_checker::verdict::Validity;
+use ordeal_checker::transaction::{Elements, Kind, Name, Step, check_strict};
 
-/// One transaction before it is recorded: by whom, from when to when, and when it took effect.
+/// A transaction that runs from `from` to `to` and takes effect at `point`. An `outcome` of 0 is a
+/// failure, 1 is indeterminate, and any other value is a success.
 struct PlannedTransaction {
     process: u64,
     from: u64,
@@ -34,7 +36,7 @@ fn planned(kind: Kind, random: &mut Random) -> Vec<PlannedTransaction> {
                 if random.below(2) == 0 {
                     return Step::Read(name, None);
                 }
-                // Now and then a value is written twice.
+                // Occasionally write a value twice.
                 value += i64::from(!random.chance(60));
                 match kind {
                     Kind::ListAppend => Step::Append(name, value),
@@ -53,14 +55,14 @@ fn planned(kind: Kind, random: &mut Random) -> Vec<PlannedTransaction> {
                 outcome,
             });
             if outcome == 1 {
-                break; // of unknown result: the process retires
+                break; // An indeterminate transaction retires its process.
             }
         }
     }
     all
 }
 
-/// Does them one after the other, and writes down what they read.
+/// Executes the transactions serially, and records the results of their reads.
 fn perform(all: &mut [PlannedTransaction], random: &mut Random) {
     let mut state: BTreeMap<Name, Vec<i64>> = BTreeMap::new();
     let mut order: Vec<usize> = (0..all.len()).collect();
@@ -96,8 +98,8 @@ fn perform(all: &mut [PlannedTransaction], random: &mut Random) {
     }
 }
 
-/// Changes what one read saw.
-fn lie(kind: Kind, all: &mut [PlannedTransaction], random: &mut Random) {
+/// Corrupts the result of one random read.
+fn corrupt_read(kind: Kind, all: &mut [PlannedTransaction], random: &mut Random) {
     let steps = all
         .iter_mut()
         .flat_map(|transaction| &mut transaction.steps);
@@ -113,16 +115,16 @@ fn lie(kind: Kind, all: &mut [PlannedTransaction], random: &mut Random) {
     let at = usize::try_from(random.below(reads.len() as u64)).unwrap();
     let mut values: Vec<i64> = reads[at].iter().collect();
     let other = i64::try_from(random.below(9)).unwrap();
-    let place = usize::try_from(random.below(values.len() as u64 + 1)).unwrap();
+    let position = usize::try_from(random.below(values.len() as u64 + 1)).unwrap();
     match (kind, random.below(4)) {
         (Kind::RwRegister, 0) => values.clear(),
         (Kind::RwRegister, _) => values = vec![other],
-        (_, 0) => values.truncate(place),
-        (_, 1) => values.insert(place, other),
-        (_, 2) if place < values.len() => {
-            values.remove(place);
+        (_, 0) => values.truncate(position),
+        (_, 1) => values.insert(position, other),
+        (_, 2) if position < values.len() => {
+            values.remove(position);
         }
-        _ if place > 1 => values.swap(0, place - 1),
+        _ if position > 1 => values.swap(0, position - 1),
         _ => values.push(other),
     }
     *reads[at] = values.into_iter().collect();
@@ -133,7 +135,7 @@ fn history(kind: Kind, seed: u64) -> Transactions {
     let mut all = planned(kind, &mut random);
     perform(&mut all, &mut random);
     for _ in 0..random.below(3) {
-        lie(kind, &mut all, &mut random);
+        corrupt_read(kind, &mut all, &mut random);
     }
     let mut builder = HistoryBuilder::new();
     for one in all {
@@ -143,13 +145,16 @@ fn history(kind: Kind, seed: u64) -> Transactions {
             1 => Outcome::Info(Reason::default()),
             _ => Outcome::Ok(one.steps.clone()),
         };
-        builder.invoke(process, from, asked(&one.steps)).unwrap();
+        builder
+            .invoke(process, from, invocation_of(&one.steps))
+            .unwrap();
         builder.complete(process, to, outcome).unwrap();
     }
     builder.finish()
 }
 
-/// How many histories had which verdict, by exhaustive search and by dependencies.
+/// The numbers of histories that the exhaustive search accepts and rejects, and that the checker
+/// leaves undecided.
 #[derive(Debug, Default)]
 struct Counts {
     good: u64,
@@ -162,24 +167,27 @@ fn compare(kind: Kind) {
     for seed in seeds(0..30_000) {
         let history = history(kind, seed);
         let is_good = is_strictly_serializable(kind, &history);
-        let verdict = check(kind, &history, &Budget::default());
-        let finding = verdict.finding();
-        for violation in &verdict.violations {
-            let is_clear = !violation.message.contains("not clear");
-            assert!(is_clear, "seed {seed}: {violation:#?} of {history:#?}");
+        let finding = check_strict(kind, &history, &Budget::default());
+        for anomaly in &finding.anomalies {
+            let mut edges = anomaly.details["edges"].as_array().into_iter().flatten();
+            let is_explained = edges.all(|edge| edge["reason"] != "unexplained");
+            assert!(is_explained, "seed {seed}: {anomaly:#?} of {history:#?}");
         }
         counts.good += u64::from(is_good);
         counts.bad += u64::from(!is_good);
         match finding.validity {
             Validity::Invalid => {
-                assert!(!is_good, "seed {seed}: {verdict:#?} of {history:#?}");
+                assert!(!is_good, "seed {seed}: {finding:#?} of {history:#?}");
             }
             Validity::Unknown => {
-                assert!(verdict.undecided.is_some(), "seed {seed}: {verdict:#?}");
+                assert!(
+                    finding.details["undecided"][0].is_object(),
+                    "seed {seed}: {finding:#?}"
+                );
                 counts.undecided += 1;
             }
             Validity::Valid => {
-                assert!(is_good, "seed {seed}: nothing was found in {history:#?}");
+                assert!(is_good, "seed {seed}: missed a violation in {history:#?}");
             }
         }
     }
@@ -191,11 +199,11 @@ fn compare(kind: Kind) {
 }
 
 #[test]
-fn of_lists_the_verdict_is_that_of_exhaustive_search() {
+fn list_verdicts_match_exhaustive_search() {
     compare(Kind::ListAppend);
 }
 
 #[test]
-fn of_registers_the_verdict_is_that_of_exhaustive_search() {
+fn register_verdicts_match_exhaustive_search() {
     compare(Kind::RwRegister);
 }

@@ -1,16 +1,17 @@
-//! Transactions: how much is told, what a budget leaves open, and many at once.
+//! Tests the transaction checker's report limits, budgets, facts and behavior on large histories.
 
-use std::io::Write;
 use std::time::Duration;
 
+use crate::history_file::{check_bytes, edn};
 use crate::many::{Fault, Transactions, append, asked, large, read};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{CheckError, FileError, ModelName};
+use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Time};
-use ordeal_checker::judge::{Options, Report, Subject, check_file};
-use ordeal_checker::transaction::{Kind, Name, Serializability, Step, check};
-use ordeal_checker::verdict::Validity;
+use ordeal_checker::transaction::{Kind, Level, Name, Step, analyze, check_strict};
+use serde_json::json;
 
-/// Transactions with their times, each by a process of its own.
+/// Builds a history from start times, end times and steps. Each transaction has its own process.
 fn history(transactions: &[(u64, u64, Vec<Step>)]) -> Transactions {
     let mut builder = HistoryBuilder::new();
     for (process, (from, to, steps)) in (0..).zip(transactions) {
@@ -24,20 +25,17 @@ fn history(transactions: &[(u64, u64, Vec<Step>)]) -> Transactions {
     builder.finish()
 }
 
-fn lists(history: &Transactions, budget: &Budget) -> Serializability {
-    check(Kind::ListAppend, history, budget)
+fn lists(history: &Transactions, budget: &Budget) -> Finding {
+    check_strict(Kind::ListAppend, history, budget)
 }
 
 fn kinds(history: &Transactions) -> Vec<String> {
-    let violations = lists(history, &Budget::default()).violations;
-    violations
-        .into_iter()
-        .map(|violation| violation.kind)
-        .collect()
+    let anomalies = lists(history, &Budget::default()).anomalies;
+    anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
 }
 
 #[test]
-fn many_transactions_are_decided_and_one_anomaly_among_them_is_found() {
+fn finds_single_anomaly_in_large_history() {
     for (fault, expected) in [
         (Fault::Nothing, &[][..]),
         (Fault::Skew, &["G-single"]),
@@ -47,7 +45,7 @@ fn many_transactions_are_decided_and_one_anomaly_among_them_is_found() {
     }
 }
 
-/// Pairs of transactions, each of which appended before the other.
+/// Returns `count` pairs of transactions that each form a G0 cycle.
 fn write_cycles(count: i64) -> Transactions {
     let mut all = Vec::new();
     for pair in 0..count {
@@ -60,33 +58,31 @@ fn write_cycles(count: i64) -> Transactions {
 }
 
 #[test]
-fn of_many_cycles_the_first_are_told_and_the_others_counted() {
-    let verdict = lists(&write_cycles(40), &Budget::default());
-    assert_eq!(verdict.violations.len(), 16);
-    assert_eq!(verdict.cycles_untold, 24);
-    let finding = verdict.finding();
+fn reports_first_cycles_and_counts_the_rest() {
+    let finding = lists(&write_cycles(40), &Budget::default());
+    assert_eq!(finding.anomalies.len(), 16);
     assert_eq!(
-        finding.summary,
-        "40 violations, the first of them G0; 24 of them are not told"
+        [&finding.details["violations"], &finding.details["omitted"]],
+        [40, 24]
     );
     assert_eq!(finding.statistics["violations"]["G0"], 16);
     assert_eq!(finding.statistics["cycles_untold"], 24);
 }
 
 #[test]
-fn of_many_wrong_reads_the_first_are_told_and_all_counted() {
+fn reports_first_garbage_reads_and_counts_all() {
     let reads = (0_u64..40).map(|at| (at, at + 1, vec![read(at.cast_signed(), &[7])]));
-    let verdict = lists(&history(&reads.collect::<Vec<_>>()), &Budget::default());
-    assert_eq!(verdict.violations.len(), 16);
-    assert_eq!(verdict.counts["garbage-read"], 40);
+    let finding = lists(&history(&reads.collect::<Vec<_>>()), &Budget::default());
+    assert_eq!(finding.anomalies.len(), 16);
+    assert_eq!(finding.statistics["violations"]["garbage-read"], 40);
     assert_eq!(
-        verdict.finding().summary,
-        "40 violations, the first of them garbage-read; 24 of them are not told"
+        [&finding.details["violations"], &finding.details["omitted"]],
+        [40, 24]
     );
 }
 
 #[test]
-fn without_time_or_bytes_it_says_what_is_known_by_then() {
+fn exhausted_budget_reports_progress() {
     let history = large(20_000, Fault::Nothing);
     let no_time = Budget {
         wall_max: Some(Duration::ZERO),
@@ -96,30 +92,31 @@ fn without_time_or_bytes_it_says_what_is_known_by_then() {
         bytes_max,
         ..Budget::default()
     };
-    for (budget, known) in [
-        (
-            no_time,
-            "the budget of time is spent: 0 of 20000 transactions were held",
-        ),
-        (
-            bytes(1_000_000),
-            "transactions were held against themselves",
-        ),
-        (
-            bytes(2_500_000),
-            "of all 684 lists were compared, cycles are left open",
-        ),
+    let mut wording = Vec::new();
+    for (budget, resource, stage) in [
+        (no_time, "time", "transactions"),
+        (bytes(1_000_000), "memory", "transactions"),
+        (bytes(2_500_000), "memory", "cycles"),
     ] {
-        let finding = lists(&history, &budget).finding();
+        let finding = lists(&history, &budget);
         assert_eq!(finding.validity, Validity::Unknown, "{budget:?}");
-        assert!(finding.summary.contains(known), "{}", finding.summary);
+        let reason = &finding.details["undecided"][0];
+        assert_eq!(
+            [&reason["resource"], &reason["progress"]["stage"]],
+            [resource, stage]
+        );
+        // The progress in the second case depends on the sizes of internal types.
+        if budget.bytes_max != 1_000_000 {
+            wording.push(finding.details.to_string());
+        }
     }
-    let finding = lists(&history, &bytes(20_000_000)).finding();
-    assert_eq!(finding.validity, Validity::Valid, "{}", finding.summary);
+    insta::assert_snapshot!(wording.join("\n"));
+    let finding = lists(&history, &bytes(20_000_000));
+    assert_eq!(finding.validity, Validity::Valid, "{}", finding.details);
 }
 
 #[test]
-fn what_was_found_before_the_budget_was_spent_is_told() {
+fn violations_survive_budget_exhaustion() {
     let mut all = vec![(0, 1, vec![append(-1, 1), read(-1, &[])])];
     for at in 1_u64..30_000 {
         all.push((at, at + 1, vec![append(1, at.cast_signed())]));
@@ -128,62 +125,52 @@ fn what_was_found_before_the_budget_was_spent_is_told() {
         bytes_max: 100_000,
         ..Budget::default()
     };
-    let finding = lists(&history(&all), &budget).finding();
+    let finding = lists(&history(&all), &budget);
     assert_eq!(finding.validity, Validity::Invalid);
-    assert!(
-        finding
-            .summary
-            .starts_with("1 violation: internal; the budget of bytes is spent")
-    );
+    assert_eq!(finding.statistics["violations"], json!({"internal": 1}));
+    assert_eq!(finding.details["undecided"][0]["resource"], "memory");
 }
 
 #[test]
-fn what_was_written_twice_leaves_open_who_was_read() {
+fn value_written_twice_is_undecided() {
     let history = history(&[
         (1, 2, vec![append(1, 1)]),
         (3, 4, vec![append(1, 1)]),
         (5, 6, vec![append(2, 1)]),
     ]);
-    let finding = lists(&history, &Budget::default()).finding();
+    let finding = lists(&history, &Budget::default());
     assert_eq!(finding.validity, Validity::Unknown);
     assert_eq!(
-        finding.summary,
-        "3 transactions undecided: 1 of 2 lists are not judged, the first of them 1: a value was \
-         written to it twice, so that nobody can tell which was read"
+        finding.details["undecided"],
+        json!([{"type": "ambiguous_writes", "skipped": 1, "keys": 2, "first_key": 1,
+            "involves_initial_value": false}])
     );
 }
 
 #[test]
-fn a_register_is_not_judged_as_a_list() {
+fn register_write_in_list_history_is_undecided() {
     let write = Step::Write(Name::Number(1), 1);
-    let finding = lists(&history(&[(1, 2, vec![write])]), &Budget::default()).finding();
+    let finding = lists(&history(&[(1, 2, vec![write])]), &Budget::default());
     assert_eq!(finding.validity, Validity::Unknown);
-    assert!(
-        finding.summary.contains("a step that is none of lists"),
-        "{}",
-        finding.summary
-    );
+    assert_eq!(finding.details["undecided"][0]["type"], "unsupported_step");
 }
 
 #[test]
-fn many_readers_before_many_lost_appends_take_no_more_edges_than_there_are_of_both() {
+fn unread_appends_need_linearly_many_edges() {
     let many = 20_000;
     let mut all = Vec::new();
     for at in 0_u64..many {
         all.push((at, 10 * many, vec![append(1, at.cast_signed())]));
         all.push((at, 10 * many, vec![read(1, &[])]));
     }
-    let verdict = lists(&history(&all), &Budget::default());
-    assert_eq!(verdict.finding().validity, Validity::Valid);
-    assert!(
-        verdict.dependencies < 5 * all.len(),
-        "{}",
-        verdict.dependencies
-    );
+    let finding = lists(&history(&all), &Budget::default());
+    assert_eq!(finding.validity, Validity::Valid);
+    let dependencies = finding.statistics["dependencies"].as_u64().unwrap();
+    assert!(dependencies < 5 * all.len() as u64, "{dependencies}");
 }
 
 #[test]
-fn a_cycle_through_a_hundred_thousand_overflows_no_stack_and_is_told_in_part() {
+fn very_long_cycle_is_found_and_abbreviated() {
     let count = 100_000;
     let mut all: Vec<_> = (0..count).map(|at| (1, 9, vec![append(1, at)])).collect();
     all[0].2.push(append(2, 2));
@@ -192,93 +179,194 @@ fn a_cycle_through_a_hundred_thousand_overflows_no_stack_and_is_told_in_part() {
         .push(append(2, 1));
     let order: Vec<i64> = (0..count).collect();
     all.push((10, 11, vec![read(1, &order), read(2, &[1, 2])]));
-    let verdict = lists(&history(&all), &Budget::default());
-    let [violation] = &verdict.violations[..] else {
-        panic!("{:?}", verdict.finding().summary);
+    let finding = lists(&history(&all), &Budget::default());
+    let [anomaly] = &finding.anomalies[..] else {
+        panic!("{}", finding.details);
     };
-    assert_eq!(violation.kind, "G0");
-    assert_eq!(violation.transactions.len(), 100_000);
-    let words = &violation.message;
-    assert!(
-        words.contains("There are 99988 more") && words.len() < 4_000,
-        "{words}"
-    );
-    let last: Vec<&str> = words.lines().rev().take(2).collect();
+    assert_eq!(anomaly.kind, "G0");
+    assert_eq!(anomaly.events.len(), 100_000);
+    let edges = anomaly.details["edges"].as_array().unwrap();
+    assert_eq!(edges.len(), 13);
+    assert_eq!([&edges[12]["from"], &edges[12]["to"]], [99_999, 0]);
+    insta::assert_snapshot!(anomaly.details);
+}
+
+fn check_text(model: ModelName, text: &str) -> Finding {
+    check_bytes(text.as_bytes(), Some(model), "")
+        .unwrap()
+        .finding
+}
+
+#[test]
+fn nil_in_a_completion_is_an_empty_read() {
+    let text = edn(&[
+        "1 invoke txn [[:w x 1]]",
+        "1 ok txn [[:w x 1]]",
+        "2 invoke txn [[:r x nil]]",
+        "2 ok txn [[:r x nil]]",
+    ]);
+    let finding = check_text(ModelName::RwRegister, &text);
+    assert_eq!(finding.anomalies[0].kind, "G-single-realtime");
+    assert_eq!(finding.anomalies[0].lines, [3, 1]);
+    let finding = check_text(ModelName::ListAppend, &text.replace(":w ", ":append "));
+    assert_eq!(finding.anomalies[0].kind, "G-single-realtime");
+}
+
+#[test]
+fn facts_use_original_values_and_client_names() {
+    let text = edn(&[
+        ":alice invoke txn [[:append x \"a\"]]",
+        ":alice ok txn [[:append x \"a\"]]",
+        ":bob invoke txn [[:r x nil]]",
+        ":bob ok txn [[:r x []]]",
+    ]);
+    let finding = check_text(ModelName::ListAppend, &text);
+    assert_eq!(finding.property.as_deref(), Some("strict serializability"));
+    assert_eq!(finding.counts.operations, Some(2));
+    let details = &finding.anomalies[0].details;
     assert_eq!(
-        last[1],
-        "T100000 came before T1: T100000 appended 1 to 2, and T1 then 2: p100000 read it as [1, 2]."
+        details["edges"][0],
+        json!({"from": 0, "to": 1, "dependency": "rw", "key": "x", "reason": "missed_append",
+                "read": {"omitted": 0, "elements": []}, "element": "a", "is_unread": true})
     );
-    assert!(
-        last[0].ends_with("before … before T100000 before T1: no order is like that."),
-        "{}",
-        last[0]
+    assert_eq!(
+        details["transactions"][1],
+        json!({"process": "alice", "position": {"line": 1}, "outcome": "ok",
+                "steps": [{"f": "append", "key": "x", "value": "a"}], "omitted_steps": 0})
     );
-}
-
-/// What is said of a file with those lines.
-fn judged(model: Subject, lines: &str) -> Result<Report, String> {
-    let mut file = tempfile::Builder::new()
-        .suffix(".jsonl")
-        .tempfile()
-        .unwrap();
-    file.write_all(lines.as_bytes()).unwrap();
-    let options = Options {
-        model: Some(model),
-        ..Options::default()
-    };
-    check_file(file.path(), &options).map_err(|error| error.to_string())
+    insta::assert_snapshot!(details);
 }
 
 #[test]
-fn nil_in_an_answer_is_what_was_read() {
-    let lines = r#"{"index":0,"time":10,"process":1,"type":"invoke","f":"txn","value":[["w","x",1]]}
-{"index":1,"time":20,"process":1,"type":"ok","f":"txn","value":[["w","x",1]]}
-{"index":2,"time":30,"process":2,"type":"invoke","f":"txn","value":[["r","x",null]]}
-{"index":3,"time":40,"process":2,"type":"ok","f":"txn","value":[["r","x",null]]}
-"#;
-    let report = judged(Subject::RwRegister, lines).unwrap();
-    assert_eq!(report.finding.anomalies[0].kind, "G-single-realtime");
-    assert_eq!(report.finding.anomalies[0].lines, [3, 1]);
-    let lines = lines.replace("\"w\"", "\"append\"");
-    let report = judged(Subject::ListAppend, &lines).unwrap();
-    assert_eq!(report.finding.anomalies[0].kind, "G-single-realtime");
-}
-
-#[test]
-fn a_step_that_the_objects_do_not_have_is_an_error_with_its_line() {
-    let lines = r#"{"index":0,"time":10,"process":1,"type":"invoke","f":"txn","value":[["w","x",1]]}
-"#;
-    let error = judged(Subject::ListAppend, lines).unwrap_err();
-    assert!(
-        error.contains("1: p1 txn: lists have append and r, and no w"),
-        "{error}"
+fn aborted_read_lists_the_reader_first() {
+    let text = edn(&[
+        "1 invoke txn [[:w x 2.5]]",
+        "1 fail txn [[:w x 2.5]]",
+        "2 invoke txn [[:r x nil]]",
+        "2 ok txn [[:r x 2.5]]",
+    ]);
+    let anomaly = &check_text(ModelName::RwRegister, &text).anomalies[0];
+    assert_eq!(anomaly.lines, [3, 1]);
+    assert_eq!(
+        ["type", "key", "value", "rules_out"].map(|field| anomaly.details[field].clone()),
+        [
+            json!("aborted_read"),
+            json!("x"),
+            json!(2.5),
+            json!("read-committed")
+        ]
     );
 }
 
 #[test]
-fn a_value_that_nobody_wrote_was_there_at_first() {
+fn invalid_steps_are_errors_with_line_numbers() {
+    let mut wording = Vec::new();
+    for (invoked, completed, line) in [
+        ("[[:w x 1]]", "nil", 1),
+        ("5", "nil", 1),
+        ("[5]", "nil", 1),
+        ("[[:append x]]", "nil", 1),
+        ("[[:append [] 1]]", "nil", 1),
+        ("[[:append x nil]]", "nil", 1),
+        ("[[:add x \"a\"]]", "nil", 1),
+        ("[[:append x \"a\"]]", "[[:append x \"b\"]]", 2),
+        ("[[:append x 1]]", "[]", 2),
+    ] {
+        let text = edn(&[
+            &format!("1 invoke txn {invoked}"),
+            &format!("1 ok txn {completed}"),
+        ]);
+        let result = check_bytes(text.as_bytes(), Some(ModelName::ListAppend), "");
+        let Err(CheckError::File(FileError::Format { source, .. })) = result else {
+            panic!("{invoked}: {result:?}");
+        };
+        assert_eq!(source.line, line, "{invoked}");
+        wording.push(format!("{invoked} {completed} => {source}"));
+    }
+    insta::assert_snapshot!(wording.join("\n"));
+}
+
+#[test]
+fn summary_wording() {
+    let skew = history(&[
+        (1, 9, vec![append(1, 1), append(2, 1)]),
+        (1, 9, vec![read(1, &[1]), read(2, &[])]),
+    ]);
+    let twice = history(&[(1, 2, vec![append(1, 1)]), (3, 4, vec![append(1, 1)])]);
+    let unsupported = history(&[(1, 2, vec![Step::Write(Name::Number(1), 1)])]);
+    let unwritten = history(&[(1, 2, vec![read(1, &[7])])]);
+    let cases = [
+        ("skew", Kind::ListAppend, &skew, Level::StrictSerializable),
+        ("skew", Kind::ListAppend, &skew, Level::ReadCommitted),
+        (
+            "cycles",
+            Kind::ListAppend,
+            &write_cycles(40),
+            Level::StrictSerializable,
+        ),
+        ("twice", Kind::ListAppend, &twice, Level::Serializable),
+        (
+            "unsupported",
+            Kind::ListAppend,
+            &unsupported,
+            Level::StrictSerializable,
+        ),
+        (
+            "unwritten",
+            Kind::RwRegister,
+            &unwritten,
+            Level::StrictSerializable,
+        ),
+    ];
+    let lines = cases.map(|(name, kind, history, level)| {
+        let finding = analyze(kind, history, &Budget::default()).finding(level);
+        format!("{name} at {level:?} => {}", finding.details)
+    });
+    insta::assert_snapshot!(lines.join("\n"));
+}
+
+#[test]
+#[allow(deprecated)]
+fn deprecated_api_matches_the_typed_findings() {
+    use ordeal_checker::transaction::{check, isolation};
+    let (kind, budget) = (Kind::ListAppend, Budget::default());
+    let twice = history(&[(1, 2, vec![append(1, 1)]), (3, 4, vec![append(1, 1)])]);
+    for history in [
+        history(&[]),
+        twice,
+        write_cycles(20),
+        large(100, Fault::Nothing),
+    ] {
+        let old = check(kind, &history, &budget).finding();
+        let new: ordeal_checker::verdict::Finding = lists(&history, &budget).into();
+        assert_eq!((old.validity, old.anomalies), (new.validity, new.anomalies));
+        assert_eq!(
+            isolation(kind, &history, &budget).strongest(),
+            analyze(kind, &history, &budget).strongest()
+        );
+    }
+}
+
+#[test]
+fn unwritten_value_is_the_initial_value() {
     let read = |value| Step::Read(Name::Number(1), Some(std::iter::once(value).collect()));
     let write = Step::Write(Name::Number(1), 2);
-    let judged = |written: u64| {
+    let check = |written: u64| {
         let history = history(&[
             (written, written + 1, vec![write.clone()]),
             (3, 4, vec![read(3)]),
             (9, 10, vec![read(2)]),
         ]);
-        check(Kind::RwRegister, &history, &Budget::default())
+        check_strict(Kind::RwRegister, &history, &Budget::default())
     };
-    let good = judged(5);
-    assert_eq!(good.unwritten, 1);
-    assert_eq!(
-        good.finding().summary,
-        "3 transactions are strictly serializable, if 1 register held at first what was read and \
-         nobody had written"
-    );
-    assert_eq!(judged(1).violations[0].kind, "G-single-realtime");
+    let good = check(5);
+    assert_eq!(good.validity, Validity::Valid);
+    assert_eq!(good.details["inferred_initial_values"], 1);
+    assert_eq!(check(1).anomalies[0].kind, "G-single-realtime");
 }
 
 #[test]
-fn registers_whose_writes_nobody_ordered_are_decided_by_whether_there_is_an_order() {
+fn order_search_decides_blind_register_writes() {
     let (x, y) = (Name::Word("x".into()), Name::Word("y".into()));
     let write = |value| vec![Step::Write(x.clone(), value), Step::Write(y.clone(), value)];
     let read = |in_x: i64, in_y: i64| {
@@ -288,25 +376,22 @@ fn registers_whose_writes_nobody_ordered_are_decided_by_whether_there_is_an_orde
         };
         seen.map(read).to_vec()
     };
-    let judged = |seen: Vec<Step>| {
+    let check = |seen: Vec<Step>| {
         let history = history(&[
             (1, 90, write(1)),
             (1, 90, write(2)),
             (1, 90, seen),
             (1, 90, read(2, 2)),
         ]);
-        check(Kind::RwRegister, &history, &Budget::default()).finding()
+        check_strict(Kind::RwRegister, &history, &Budget::default())
     };
-    assert_eq!(
-        judged(read(1, 1)).summary,
-        "4 transactions are strictly serializable"
-    );
-    let bad = judged(read(1, 2));
+    assert_eq!(check(read(1, 1)).validity, Validity::Valid);
+    let bad = check(read(1, 2));
     assert_eq!(bad.validity, Validity::Invalid, "{bad:?}");
 }
 
 #[test]
-fn where_nothing_is_known_to_have_happened_nothing_is_decided() {
+fn history_without_commits_is_unknown() {
     let line = |index: u32, kind: &str| {
         format!(
             "{{\"index\":{index},\"time\":{index},\"process\":1,\"type\":\"{kind}\",\"f\":\"txn\",\
@@ -315,15 +400,12 @@ fn where_nothing_is_known_to_have_happened_nothing_is_decided() {
     };
     let lines = line(0, "invoke") + &line(1, "fail");
     for (lines, kind) in [
-        (lines.clone(), Subject::ListAppend),
-        (lines.replace("fail", "info"), Subject::ListAppend),
-        (lines.replace("append", "w"), Subject::RwRegister),
+        (lines.clone(), ModelName::ListAppend),
+        (lines.replace("fail", "info"), ModelName::ListAppend),
+        (lines.replace("append", "w"), ModelName::RwRegister),
     ] {
-        let finding = judged(kind, &lines).unwrap().finding;
+        let finding = check_text(kind, &lines);
         assert_eq!(finding.validity, Validity::Unknown, "{lines}");
-        assert_eq!(
-            finding.summary,
-            "nothing to judge: no operation is known to have happened"
-        );
+        assert_eq!(finding.details["type"], "no_completed_operations");
     }
 }

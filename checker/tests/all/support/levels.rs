@@ -1,19 +1,19 @@
-//! Isolation levels by exhaustive search, straight from their definitions.
+//! Decides isolation levels by an exhaustive search that follows their definitions directly.
 //!
-//! Crooks, Pu, Alvisi and Clement, "Seeing is Believing: A Client-Centric Specification of Database
-//! Isolation" (PODC 2017): a history keeps a level if whoever committed can be put in some order,
-//! an *execution*, in which each of them passes the level's commit test. The test asks what states
-//! there were before it, and which of them its reads may be of:
+//! The definitions are from Crooks, Pu, Alvisi and Clement, "Seeing is Believing: A Client-Centric
+//! Specification of Database Isolation" (PODC 2017). A history satisfies a level if its committed
+//! transactions have an order, an *execution*, in which each passes that level's commit test. The
+//! test restricts the earlier states that the reads of a transaction may observe:
 //!
-//! | level | the reads of a transaction |
+//! | level | the reads of a transaction observe |
 //! |---|---|
-//! | serializable | all of the state right before it |
-//! | snapshot isolation | all of one state before it, since when nobody wrote what it writes |
-//! | read committed | each of some state before it |
-//! | read uncommitted | of whatever anybody wrote |
+//! | serializable | the immediately preceding state |
+//! | snapshot isolation | one earlier state, after which no other transaction wrote the same keys |
+//! | read committed | any earlier state, chosen separately for each read |
+//! | read uncommitted | any write |
 //!
-//! Lists are not in that paper: there an append adds to the state right before its transaction. At
-//! read uncommitted only writes are in order: see [`Uncommitted`].
+//! The paper does not cover lists. Here, an append extends the list in the state that immediately
+//! precedes its transaction. Read uncommitted orders only writes; see [`Uncommitted`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,17 +24,22 @@ use super::serial::Transactions;
 use super::starts::starts;
 
 pub(crate) type Transaction = Operation<Vec<Step>, Vec<Step>>;
-/// What each list or register holds: of a register one value or none.
+/// The contents of each list or register. A register has zero or one values.
 pub(crate) type State = BTreeMap<Name, Vec<i64>>;
 
-/// True where some execution explains the history at that level.
-pub(crate) fn keeps(kind: Kind, history: &Transactions, level: Level) -> bool {
+/// Returns true if `history` satisfies `level`, starting from some plausible initial state.
+pub(crate) fn satisfies(kind: Kind, history: &Transactions, level: Level) -> bool {
     let mut starts = starts(kind, history.operations()).into_iter();
-    starts.any(|start| keeps_from(start, kind, history, level))
+    starts.any(|start| satisfies_from(start, kind, history, level))
 }
 
-/// The same where that is what there was at first.
-pub(crate) fn keeps_from(start: State, kind: Kind, history: &Transactions, level: Level) -> bool {
+/// Returns true if `history` satisfies `level`, starting from the state `start`.
+pub(crate) fn satisfies_from(
+    start: State,
+    kind: Kind,
+    history: &Transactions,
+    level: Level,
+) -> bool {
     let all = history.operations();
     let uncommitted = match level {
         Level::ReadUncommitted => match Uncommitted::of(kind, all, &start) {
@@ -53,8 +58,9 @@ pub(crate) fn keeps_from(start: State, kind: Kind, history: &Transactions, level
     execution.extend()
 }
 
-/// What it did, or what it asked where nobody knows.
-pub(crate) fn done(transaction: &Transaction) -> &Vec<Step> {
+/// Returns the steps of the completion of `transaction`, or of its invocation if it did not
+/// succeed.
+pub(crate) fn steps_of(transaction: &Transaction) -> &Vec<Step> {
     transaction.outcome().ok().unwrap_or(transaction.op())
 }
 
@@ -64,7 +70,7 @@ pub(crate) fn name(step: &Step) -> &Name {
     }
 }
 
-fn held(state: &State, name: &Name) -> Vec<i64> {
+fn contents(state: &State, name: &Name) -> Vec<i64> {
     state.get(name).cloned().unwrap_or_default()
 }
 
@@ -78,19 +84,19 @@ fn apply(state: &mut State, step: &Step) {
     }
 }
 
-/// True where that transaction, begun in that state, sees what it saw.
-fn sees(state: &State, steps: &[Step]) -> bool {
+/// Returns true if executing `steps` from `state` produces their recorded reads.
+fn reads_match(state: &State, steps: &[Step]) -> bool {
     let mut state = state.clone();
     steps.iter().all(|step| {
         apply(&mut state, step);
         match step {
-            Step::Read(name, Some(seen)) => seen.iter().eq(held(&state, name)),
+            Step::Read(name, Some(seen)) => seen.iter().eq(contents(&state, name)),
             _ => true,
         }
     })
 }
 
-/// Some of the transactions, one after another, and the states between them.
+/// A partial order of transactions, and the states before, between and after them.
 struct Execution<'h> {
     level: Level,
     all: &'h [Transaction],
@@ -101,31 +107,33 @@ struct Execution<'h> {
 
 impl Execution<'_> {
     fn extend(&mut self) -> bool {
-        let is_known = |at: usize| self.all[at].outcome().ok().is_some();
+        let is_acknowledged = |at: usize| self.all[at].outcome().ok().is_some();
         let left = (0..self.all.len()).filter(|at| !self.order.contains(at));
         let left: Vec<usize> = left.collect();
-        if !left.iter().any(|at| is_known(*at)) {
+        if !left.iter().any(|at| is_acknowledged(*at)) {
             return true;
         }
         left.iter().any(|at| {
             let next = &self.all[*at];
             let before = |other: &&usize| {
                 let other = &self.all[**other];
-                let is_known = other.outcome().ok().is_some();
+                let is_acknowledged = other.outcome().ok().is_some();
                 let is_same = other.process() == next.process() && other.id() < next.id();
                 match self.level {
-                    Level::StrictSerializable => other.precedes(next) || is_known && is_same,
-                    Level::StrongSessionSerializable => is_known && is_same,
+                    Level::StrictSerializable => other.precedes(next) || is_acknowledged && is_same,
+                    Level::StrongSessionSerializable => is_acknowledged && is_same,
                     _ => false,
                 }
             };
-            let is_out = matches!(next.outcome(), Outcome::Fail(_))
+            let is_blocked = matches!(next.outcome(), Outcome::Fail(_))
                 || left.iter().any(|other| before(&other));
-            if is_out || !self.commits(*at) {
+            if is_blocked || !self.commits(*at) {
                 return false;
             }
             let mut state = self.states[self.order.len()].clone();
-            done(next).iter().for_each(|step| apply(&mut state, step));
+            steps_of(next)
+                .iter()
+                .for_each(|step| apply(&mut state, step));
             self.order.push(*at);
             self.states.push(state);
             let is_found = self.extend();
@@ -135,31 +143,37 @@ impl Execution<'_> {
         })
     }
 
-    /// The commit test of the level.
+    /// Returns true if the transaction at `at` passes the commit test as the next in the execution.
     fn commits(&self, at: usize) -> bool {
         let steps = self.all[at].outcome().ok().map_or(&[][..], Vec::as_slice);
-        let parent = self.states.last().expect("the first is always there");
+        let parent = self
+            .states
+            .last()
+            .expect("the initial state is always present");
         match self.level {
             Level::ReadUncommitted => {
-                let uncommitted = self.uncommitted.as_ref().expect("looked at before");
+                let uncommitted = self
+                    .uncommitted
+                    .as_ref()
+                    .expect("`satisfies_from` sets this for the level");
                 uncommitted.commits(self.all, &self.order, at)
             }
             Level::ReadCommitted => self.reads_committed(steps, parent),
             Level::SnapshotIsolation => {
-                let written: BTreeSet<&Name> = writes(done(&self.all[at])).collect();
+                let written: BTreeSet<&Name> = writes(steps_of(&self.all[at])).collect();
                 let is_free = |since: usize| {
                     let others = self.order[since..].iter();
-                    let mut others = others.flat_map(|other| writes(done(&self.all[*other])));
+                    let mut others = others.flat_map(|other| writes(steps_of(&self.all[*other])));
                     !others.any(|name| written.contains(name))
                 };
                 let mut states = self.states.iter().enumerate();
-                states.any(|(since, state)| is_free(since) && sees(state, steps))
+                states.any(|(since, state)| is_free(since) && reads_match(state, steps))
             }
-            _ => sees(parent, steps),
+            _ => reads_match(parent, steps),
         }
     }
 
-    /// Each read is of some state before, with what the transaction wrote by then.
+    /// Returns true if each read observes some earlier state, or the transaction's own writes.
     fn reads_committed(&self, steps: &[Step], parent: &State) -> bool {
         let mut own = parent.clone();
         let mut written: BTreeSet<&Name> = BTreeSet::new();
@@ -167,11 +181,11 @@ impl Execution<'_> {
             apply(&mut own, step);
             match step {
                 Step::Read(name, Some(seen)) if written.contains(name) => {
-                    seen.iter().eq(held(&own, name))
+                    seen.iter().eq(contents(&own, name))
                 }
                 Step::Read(name, Some(seen)) => {
                     let mut states = self.states.iter();
-                    states.any(|state| seen.iter().eq(held(state, name)))
+                    states.any(|state| seen.iter().eq(contents(state, name)))
                 }
                 Step::Read(_, None) => true,
                 Step::Append(name, _) | Step::Write(name, _) => {
@@ -188,16 +202,18 @@ fn writes(steps: &[Step]) -> impl Iterator<Item = &Name> {
     writes.map(name)
 }
 
-/// What holds of reads at read uncommitted, and in which order writes must be.
+/// The constraints of read uncommitted on reads and on the order of writes.
 ///
-/// Of a list there is one order of its elements, whoever appended them: every read is a beginning
-/// of it, with what the reader had appended by then and nothing that it appended later. A register
-/// shows what anybody wrote, or its first value; and its own to whoever wrote it. Whoever reads
-/// what another left in a register and then overwrites it comes after that one.
+/// A list has a single order of elements, including uncommitted ones. Every read is a prefix of it
+/// that contains the reader's earlier appends and none of its later ones. A read of a register
+/// returns the reader's own write if there is one, and otherwise any written value or the initial
+/// value. A transaction that reads another's final write and then overwrites it follows that
+/// writer.
 struct Uncommitted {
-    /// Of each list, the elements of acknowledged transactions, as the longest read shows them.
+    /// The elements that acknowledged transactions appended to each list, in the order of its
+    /// longest read.
     lists: BTreeMap<Name, Vec<i64>>,
-    /// For each transaction, those that come before it.
+    /// The predecessors of each transaction.
     before: Vec<BTreeSet<usize>>,
 }
 
@@ -216,8 +232,8 @@ impl Uncommitted {
 
     fn lists(&mut self, all: &[Transaction], start: &State) -> Option<()> {
         let mut longest: BTreeMap<&Name, Vec<i64>> = BTreeMap::new();
-        let answers = || all.iter().filter_map(|one| one.outcome().ok());
-        for step in answers().flatten() {
+        let results = || all.iter().filter_map(|one| one.outcome().ok());
+        for step in results().flatten() {
             if let Step::Read(name, Some(seen)) = step {
                 let longest = longest.entry(name).or_default();
                 if seen.len() > longest.len() {
@@ -227,24 +243,24 @@ impl Uncommitted {
         }
         for (list, order) in &longest {
             let appended = |one: &Transaction| -> Vec<i64> {
-                let steps = done(one).iter();
+                let steps = steps_of(one).iter();
                 let values = steps.filter_map(|step| match step {
                     Step::Append(name, value) if name == *list => Some(*value),
                     _ => None,
                 });
                 values.collect()
             };
-            // What was there at first may be appended again.
-            let order = order.strip_prefix(held(start, list).as_slice())?;
+            // An initial element may be appended again.
+            let order = order.strip_prefix(contents(start, list).as_slice())?;
             let distinct: BTreeSet<&i64> = order.iter().collect();
             let by_all: BTreeSet<i64> = all.iter().flat_map(appended).collect();
             if distinct.len() < order.len() || order.iter().any(|value| !by_all.contains(value)) {
                 return None;
             }
             for one in all {
-                let place = |value: &i64| order.iter().position(|other| other == value);
-                let places: Vec<usize> = appended(one).iter().filter_map(place).collect();
-                if !places.is_sorted() {
+                let position = |value: &i64| order.iter().position(|other| other == value);
+                let positions: Vec<usize> = appended(one).iter().filter_map(position).collect();
+                if !positions.is_sorted() {
                     return None;
                 }
             }
@@ -253,13 +269,13 @@ impl Uncommitted {
             let left = order.iter().filter(|value| known.contains(value));
             self.lists.insert((*list).clone(), left.copied().collect());
         }
-        let is_right = |steps: &Vec<Step>| {
+        let is_valid = |steps: &Vec<Step>| {
             (0..steps.len()).all(|at| {
                 let Step::Read(list, Some(seen)) = &steps[at] else {
                     return true;
                 };
                 let seen: Vec<i64> = seen.iter().collect();
-                let Some(later) = seen.strip_prefix(held(start, list).as_slice()) else {
+                let Some(later) = seen.strip_prefix(contents(start, list).as_slice()) else {
                     return false;
                 };
                 let is_own = |step: &Step| match step {
@@ -271,7 +287,7 @@ impl Uncommitted {
                     && !steps[at..].iter().filter_map(is_own).any(|is_seen| is_seen)
             })
         };
-        answers().all(is_right).then_some(())
+        results().all(is_valid).then_some(())
     }
 
     fn registers(&mut self, all: &[Transaction], start: &State) -> Option<()> {
@@ -291,18 +307,19 @@ impl Uncommitted {
                             }
                             continue;
                         }
-                        if seen == held(start, name).first().copied() {
+                        if seen == contents(start, name).first().copied() {
                             continue;
                         }
                         let write = Step::Write(name.clone(), seen?);
-                        let writers = (0..all.len()).filter(|at| done(&all[*at]).contains(&write));
+                        let writers =
+                            (0..all.len()).filter(|at| steps_of(&all[*at]).contains(&write));
                         let writers: Vec<usize> = writers.collect();
                         if writers.is_empty() || writers == [reader] {
                             return None;
                         }
                         let is_overwritten = writes(steps).any(|written| written == name);
                         let left = |writer: &usize| {
-                            let mut steps = done(&all[*writer]).iter().rev();
+                            let mut steps = steps_of(&all[*writer]).iter().rev();
                             let last = steps.find(
                                 |step| matches!(step, Step::Write(written, _) if written == name),
                             );
@@ -319,25 +336,25 @@ impl Uncommitted {
         Some(())
     }
 
-    /// True where that transaction can come next, if it was acknowledged.
+    /// Returns true if the transaction at `at` was acknowledged and can follow those in `order`.
     fn commits(&self, all: &[Transaction], order: &[usize], at: usize) -> bool {
         if all[at].outcome().ok().is_none() {
             return false;
         }
         let mut appended = State::new();
         for before in order {
-            done(&all[*before])
+            steps_of(&all[*before])
                 .iter()
                 .for_each(|step| apply(&mut appended, step));
         }
         self.before[at].iter().all(|before| order.contains(before))
-            && done(&all[at]).iter().all(|step| {
+            && steps_of(&all[at]).iter().all(|step| {
                 let Step::Append(list, value) = step else {
                     return true;
                 };
-                let place = held(&appended, list).len();
+                let position = contents(&appended, list).len();
                 apply(&mut appended, step);
-                let seen = self.lists.get(list).and_then(|seen| seen.get(place));
+                let seen = self.lists.get(list).and_then(|seen| seen.get(position));
                 seen.is_none_or(|seen| seen == value)
             })
     }

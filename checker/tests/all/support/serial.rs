@@ -1,4 +1,4 @@
-//! Transactions done one at a time, for exhaustive search, and drawings of them.
+//! A serial model of transactions for exhaustive search, and a parser for their diagrams.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use ordeal_checker::transaction::{Elements, Kind, Name, Step};
 use super::exhaustive;
 use super::starts::starts;
 
-/// What clients asked, and what they saw.
+/// A history of transactions.
 pub(crate) type Transactions = History<Vec<Step>, Vec<Step>>;
 
-/// Lists or registers, which hold that at first.
+/// A model of lists or registers, with this initial state.
 struct Serial(BTreeMap<Name, Vec<i64>>);
 
 impl Model for Serial {
@@ -53,48 +53,53 @@ impl Model for Serial {
     fn key(&self, _: &Vec<Step>) {}
 }
 
-/// True where some serial order that real time allows explains what was seen: by exhaustive
-/// search, from whatever was there at first.
+/// Returns true if an exhaustive search finds a serial order that respects real time, from any
+/// plausible initial state.
 pub(crate) fn is_strictly_serializable(kind: Kind, history: &Transactions) -> bool {
     let mut starts = starts(kind, history.operations()).into_iter();
     starts.any(|start| exhaustive(&Serial(start), history))
 }
 
-/// What is asked where that is what comes of it.
-pub(crate) fn asked(steps: &[Step]) -> Vec<Step> {
-    let asked = steps.iter().map(|step| match step {
+/// Returns `steps` as they appear in an invocation, without the results of reads.
+pub(crate) fn invocation_of(steps: &[Step]) -> Vec<Step> {
+    let steps = steps.iter().map(|step| match step {
         Step::Read(name, _) => Step::Read(name.clone(), None),
         other => other.clone(),
     });
-    asked.collect()
+    steps.collect()
 }
 
-/// Reads the steps of a drawing: `x+1` appends, `x=1` writes, `x→[1,2]` and `x→nil` read.
-pub(crate) fn steps(words: &str, _: u64) -> (Vec<Step>, Vec<Step>) {
-    let number =
-        |word: &str| -> i64 { word.parse().unwrap_or_else(|_| panic!("no value: {word}")) };
-    let name = |word: &str| Name::Word(word.into());
-    let seen = |word: &str| -> Elements {
-        let list = word.trim_matches(['[', ']']);
+/// Parses the steps of a transaction in a diagram, and returns its invocation and its completion.
+/// `x+1` is an append, `x=1` is a write, and `x→[1,2]` and `x→nil` are reads.
+pub(crate) fn steps(text: &str, _: u64) -> (Vec<Step>, Vec<Step>) {
+    let number = |token: &str| -> i64 {
+        token
+            .parse()
+            .unwrap_or_else(|_| panic!("invalid value: {token}"))
+    };
+    let name = |token: &str| Name::Word(token.into());
+    let seen = |token: &str| -> Elements {
+        let list = token.trim_matches(['[', ']']);
         let values = list.split(',').filter(|value| !["", "nil"].contains(value));
         values.map(number).collect()
     };
-    let step = |word: &str| match (
-        word.split_once('→'),
-        word.split_once('+'),
-        word.split_once('='),
+    let step = |token: &str| match (
+        token.split_once('→'),
+        token.split_once('+'),
+        token.split_once('='),
     ) {
         (Some((of, read)), _, _) => Step::Read(name(of), Some(seen(read))),
         (_, Some((to, value)), _) => Step::Append(name(to), number(value)),
         (_, _, Some((to, value))) => Step::Write(name(to), number(value)),
-        _ => panic!("not a step of a transaction: {word}"),
+        _ => panic!("invalid step: {token}"),
     };
-    let steps: Vec<Step> = words.split(' ').map(step).collect();
-    (asked(&steps), steps)
+    let steps: Vec<Step> = text.split(' ').map(step).collect();
+    (invocation_of(&steps), steps)
 }
 
-/// The same in other processes and at another time, `nanoseconds` a column and from `start` on.
-pub(crate) fn moved(
+/// Copies `history` into `builder`. Adds `processes` to each process number, and maps each time `t`
+/// to `start + nanoseconds * t`.
+pub(crate) fn copy_shifted(
     builder: &mut HistoryBuilder<Vec<Step>, Vec<Step>>,
     history: &Transactions,
     (processes, start, nanoseconds): (u64, u64, u64),

@@ -1,19 +1,19 @@
-//! What lists and registers may hold before the first transaction, as far as reads tell.
+//! Enumerates the initial states that are plausible for a history of transactions.
 
 use std::collections::BTreeSet;
 
 use ordeal_checker::transaction::{Kind, Name, Step};
 
-use super::levels::{State, Transaction, done, name};
+use super::levels::{State, Transaction, name, steps_of};
 
-/// What each object holds at first: nothing, or of a register what was read there and nobody had
-/// written.
+/// Returns every combination of plausible initial values. A list is empty. A register is empty, or
+/// holds a value that was read before it was written.
 pub(crate) fn starts(kind: Kind, all: &[Transaction]) -> Vec<State> {
     let mut starts = vec![State::new()];
     if kind == Kind::ListAppend {
         return starts;
     }
-    let steps = || all.iter().flat_map(done);
+    let steps = || all.iter().flat_map(steps_of);
     let names: BTreeSet<&Name> = steps().map(name).collect();
     for name in names {
         let mut held: BTreeSet<i64> = BTreeSet::new();
@@ -21,7 +21,10 @@ pub(crate) fn starts(kind: Kind, all: &[Transaction]) -> Vec<State> {
             if let Step::Read(of, Some(seen)) = step
                 && of == name
             {
-                held.extend(seen.iter().filter(|value| is_first(all, name, *value)));
+                held.extend(
+                    seen.iter()
+                        .filter(|value| may_be_initial(all, name, *value)),
+                );
             }
         }
         starts = starts
@@ -39,10 +42,10 @@ pub(crate) fn starts(kind: Kind, all: &[Transaction]) -> Vec<State> {
     starts
 }
 
-/// True where somebody read that before anybody had written it, if anybody did.
-fn is_first(all: &[Transaction], name: &Name, value: i64) -> bool {
+/// Returns true if `value` is never written to `name`, or is read before all of its writes.
+fn may_be_initial(all: &[Transaction], name: &Name, value: i64) -> bool {
     let written = Step::Write(name.clone(), value);
-    let writes = |one: &&Transaction| done(one).contains(&written);
+    let writes = |one: &&Transaction| steps_of(one).contains(&written);
     let writers: Vec<&Transaction> = all.iter().filter(writes).collect();
     let is_before = |reader: &Transaction, writer: &Transaction| {
         let is_same = reader.process() == writer.process();
@@ -53,20 +56,20 @@ fn is_first(all: &[Transaction], name: &Name, value: i64) -> bool {
         || all
             .iter()
             .filter(is_early)
-            .any(|reader| others(reader, name).contains(&value))
+            .any(|reader| external_values(reader, name).contains(&value))
 }
 
-/// What that transaction saw there and had not written itself.
-fn others(reader: &Transaction, name: &Name) -> Vec<i64> {
-    let (mut own, mut others) = (0, Vec::new());
-    for step in done(reader) {
+/// Returns the values that `reader` read from `name` and had not written itself.
+fn external_values(reader: &Transaction, name: &Name) -> Vec<i64> {
+    let (mut own, mut external_values) = (0, Vec::new());
+    for step in steps_of(reader) {
         match step {
             Step::Read(of, Some(seen)) if of == name => {
-                others.extend(seen.iter().take(seen.len().saturating_sub(own)));
+                external_values.extend(seen.iter().take(seen.len().saturating_sub(own)));
             }
             Step::Write(of, _) if of == name => own += 1,
             _ => {}
         }
     }
-    others
+    external_values
 }
