@@ -35,6 +35,7 @@ impl Conclusion<'_> {
     /// that `lost` of them are lost.
     pub(crate) fn into_durability_finding(self, acknowledged: usize, lost: usize) -> Finding {
         let mut finding = self.into_finding();
+        finding.property = Some("durability".to_owned());
         finding.counts.acknowledged = Some(acknowledged as u64);
         finding.counts.lost = Some(lost as u64);
         finding

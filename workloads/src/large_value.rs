@@ -57,7 +57,7 @@ mod tests {
         let sizes = values.iter().map(String::len);
         assert!(sizes.clone().max() > Some(100_000) && sizes.min() < Some(300));
         assert_eq!((0..2_000).find_map(|number| encode(number, 0)), None);
-        assert!(encode(MAX_PADDED, 100_000).is_some_and(|pad| pad.len() > 100_000));
+        assert!(encode(MAX_PADDED, 100_000).is_some_and(|value| value.len() > 100_000));
     }
 
     #[test]
