@@ -55,7 +55,7 @@ pub(crate) use error::RunError;
 pub(crate) use finished::open_judged;
 pub(crate) use inspection::{InspectionResult, inspect};
 pub(crate) use interrupt::{Interrupt, on_signals};
-pub(crate) use judge::{attach_operations, judge, unplanned_deaths};
+pub(crate) use judge::{attach_operations, judge, restore_values, unplanned_deaths};
 pub(crate) use watch::FirstViolation;
 
 use crate::clock::RunClock;

@@ -269,7 +269,7 @@ fn infer_workload(history: &Path) -> Result<Option<WorkloadName>, Failure> {
         .map(|(_, event)| event);
     let first: Vec<Event> = [first].into_iter().chain(others).collect();
     let writes = || first.iter().any(|event| event.f == "write");
-    Ok(WorkloadName::that_asks(&first).or_else(|| writes().then_some(WorkloadName::MIXED)))
+    Ok(WorkloadName::infer(&first).or_else(|| writes().then_some(WorkloadName::MIXED)))
 }
 
 /// Returns the search budget that `--budget` specifies.
@@ -360,12 +360,6 @@ fn check_run_history(
         axes: checks.iter().map(HistoryCheck::axis).collect(),
         ..CheckedFile::of_run(path.to_owned(), workload.name.as_str(), events, findings)
     })
-}
-
-/// Formats a count with its noun: `1 event`, `2 events`.
-pub(super) fn counted(count: usize, noun: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {noun}{plural}")
 }
 
 #[cfg(test)]

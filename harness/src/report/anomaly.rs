@@ -16,7 +16,7 @@ use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
-use ordeal_workloads::pairing::{Ending, Operation};
+use ordeal_workloads::pairing::{Operation, OperationStatus};
 use std::cmp::Reverse;
 
 /// The number of anomalies that are explained. `verdict.json` has all of them.
@@ -237,7 +237,7 @@ fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<Dra
     let near = operations.iter().rev().filter(|operation| {
         operation.invocation.key == last.invocation.key
             && operation.invoked() <= end
-            && operation.ending() != Ending::Fail
+            && operation.status() != OperationStatus::Fail
             && !is_witness(operation)
     });
     let near = near.take(AROUND_MAX);

@@ -9,9 +9,11 @@ use super::loss::{LostWrite, lost_write_invocations};
 use super::plot::Series;
 use super::record::Selection;
 use super::sentence::anomalies;
+use crate::run::restore_values;
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
+use ordeal_workloads::internal::Placeholders;
 use ordeal_workloads::pairing::{Operation, Pairing};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,9 +66,10 @@ impl HistoryView {
             statistics.see(&event?);
         }
         let mut view = HistoryView::empty(&statistics, until);
-        let mut pairing = Pairing::default();
+        let (mut pairing, mut placeholders) = (Pairing::default(), Placeholders::default());
         for event in history()? {
-            if let Some(operation) = pairing.see(event?) {
+            let event = restore_values(event?, &mut placeholders);
+            if let Some(operation) = pairing.observe(event) {
                 view.add(operation, &statistics);
             }
         }
@@ -116,8 +119,8 @@ impl HistoryView {
         let to = operation.completed().map_or(span, millis);
         let lane = self.lane_of(&operation);
         let lane = &mut self.lanes[lane];
-        lane.add((millis(from), to), operation.ending(), is_witness, gap);
-        if self.selection.select(operation.ending(), is_witness) {
+        lane.add((millis(from), to), operation.status(), is_witness, gap);
+        if self.selection.select(operation.status(), is_witness) {
             lane.lines.add(&operation, is_witness);
         }
         if statistics.lost_writes.contains(&index) {
@@ -235,7 +238,7 @@ fn object(invocation: &Event) -> Option<String> {
 mod tests {
     use super::*;
     use crate::report::sample::{Sample, completion, invocation};
-    use ordeal_workloads::pairing::Ending;
+    use ordeal_workloads::pairing::OperationStatus;
 
     #[test]
     fn worker_keeps_its_lane_across_processes() {
@@ -263,7 +266,7 @@ mod tests {
         ];
         let kept = sample.clients().operations;
         assert_eq!(kept.len(), 1);
-        assert_eq!(kept[0].ending(), Ending::Info);
+        assert_eq!(kept[0].status(), OperationStatus::Info);
         assert_eq!(kept[0].completion, None);
     }
 

@@ -24,8 +24,12 @@ pub(super) enum Diagnosis<'a> {
 }
 
 /// Diagnoses `operation`. `history` must have every operation on its key, in order of invocation.
+///
+/// If several operations prove that a value is stale, one of `witnesses` is preferred, so that the
+/// diagnosis agrees with the checker's explanation.
 pub(super) fn diagnose<'a>(
     operation: &Operation,
+    witnesses: &[&Operation],
     history: &'a [Operation],
 ) -> Option<Diagnosis<'a>> {
     operation.success()?;
@@ -33,7 +37,7 @@ pub(super) fn diagnose<'a>(
     let on_key: Vec<&Operation> = history.iter().filter(same_key).collect();
     let has_only = |functions: &[&str]| on_key.iter().all(|one| functions.contains(&function(one)));
     if has_only(&["read", "write", "cas"]) {
-        diagnose_register(operation, &on_key)
+        diagnose_register(operation, witnesses, &on_key)
     } else if has_only(&["acquire", "release"]) {
         find_holder(operation, &on_key).map(Diagnosis::HeldTwice)
     } else {
@@ -77,7 +81,11 @@ fn acknowledged(operation: &Operation) -> Option<Time> {
     operation.success().and(operation.completed())
 }
 
-fn diagnose_register<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Diagnosis<'a>> {
+fn diagnose_register<'a>(
+    read: &Operation,
+    witnesses: &[&Operation],
+    on_key: &[&'a Operation],
+) -> Option<Diagnosis<'a>> {
     let (value, returned) = (observed(read)?, read.completed()?);
     let writes_of = |value: &Value| -> Vec<&'a Operation> {
         on_key
@@ -103,7 +111,7 @@ fn diagnose_register<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<D
     let last_source = completions?.into_iter().max();
     let is_newer = |write: &Operation| Some(write.invoked()) > last_source;
     let precedes = |one: &&Operation| acknowledged(one).is_some_and(|at| at < read.invoked());
-    let earlier = || on_key.iter().rev().copied().filter(precedes);
+    let earlier = || on_key.iter().copied().filter(precedes);
     let overwrites =
         |one: &&Operation| written(one).is_some() && !had_no_effect(one) && is_newer(one);
     let saw_newer = |one: &&Operation| {
@@ -113,9 +121,10 @@ fn diagnose_register<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<D
         let had_begun = |write: &&Operation| Some(write.invoked()) <= one.completed();
         writes.iter().any(had_begun) && writes.iter().all(|write| is_newer(write))
     };
-    let newer = earlier()
-        .find(overwrites)
-        .or_else(|| earlier().find(saw_newer));
+    let write = earlier()
+        .filter(overwrites)
+        .min_by_key(|one| !witnesses.contains(one));
+    let newer = write.or_else(|| earlier().find(saw_newer));
     newer.map(Diagnosis::Stale)
 }
 
@@ -146,7 +155,7 @@ mod tests {
     /// Asserts the diagnosis of the last operation of `script`.
     fn assert_diagnosis(script: &str, expected: fn(&[Operation]) -> Option<Diagnosis<'_>>) {
         let history = operations(script);
-        let found = diagnose(history.last().unwrap(), &history);
+        let found = diagnose(history.last().unwrap(), &[], &history);
         assert_eq!(found, expected(&history), "{script}");
     }
 
@@ -171,7 +180,7 @@ mod tests {
         }
         let history = operations("read null 7; write 7 ok");
         let expected = Diagnosis::FutureWrite(&history[1]);
-        assert_eq!(diagnose(&history[0], &history), Some(expected));
+        assert_eq!(diagnose(&history[0], &[], &history), Some(expected));
     }
 
     #[test]
@@ -200,6 +209,6 @@ mod tests {
     fn overlapping_writes_are_not_ordered() {
         let mut history = operations("write 1 ok; write 2 ok; read null 1");
         history[1].invocation.time = history[0].invoked();
-        assert_eq!(diagnose(&history[2], &history), None);
+        assert_eq!(diagnose(&history[2], &[], &history), None);
     }
 }

@@ -210,7 +210,7 @@ pub(super) fn count_confirmed(faults: &[FaultView]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::proof::{Dropped, Fates, Shaped};
+    use ordeal_nemesis::proof::{Dropped, PacketCounts, Shaped};
     use ordeal_nemesis::{FaultClass, Grudge, PlannedFault};
 
     fn fault(what: &str, nodes: &[&str]) -> FaultView {
@@ -308,7 +308,7 @@ mod tests {
             effect: Effect::Installed(Proof::Shaped(Shaped {
                 edges: edges
                     .iter()
-                    .map(|edge| (edge.parse().unwrap(), Fates::default()))
+                    .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))
                     .collect(),
             })),
             healed: true,

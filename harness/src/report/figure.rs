@@ -1,7 +1,6 @@
 //! Formats times, durations and axis steps.
 
 use ordeal_checker::history::Time;
-pub(super) use ordeal_checker::render::{counted as count, grouped as thousands};
 
 /// Converts `number` for plotting. The result is exact up to 2^53, or 104 days in nanoseconds.
 pub(super) fn float(number: u64) -> f64 {

@@ -7,7 +7,7 @@ use super::clients::HistoryView;
 use super::record::RecordedOperations;
 use super::timeline::row;
 use maud::{Markup, html};
-use ordeal_workloads::pairing::Ending;
+use ordeal_workloads::pairing::OperationStatus;
 use std::fmt::Write as _;
 
 /// Renders one timeline row per lane, and highlights the operations of anomalies.
@@ -35,18 +35,18 @@ impl Lane {
     pub(super) fn add(
         &mut self,
         (from, to): (f64, f64),
-        ending: Ending,
+        status: OperationStatus,
         is_witness: bool,
         gap: f64,
     ) {
-        self.outcomes[ending as usize].add(from, to, gap);
+        self.outcomes[status as usize].add(from, to, gap);
         if is_witness {
             self.witnesses.add(from, to, gap);
         }
     }
 
     fn render(&self, number: usize, span: f64) -> Markup {
-        let outcomes = Ending::ALL.iter().map(|ending| ending.word());
+        let outcomes = OperationStatus::ALL.iter().map(|status| status.as_str());
         let paths = outcomes
             .zip(&self.outcomes)
             .chain([("witness", &self.witnesses)]);

@@ -35,7 +35,8 @@ pub(super) fn claim<'a>(
     let (statement, count) = (response(observer), witnesses.len());
     let clause = match (kind, phenomenon(kind)) {
         ("nonlinearizable", _) => {
-            let diagnosed = |one: &&'a Operation| Some(diagnosed(one, diagnose(one, history)?));
+            let diagnosed =
+                |one: &&'a Operation| Some(diagnosed(one, diagnose(one, witnesses, history)?));
             if let Some(claim) = witnesses.iter().find_map(diagnosed) {
                 return Some(claim);
             }
@@ -47,8 +48,8 @@ pub(super) fn claim<'a>(
         ("lost_write" | "lost_lock" | "lost_release" | "forgotten_id" | "stale_read", _) => {
             return missing_write(&name, witnesses, kind != "stale_read");
         }
-        // Older verdicts list the operations of the other kinds in no particular order.
         ("undecided", _) => return None,
+        // Older verdicts list the operations of the other kinds in no particular order.
         _ if anomaly.details.fields().is_null() => return None,
         (_, Some(("G1a", _))) => ", although it read from an aborted transaction".to_owned(),
         (_, Some(("G1b", _))) => ", although it read an intermediate value".to_owned(),
@@ -56,6 +57,9 @@ pub(super) fn claim<'a>(
             ", in a dependency cycle of {}",
             counted(count, "transaction")
         ),
+        ("lost-element", _) if observer.invocation.f == "enqueue" => {
+            ", but the element was never dequeued".to_owned()
+        }
         (_, None) => String::new(),
     };
     Some(Claim {
@@ -160,8 +164,14 @@ fn response(operation: &Operation) -> String {
         let outcome = completion_text(operation);
         return format!("{request} on {node} ended at {time} ({outcome})");
     }
+    let is_rejected = operation
+        .success()
+        .is_some_and(|event| event.value == false);
     match (invocation.f.as_str(), result_text(operation)) {
         ("txn", _) => format!("{node} committed the transaction [{request}] at {time}"),
+        ("cas" | "release", Some(_)) if is_rejected => {
+            format!("{node} rejected {request} at {time}")
+        }
         ("acquire", _) => {
             let (lock, holder) = (key(operation), brief(&invocation.value));
             format!("{node} granted the lock on {lock} to {holder} at {time}")
@@ -216,6 +226,7 @@ mod tests {
             ("lost_lock", "acquire 10 1; release 10 false"),
             ("stale_read", "add 2 info; read-set null [1]"),
             ("forgotten_id", "generate null 4; generate null 4"),
+            ("lost-element", "enqueue 5 ok"),
             ("duplicate-id", "generate null 4; generate null 4"),
             ("G1a", txns),
             ("G1b", txns),

@@ -17,12 +17,12 @@ use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{
-    BlockedOperation, Contradiction, Decision, OperationSummary, Step, check,
+    BlockedOperation, Contradiction, Decision, OperationSummary, OrderStep, check,
 };
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use ordeal_checker::render::counted;
 use ordeal_workloads::Request;
-use ordeal_workloads::pairing::{Ending, Operation};
+use ordeal_workloads::pairing::{Operation, OperationStatus};
 
 /// The maximum number of operations on a key for which the search is repeated.
 const OPERATIONS_MAX: usize = 20_000;
@@ -118,7 +118,7 @@ impl<'a> LinearizablePrefix<'a> {
         }
     }
 
-    fn step(&self, rank: usize, step: &Step) -> TableRow {
+    fn step(&self, rank: usize, step: &OrderStep) -> TableRow {
         let state = match (&step.state, step.is_needed) {
             (Some(state), _) => html! { strong { (state) } },
             (None, _) => html! { span.note { "unchanged" } },
@@ -179,16 +179,16 @@ fn responder(operation: &Operation) -> String {
 fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>> {
     let mut history = HistoryBuilder::new();
     for one in operations {
-        let request = Request::asked(&one.invocation)?;
+        let request = Request::from_invocation(&one.invocation)?;
         history
             .invoke(one.process(), one.invoked(), request.register_op()?)
             .ok()?;
         if let (Some(event), Some(time)) = (&one.completion, one.completed()) {
             let reason = || Reason(String::new());
-            let outcome = match one.ending() {
-                Ending::Ok => Outcome::Ok(request.register_result(&event.value)?),
-                Ending::Fail => Outcome::Fail(reason()),
-                Ending::Info => Outcome::Info(reason()),
+            let outcome = match one.status() {
+                OperationStatus::Ok => Outcome::Ok(request.register_result(&event.value)?),
+                OperationStatus::Fail => Outcome::Fail(reason()),
+                OperationStatus::Info => Outcome::Info(reason()),
             };
             history.complete(one.process(), time, outcome).ok()?;
         }

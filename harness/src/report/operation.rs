@@ -2,8 +2,8 @@
 
 use super::figure::{at, length};
 use ordeal_workloads::Key;
-use ordeal_workloads::pairing::{Ending, Operation};
-use ordeal_workloads::request::asked;
+use ordeal_workloads::pairing::{Operation, OperationStatus};
+use ordeal_workloads::request::describe_invocation;
 use serde_json::Value;
 
 /// The maximum displayed length of a value, in characters.
@@ -20,7 +20,7 @@ pub(super) fn key_text(operation: &Operation) -> Option<String> {
 
 /// Formats the invocation: `write k3 = 5`.
 pub(super) fn invocation_text(operation: &Operation) -> String {
-    if let Some(text) = asked(&operation.invocation) {
+    if let Some(text) = describe_invocation(&operation.invocation) {
         return text;
     }
     let mut text = operation.invocation.f.clone();
@@ -41,6 +41,8 @@ pub(super) fn result_text(operation: &Operation) -> Option<String> {
         Value::Bool(false) if invocation.f == "cas" => Some("not swapped".into()),
         Value::Null | Value::Bool(true) => None,
         value if *value == invocation.value => None,
+        // Quote a string, so that "7" can be told from 7.
+        value @ Value::String(_) => Some(brief(&value.to_string().into())),
         value => Some(brief(value)),
     }
 }
@@ -52,10 +54,10 @@ pub(super) fn completion_text(operation: &Operation) -> String {
     };
     let error = completion.error.as_ref();
     let code = error.map_or(String::new(), |error| format!(": {}", error.code));
-    match operation.ending() {
-        Ending::Ok => result_text(operation).unwrap_or_else(|| "ok".into()),
-        Ending::Fail => format!("fail{code}"),
-        Ending::Info => format!("indeterminate{code}"),
+    match operation.status() {
+        OperationStatus::Ok => result_text(operation).unwrap_or_else(|| "ok".into()),
+        OperationStatus::Fail => format!("fail{code}"),
+        OperationStatus::Info => format!("indeterminate{code}"),
     }
 }
 

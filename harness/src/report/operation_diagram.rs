@@ -10,7 +10,7 @@ use super::figure::{at, float};
 use super::operation::{timing, with_result};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
-use ordeal_workloads::pairing::{Ending, Operation};
+use ordeal_workloads::pairing::{Operation, OperationStatus};
 use std::collections::BTreeMap;
 
 /// The maximum number of operations in a diagram.
@@ -157,7 +157,7 @@ fn lane(
     DrawnOperation { operation, role }: &DrawnOperation<'_>,
 ) -> Markup {
     let from = operation.invoked();
-    let is_indeterminate = operation.ending() == Ending::Info;
+    let is_indeterminate = operation.status() == OperationStatus::Info;
     let to = operation
         .completed()
         .filter(|_| !is_indeterminate)
@@ -176,7 +176,7 @@ fn lane(
                 (operation.process()) @if let Some(node) = operation.node() { " at " (node) }
             }
             div.track {
-                div class={ "bar " (operation.ending().word()) }
+                div class={ "bar " (operation.status().as_str()) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
                 div.words style={ (side) ":" (percent(position)) } {
                     strong { (with_result(operation)) }

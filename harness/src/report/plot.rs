@@ -6,7 +6,7 @@ use super::timeline::row;
 use crate::latencies::Latencies;
 use maud::{Markup, html};
 use ordeal_checker::render::grouped;
-use ordeal_workloads::pairing::{Ending, Operation};
+use ordeal_workloads::pairing::{Operation, OperationStatus};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 
@@ -44,8 +44,8 @@ impl Series {
             return;
         };
         let index = index(millis(completed), self.step).min(self.counts.len() - 1);
-        self.counts[index][operation.ending() as usize] += 1;
-        if operation.ending() == Ending::Ok {
+        self.counts[index][operation.status() as usize] += 1;
+        if operation.status() == OperationStatus::Ok {
             let latency = operation.latency();
             latency
                 .into_iter()
@@ -144,8 +144,8 @@ fn throughput(series: &Series, span: f64) -> Markup {
         .collect();
     let legend = html! { "throughput (operations/s), excluding recovery probes and final reads" };
     let shapes = html! {
-        @for (ending, path) in Ending::ALL.iter().zip(paths) {
-            @if !path.is_empty() { path class={ "bars " (ending.word()) } d=(path) {} }
+        @for (status, path) in OperationStatus::ALL.iter().zip(paths) {
+            @if !path.is_empty() { path class={ "bars " (status.as_str()) } d=(path) {} }
         }
     };
     plot(span, &legend, &levels, &shapes)
@@ -214,10 +214,15 @@ mod tests {
     fn every_completion_is_counted_once() {
         let sample = Sample::large(5_000);
         let counts = sample.clients().series.counts;
-        let total = |ending: Ending| counts.iter().map(|step| step[ending as usize]).sum::<u64>();
+        let total =
+            |status: OperationStatus| counts.iter().map(|step| step[status as usize]).sum::<u64>();
         let kinds = &sample.verdict.operations;
         assert_eq!(
-            [total(Ending::Ok), total(Ending::Fail), total(Ending::Info)],
+            [
+                total(OperationStatus::Ok),
+                total(OperationStatus::Fail),
+                total(OperationStatus::Info)
+            ],
             [kinds.ok, kinds.fail, kinds.info]
         );
     }

@@ -19,7 +19,7 @@ use flate2::write::DeflateEncoder;
 use maud::{Markup, PreEscaped, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::grouped;
-use ordeal_workloads::pairing::{Ending, Operation};
+use ordeal_workloads::pairing::{Operation, OperationStatus};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -57,8 +57,8 @@ impl Selection {
     }
 
     /// Returns true if the next operation is selected. The operations of anomalies always are.
-    pub(super) fn select(&mut self, ending: Ending, is_witness: bool) -> bool {
-        let kind = usize::from(ending != Ending::Ok);
+    pub(super) fn select(&mut self, status: OperationStatus, is_witness: bool) -> bool {
+        let kind = usize::from(status != OperationStatus::Ok);
         let is_next = self.counted[kind].is_multiple_of(self.every[kind]);
         self.counted[kind] += 1;
         self.taken += u64::from(is_next || is_witness);
@@ -115,7 +115,7 @@ impl RecordedOperations {
         self.0.push(RecordedOperation {
             from: moment(operation.invoked()),
             to: operation.completed().map(moment),
-            how: operation.ending() as u8 + if is_witness { 4 } else { 0 },
+            how: operation.status() as u8 + if is_witness { 4 } else { 0 },
             process: operation.process().0,
             text: format!("{invocation} → {}", fit(&completion_text(operation))),
             key,
@@ -223,12 +223,12 @@ mod tests {
         let count = |all: u64, succeeded: u64| {
             let mut selection = Selection::of(all, succeeded);
             for at in 0..all {
-                let ending = if at < succeeded {
-                    Ending::Ok
+                let status = if at < succeeded {
+                    OperationStatus::Ok
                 } else {
-                    Ending::Fail
+                    OperationStatus::Fail
                 };
-                selection.select(ending, false);
+                selection.select(status, false);
             }
             (selection.taken, selection.every)
         };

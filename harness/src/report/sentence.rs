@@ -55,10 +55,16 @@ fn failed(axis: &AxisVerdict) -> impl Iterator<Item = &Finding> {
     findings.filter(|finding| finding.validity == Validity::Invalid)
 }
 
+/// Returns the property that `finding` checked. Older verdicts identify only linearizability.
+fn property(finding: &Finding) -> Option<&str> {
+    let check = Some(finding.check.as_str()).filter(|check| *check == "linearizability");
+    finding.property.as_deref().or(check)
+}
+
 /// Names the guarantees that the client history violates, if any.
 fn violations(consistency: &AxisVerdict, durability: Option<&AxisVerdict>) -> Option<String> {
     let mut violated: Vec<&str> = Vec::new();
-    for property in failed(consistency).filter_map(|finding| finding.property.as_deref()) {
+    for property in failed(consistency).filter_map(property) {
         if !violated.contains(&property) {
             violated.push(property);
         }

@@ -25,7 +25,7 @@ use super::record::record;
 use super::{FaultView, RunView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
-use ordeal_workloads::pairing::Ending;
+use ordeal_workloads::pairing::OperationStatus;
 
 /// The height of a fault band, in pixels.
 const BAND: usize = 20;
@@ -107,14 +107,15 @@ fn search(run: &RunView<'_>) -> Markup {
         .nodes
         .iter()
         .map(|node| (node.name.clone(), node.name.clone()));
-    let endings = Ending::ALL.map(|ending| (ending.word().to_owned(), ending.word().to_owned()));
+    let statuses =
+        OperationStatus::ALL.map(|status| (status.as_str().to_owned(), status.as_str().to_owned()));
     html! {
         form #search hidden {
             label { "find " input type="search" name="text" placeholder="write 17003" size="14"; }
             label { "key " input type="search" name="key" placeholder="k3" size="6"; }
             (choice("client", lanes.collect()))
             (choice("node", nodes.collect()))
-            (choice("outcome", endings.to_vec()))
+            (choice("outcome", statuses.to_vec()))
             button type="reset" { "clear" }
         }
     }

@@ -13,7 +13,7 @@ mod progress;
 mod witness;
 
 pub(crate) use progress::unplanned_deaths;
-pub(crate) use witness::attach_operations;
+pub(crate) use witness::{attach_operations, restore_values};
 
 use super::coverage::Coverage;
 use super::page_cache;
@@ -58,7 +58,7 @@ fn observe<'a>(
     for event in evidence.history.events()? {
         let event = event?;
         outcomes.count(&event);
-        pairing.see(event).iter().for_each(&mut see);
+        pairing.observe(event).iter().for_each(&mut see);
     }
     pairing.into_pending().for_each(|operation| see(&operation));
     Ok((outcomes, coverage, progress))

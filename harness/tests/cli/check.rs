@@ -257,6 +257,23 @@ fn run_history_gets_the_checks_of_its_workload() {
 }
 
 #[test]
+fn placeholder_is_reported_as_the_original_value() {
+    let files = Files::new();
+    let mut events: Vec<Value> = run_of_registers(-715_355_146_183)
+        .lines()
+        .map(|line| line.parse().unwrap())
+        .collect();
+    events[5]["error"] = json!({
+        "code": "FOREIGN_VALUE",
+        "message": "\"ERR loading\" stands as -715355146183"
+    });
+    let lines: Vec<String> = events.iter().map(|event| format!("{event}\n")).collect();
+    let file = &files.json(&[files.put("history.jsonl", lines.concat())], 1)[0];
+    let read = &file["findings"][0]["anomalies"][0]["operations"][0];
+    assert_eq!(read["result"], "ERR loading");
+}
+
+#[test]
 fn unreadable_plan_is_reported_in_a_note() {
     let files = Files::new();
     let history = files.put("run/history.jsonl", run_of_registers(2001));

@@ -2,14 +2,10 @@
 
 use crate::trace::Machine;
 use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
-use serde_json::Value;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
-
-fn verdict(results: &Results) -> Value {
-    serde_json::from_str(&fs::read_to_string(results.latest("verdict.json")).unwrap()).unwrap()
-}
 
 #[test]
 fn correct_cluster_is_valid_under_mixed_faults() {
@@ -18,7 +14,7 @@ fn correct_cluster_is_valid_under_mixed_faults() {
     let output = results.run(&["--time", "12s", "--seed", "7"]);
     let text = format!("{}\n{}", stderr(&output), stdout(&output));
     assert_eq!(output.status.code(), Some(0), "{text}");
-    let verdict = verdict(&results);
+    let verdict = results.verdict();
     for axis in ["consistency", "durability", "progress", "coverage", "trace"] {
         assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {text}");
     }
@@ -75,7 +71,7 @@ fn seeded_defect_is_reported_with_its_operations() {
     ]);
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(1), "{}\n{text}", stderr(&output));
-    let verdict = verdict(&results);
+    let verdict = results.verdict();
     assert_eq!(verdict["consistency"]["validity"], "invalid");
     assert_eq!(verdict["defects"][0], "read_leader_local");
     assert!(text.contains("read_leader_local"), "{text}");
@@ -109,13 +105,13 @@ fn lost_writes_are_reported_with_their_nodes() {
             stderr(&output)
         );
         assert_eq!(
-            verdict(&results)["durability"]["validity"],
+            results.verdict()["durability"]["validity"],
             "invalid",
             "{defect}: {text}"
         );
-        let trace = &verdict(&results)["trace"];
+        let trace = &results.verdict()["trace"];
         assert_eq!(trace["validity"], "invalid", "{defect}: {text}");
-        let verdict = verdict(&results);
+        let verdict = results.verdict();
         let findings = verdict["durability"]["findings"].as_array().unwrap();
         let failed = findings
             .iter()
@@ -140,7 +136,7 @@ fn verdict_is_stored_if_output_fails() {
         .status()
         .unwrap();
     assert_eq!(status.code(), Some(0));
-    assert_eq!(verdict(&results)["consistency"]["validity"], "valid");
+    assert_eq!(results.verdict()["consistency"]["validity"], "valid");
 }
 
 #[test]
@@ -202,7 +198,7 @@ fn stop_on_violation_ends_the_run_early() {
         "--stop-on-violation",
     ]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let verdict = verdict(&results);
+    let verdict = results.verdict();
     // The history or the trace can show the violation first.
     let axes = ["consistency", "trace"].map(|axis| verdict[axis]["validity"].clone());
     assert!(axes.iter().any(|axis| axis == "invalid"), "{verdict}");
@@ -229,7 +225,7 @@ fn run_without_writes_under_faults_is_undecided() {
     let output = results.run(&[plan.to_str().unwrap(), "--seed", "3"]);
     let text = format!("{}\n{}", stderr(&output), stdout(&output));
     assert_eq!(output.status.code(), Some(2), "{text}");
-    let verdict = verdict(&results);
+    let verdict = results.verdict();
     assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
     let findings = verdict["coverage"]["findings"].as_array().unwrap();
     let operations = findings
@@ -251,7 +247,7 @@ fn run_far_below_its_rate_is_undecided() {
     let output = results.run(&flags.split(' ').collect::<Vec<_>>());
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(2), "{}\n{text}", stderr(&output));
-    let verdict = verdict(&results);
+    let verdict = results.verdict();
     assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
     let findings = verdict["coverage"]["findings"].as_array().unwrap();
     let rate = findings.iter().find(|one| one["check"] == "rate").unwrap();
@@ -274,7 +270,7 @@ fn scripted_scenarios_detect_their_defects() {
         let text = format!("{}\n{}", stderr(&output), stdout(&output));
         assert_eq!(output.status.code(), Some(code), "{defect}: {text}");
         assert_eq!(
-            verdict(&results)[axis]["validity"],
+            results.verdict()[axis]["validity"],
             "invalid",
             "{defect}: {text}"
         );

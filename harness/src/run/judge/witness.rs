@@ -5,6 +5,7 @@ use ordeal_checker::finding::{Finding, Operation};
 use ordeal_checker::history::Event;
 use ordeal_nemesis::Effect;
 use ordeal_nemesis::injector::FaultRecord;
+use ordeal_workloads::internal::Placeholders;
 use ordeal_workloads::pairing::{self, Pairing};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 const ANOMALIES_MAX: usize = 10;
 /// The number of operations that are stored per anomaly.
 const OPERATIONS_MAX: usize = 8;
+
+/// Returns `event` with the values that the client received, in place of the placeholder integers
+/// that the history stores for other types. Events must be passed in order.
+pub(crate) fn restore_values(mut event: Event, placeholders: &mut Placeholders) -> Event {
+    placeholders.observe(&event);
+    event.value = placeholders.restore(&event.value);
+    event
+}
 
 /// Sets `operations` and `nodes` of the first anomalies of each finding from their `events`.
 ///
@@ -45,9 +54,12 @@ pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
             found.insert(operation.event, operation);
         }
     };
-    let mut pairing = Pairing::default();
+    let (mut pairing, mut placeholders) = (Pairing::default(), Placeholders::default());
     for event in history()? {
-        pairing.see(event?).into_iter().for_each(&mut keep);
+        pairing
+            .observe(restore_values(event?, &mut placeholders))
+            .into_iter()
+            .for_each(&mut keep);
     }
     pairing.into_pending().for_each(keep);
     for anomaly in anomalies {
