@@ -1,4 +1,4 @@
-//! The command line.
+//! The node's command-line flags and their validation.
 
 mod replication;
 
@@ -20,65 +20,64 @@ use replication::Replication;
 
 pub(crate) use replication::Mode;
 
-/// The flags of a node.
+/// The command-line flags for running a node.
 #[derive(Clone, Debug, clap::Args)]
 pub struct NodeArgs {
-    /// This node's number, from 1
+    /// ID of this node, starting at 1
     #[arg(long, value_name = "N")]
     id: NodeId,
-    /// The cluster's name; nodes of another cluster are refused
+    /// Cluster name; connections from nodes of other clusters are rejected
     #[arg(long, value_name = "NAME")]
     cluster: String,
-    /// A member and where its peers reach it; once for every member, this node included
+    /// ID and peer address of a node; repeat for every node, including this one
     #[arg(long = "peer", value_name = "ID=HOST:PORT", required = true)]
     peers: Vec<Peer>,
-    /// Where clients reach this node
+    /// Address of the client API
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) listen_client: String,
-    /// Where an administrator, or a harness, reaches this node: HOST:PORT or unix:PATH; left out:
-    /// nowhere. Who reaches it can do anything to the node
+    /// Address of the admin API, as HOST:PORT or unix:PATH; disabled by default. The API is
+    /// unauthenticated and gives full control of the node
     #[arg(long, value_name = "ADDRESS", overrides_with = "listen_admin")]
     pub(crate) listen_admin: Option<String>,
-    /// Write down all that this node does, as NDJSON, at the end of this file
+    /// Append a trace of the node's events to this file, as NDJSON
     #[arg(long, value_name = "FILE")]
     pub(crate) trace: Option<PathBuf>,
-    /// What to do at a place in the code, as /v1/admin/failpoints takes it, from the start on:
-    /// '{"site": "before_recover", "action": "crash"}'; may be given more than once
+    /// Set a failpoint at startup, in the format of /v1/admin/failpoints: '{"site":
+    /// "before_recover", "action": "crash"}'; may be repeated
     #[arg(long = "failpoint", value_name = "JSON", value_parser = failpoint)]
     failpoints: Vec<FailpointRequest>,
-    /// Where clients are told to reach this node; left out: where it listens for them
+    /// Client address that other nodes give out for this node [default: --listen-client]
     #[arg(long, value_name = "HOST:PORT")]
     advertise_client: Option<String>,
-    /// Where this node keeps its log; made if missing
+    /// Directory for the log and snapshots; created if missing
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Seeds the election time-outs
+    /// Seed for randomized election timeouts
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) seed: u64,
-    /// How long a tick is, how many make an election time-out, and what is switched on. Where it
-    /// is given twice, the last one counts
+    /// Preset for the tick length, the election timeout and pre-vote. If repeated, the last value
+    /// is used
     #[arg(long, value_enum, default_value_t = Profile::Fast, overrides_with = "profile")]
     profile: Profile,
-    /// What to do with a write when another node leads [default: forward]
+    /// How a follower handles writes [default: forward]
     #[arg(long, value_enum)]
     client_routing: Option<Routing>,
-    /// Ask first whether an election could be won, without raising the term [default: on, but for
-    /// the profile source-defaults]
+    /// Run a pre-vote round before incrementing the term [default: on, except with --profile
+    /// source-defaults]
     #[arg(long, value_enum)]
     pre_vote: Option<Switch>,
-    /// A leader without a majority steps down, and nobody votes who still hears a leader
-    /// [default: on]
+    /// Make a leader step down if it loses contact with a majority, and make voters deny votes
+    /// while they are in contact with a leader [default: on]
     #[arg(long, value_enum)]
     check_quorum: Option<Switch>,
-    /// How election time-outs are kept apart [default: etcd]
+    /// How election timeouts are randomized [default: etcd]
     #[arg(long, value_enum)]
     election_jitter: Option<Jitter>,
-    /// How to make reads that do not say how: a majority confirms the leader, or its lease does, or
-    /// an entry of the log does, or these in turn, or nothing does [default: linearizable]
+    /// How to serve reads that do not specify `consistency` [default: linearizable]
     #[arg(long, value_enum)]
     read_mode: Option<ReadDefault>,
-    /// Who votes at first, where that is not every --peer: `1,2,3`; the others are started with
-    /// --join. What the log says goes before it
+    /// Voters of a new cluster, such as `1,2,3`; start the other nodes with --join. A configuration
+    /// in the log takes precedence [default: every --peer]
     #[arg(
         long,
         value_name = "ID,…",
@@ -86,99 +85,99 @@ pub struct NodeArgs {
         conflicts_with = "join"
     )]
     initial_voters: Vec<NodeId>,
-    /// Wait to be taken into the cluster
+    /// Start as a non-member and wait to be added to the cluster
     #[arg(long)]
     join: bool,
-    /// How the voters are changed [default: joint]
+    /// Membership change algorithm [default: joint]
     #[arg(long, value_enum)]
     conf_change: Option<ConfChange>,
-    /// When a configuration takes effect; the same on all nodes [default: append]
+    /// When a membership change takes effect; must be the same on all nodes [default: append]
     #[arg(long, value_enum)]
     conf_effective: Option<Effect>,
-    /// Take a snapshot after so many applied entries
+    /// Number of applied entries between snapshots
     #[arg(long, value_name = "N", default_value_t = 10_000,
           value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) snapshot_entries: u64,
-    /// How many entries to keep below a snapshot, for followers that are only a little behind
-    /// [default: 500]
+    /// Number of entries to keep in the log after a snapshot covers them, so that slightly lagging
+    /// followers can catch up without a snapshot [default: 500]
     #[arg(long, value_name = "N")]
     snapshot_trailing: Option<u64>,
-    /// How much of the log one message carries at most; a single entry may be larger [default: 256
-    /// KiB]
+    /// Maximum size of the entries in one append message; a larger entry is sent alone [default:
+    /// 256 KiB]
     #[arg(long, value_name = "BYTES")]
     append_bytes: Option<usize>,
-    /// In how many messages a snapshot is sent at least; none has more than 64 KiB [default: 1]
+    /// Minimum number of chunks in which a snapshot is sent; a chunk is at most 64 KiB [default: 1]
     #[arg(long, value_name = "N")]
     pub(crate) snapshot_chunks: Option<NonZeroUsize>,
-    /// How large the files of the log are; a single write may be larger [default: 16 MiB]
+    /// Size of each log file; a single larger write exceeds it [default: 16 MiB]
     #[arg(long, value_name = "BYTES")]
     #[arg(value_parser = clap::value_parser!(u64).range(4096..=1 << 30))]
     pub(crate) log_file_bytes: Option<u64>,
-    /// Take some messages in late, a second time or never, as a network may deliver them
+    /// Simulate an unreliable network by delaying, duplicating or dropping some incoming messages
     #[arg(long)]
     pub(crate) redeliver: bool,
     #[command(flatten)]
     pub(crate) replication: Replication,
-    /// Switch on a seeded defect; may be given more than once
+    /// Enable a seeded defect; may be repeated
     #[arg(long = "defect", value_name = "NAME")]
     defects: Vec<SeededDefect>,
 }
 
-/// One `ID=HOST:PORT`.
+/// The value of one `--peer` flag, `ID=HOST:PORT`.
 #[derive(Clone, Debug)]
 struct Peer {
     id: NodeId,
     address: String,
 }
 
-/// How fast the clock of elections runs.
+/// A preset for election timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Profile {
     /// Ticks of 10 ms, heartbeats every 30 ms, elections after 300 to 590 ms
     Fast,
-    /// The pace of etcd: heartbeats every 100 ms, elections after 1 to 1.9 s
+    /// etcd's timing: heartbeats every 100 ms, elections after 1 to 1.9 s
     #[value(alias = "etcd")]
     EtcdDefault,
-    /// As etcd 3.4 comes: its pace, and no pre-vote
+    /// The defaults of etcd 3.4: etcd's timing, without pre-vote
     SourceDefaults,
 }
 
-/// What a node that does not lead does with a write.
+/// How a follower handles a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Routing {
-    /// Sends it to the leader and passes on the answer.
+    /// Forward the write to the leader and relay the response
     Forward,
-    /// Refuses it, and sends the client to the leader.
+    /// Respond with an HTTP redirect to the leader
     Redirect,
-    /// Refuses it, and names the leader.
+    /// Respond with an error that names the leader
     Reject,
 }
 
-/// On or off.
+/// The value of an on/off flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Switch {
     On,
     Off,
 }
 
-/// How reads are made that do not say how.
+/// How the node serves reads that do not specify a consistency level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ReadDefault {
-    /// The leader confirms its leadership
+    /// Confirm the leader with a majority (ReadIndex)
     #[value(alias = "index")]
     Linearizable,
-    /// The leader relies on its lease, and so on clocks
+    /// Use the leader's lease, which assumes bounded clock drift
     Lease,
-    /// An entry of the log stands for the read
+    /// Commit a log entry for the read
     Log,
-    /// Each of these in turn, read by read
+    /// Rotate through linearizable, lease and log
     InTurn,
-    /// From what this node has applied: may be old
+    /// Read this node's applied state, which may be stale
     Local,
 }
 
 impl ReadDefault {
-    /// How the read of that number is made.
+    /// Returns the consistency level for the node's `number`th read.
     pub(crate) fn of(self, number: usize) -> Consistency {
         use Consistency::{Lease, Linearizable, Local, Log};
         match self {
@@ -191,32 +190,34 @@ impl ReadDefault {
     }
 }
 
-/// Why flags make no sense, beyond what a parser of flags can tell.
+/// An invalid flag value or combination of flags.
 #[derive(Debug, Error)]
 pub(crate) enum ArgsError {
-    #[error("{0:?} is not a peer: write ID=HOST:PORT, such as 1=127.0.0.1:7001")]
+    #[error("invalid peer {0:?}: expected ID=HOST:PORT, such as 1=127.0.0.1:7001")]
     Peer(String),
-    #[error("node ids begin at 1")]
+    #[error("node IDs must be at least 1, got 0")]
     ZeroId,
-    #[error("--peer {0} is given twice")]
+    #[error("duplicate --peer for node {0}")]
     PeerTwice(NodeId),
-    #[error("--peer gives nodes {0} and {1} one address, {2}")]
+    #[error("nodes {0} and {1} have the same --peer address, {2}")]
     AddressTwice(NodeId, NodeId, String),
-    #[error("--id {0} has no --peer of its own: it tells where this node listens for its peers")]
+    #[error("no --peer matches --id {0}; add --peer {0}=HOST:PORT to set this node's peer address")]
     NoOwnPeer(NodeId),
-    #[error("--initial-voters names {0}, which has no --peer")]
+    #[error("node {0} is in --initial-voters but has no --peer; add --peer {0}=HOST:PORT")]
     VoterWithoutPeer(NodeId),
-    #[error("--cluster must be one line of 1 to 100 characters, without parentheses")]
+    #[error(
+        "--cluster must be 1 to 100 characters long, without parentheses or control characters"
+    )]
     Cluster,
-    #[error("{0} is for --replication {1}; leave it out, or choose that mode")]
+    #[error("{0} requires --replication {1}; remove the flag or select that mode")]
     OtherMode(&'static str, &'static str),
-    #[error("{0} has no effect with --replication {1}; leave it out")]
+    #[error("{0} has no effect with --replication {1}; remove the flag")]
     NoEffect(&'static str, String),
-    #[error("defects are mistakes of Raft's: leave --defect out, or use --replication raft")]
+    #[error("--defect requires --replication raft; remove the flag or select that mode")]
     DefectsOfRaft,
     #[error("--failpoint: {0}")]
     Failpoint(#[from] FailpointError),
-    #[error("this build carries no defects; build it with the feature `defects`")]
+    #[error("--defect is not supported by this build; rebuild with the `defects` feature")]
     NoDefects,
 }
 
@@ -224,15 +225,15 @@ impl FromStr for Peer {
     type Err = ArgsError;
 
     fn from_str(text: &str) -> Result<Self, ArgsError> {
-        let wrong = || ArgsError::Peer(text.to_owned());
-        let (id, address) = text.split_once('=').ok_or_else(wrong)?;
-        let id = id.parse().map_err(|_| wrong())?;
+        let invalid = || ArgsError::Peer(text.to_owned());
+        let (id, address) = text.split_once('=').ok_or_else(invalid)?;
+        let id = id.parse().map_err(|_| invalid())?;
         if id == 0 {
             return Err(ArgsError::ZeroId);
         }
-        let (host, port) = address.rsplit_once(':').ok_or_else(wrong)?;
+        let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
         if host.is_empty() || port.parse::<u16>().is_err() {
-            return Err(wrong());
+            return Err(invalid());
         }
         Ok(Self {
             id,
@@ -241,13 +242,13 @@ impl FromStr for Peer {
     }
 }
 
-/// The flags, checked.
+/// The validated flags, with defaults applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// For the flags that are used as they were given.
+    /// The original flags, for values that need no processing.
     pub(crate) args: NodeArgs,
     pub(crate) membership: Membership,
-    /// The other modes take their pace from it too.
+    /// The Raft configuration. The other replication modes also take their timing from it.
     pub(crate) raft: Config,
     pub(crate) tick: Duration,
     pub(crate) routing: Routing,
@@ -256,20 +257,20 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// The switches, as the status tells them.
+    /// Returns the `modes` section of the status response.
     pub(crate) fn modes(&self) -> Modes {
         Modes {
             pre_vote: self.raft.pre_vote,
             check_quorum: self.raft.check_quorum,
-            election_jitter: name_of(&self.raft.jitter),
-            client_routing: name_of(&self.routing),
+            election_jitter: value_name(&self.raft.jitter),
+            client_routing: value_name(&self.routing),
             replication: self.args.replication.name(),
             replication_flags: self.replication_flags(),
-            read_mode: name_of(&self.default_read),
+            read_mode: value_name(&self.default_read),
         }
     }
 
-    /// The names of the defects that are switched on.
+    /// Returns the names of the enabled seeded defects.
     pub(crate) fn defect_names(&self) -> Vec<String> {
         let defects = self.raft.defects.seeded();
         defects.map(|defect| defect.to_string()).collect()
@@ -277,12 +278,12 @@ impl Settings {
 }
 
 impl NodeArgs {
-    /// Refuses what makes no sense.
+    /// Validates the flags and applies the defaults.
     pub(crate) fn into_settings(self) -> Result<Settings, ArgsError> {
         if self.id == 0 {
             return Err(ArgsError::ZeroId);
         }
-        if !is_name(&self.cluster) {
+        if !is_valid_cluster_name(&self.cluster) {
             return Err(ArgsError::Cluster);
         }
         self.replication.check()?;
@@ -300,13 +301,13 @@ impl NodeArgs {
             Profile::EtcdDefault | Profile::SourceDefaults => (100, 1, 10),
         };
         let is_on = |switch| switch == Switch::On;
-        let asks_first = self.profile != Profile::SourceDefaults;
+        let default_pre_vote = self.profile != Profile::SourceDefaults;
         let client = self.advertise_client.as_ref();
         Ok(Settings {
             raft: Config {
                 heartbeat_ticks,
                 election_ticks,
-                pre_vote: self.pre_vote.map_or(asks_first, is_on),
+                pre_vote: self.pre_vote.map_or(default_pre_vote, is_on),
                 check_quorum: self.check_quorum.is_none_or(is_on),
                 jitter: self.election_jitter.unwrap_or_default(),
                 conf_change: self.conf_change.unwrap_or_default(),
@@ -332,10 +333,9 @@ impl NodeArgs {
         })
     }
 
-    /// Refuses flags that the mode of replication has no use for: who gives them expects something
-    /// of them.
+    /// Rejects flags that the selected replication mode would silently ignore.
     fn check_effect(&self) -> Result<(), ArgsError> {
-        let of_raft = [
+        let raft_flags = [
             ("--join", self.join),
             ("--initial-voters", !self.initial_voters.is_empty()),
             ("--pre-vote", self.pre_vote.is_some()),
@@ -347,17 +347,17 @@ impl NodeArgs {
             ("--snapshot-chunks", self.snapshot_chunks.is_some()),
             ("--redeliver", self.redeliver),
         ];
-        let of_a_log = [
+        let log_flags = [
             ("--client-routing", self.client_routing.is_some()),
             ("--read-mode", self.read_mode.is_some()),
             ("--snapshot-trailing", self.snapshot_trailing.is_some()),
         ];
-        let useless: &[&[(&'static str, bool)]] = match self.replication.mode {
+        let ignored: &[&[(&'static str, bool)]] = match self.replication.mode {
             Mode::Raft => &[],
-            Mode::Quorum => &[&of_raft, &of_a_log],
-            _ => &[&of_raft],
+            Mode::Quorum => &[&raft_flags, &log_flags],
+            _ => &[&raft_flags],
         };
-        let given = useless.iter().copied().flatten().find(|(_, given)| *given);
+        let given = ignored.iter().copied().flatten().find(|(_, given)| *given);
         match given {
             Some(&(flag, _)) => Err(ArgsError::NoEffect(flag, self.replication.name())),
             None => Ok(()),
@@ -365,8 +365,8 @@ impl NodeArgs {
     }
 }
 
-/// A value as its flag takes it.
-fn name_of(value: &impl ValueEnum) -> String {
+/// Returns the command-line spelling of `value`.
+fn value_name(value: &impl ValueEnum) -> String {
     let value = value.to_possible_value().expect("no value is skipped");
     value.get_name().to_owned()
 }
@@ -375,13 +375,14 @@ fn failpoint(json: &str) -> Result<FailpointRequest, serde_json::Error> {
     serde_json::from_str(json)
 }
 
-fn is_name(cluster: &str) -> bool {
-    // What is in parentheses names the way of replication on disk and on the wire.
-    let is_one_line = !cluster.contains(|c: char| c.is_control() || "()".contains(c));
-    is_one_line && (1..=100).contains(&cluster.chars().count())
+fn is_valid_cluster_name(cluster: &str) -> bool {
+    // Parentheses are reserved: `Membership::realm` uses them to append the replication family.
+    let has_valid_chars = !cluster.contains(|c: char| c.is_control() || "()".contains(c));
+    has_valid_chars && (1..=100).contains(&cluster.chars().count())
 }
 
-/// Who votes at first: those who are named, and otherwise everyone; nobody where the node joins.
+/// Returns the initial voters: none if the node `joins`, otherwise `named`, or all peers if `named`
+/// is empty.
 fn founders(
     joins: bool,
     named: &[NodeId],
@@ -398,11 +399,11 @@ fn founders(
     }
 }
 
-/// Where each node is; `id` has to be among them.
+/// Returns the peer address of each node. Node `id` must be among `peers`.
 fn addresses(id: NodeId, peers: Vec<Peer>) -> Result<BTreeMap<NodeId, String>, ArgsError> {
     let mut addresses = BTreeMap::new();
     for Peer { id: peer, address } in peers {
-        // A node may listen wherever there is room, but nobody can be reached there.
+        // Port 0 lets this node bind any free port, but another node cannot be dialed there.
         if peer != id && address.ends_with(":0") {
             return Err(ArgsError::Peer(format!("{peer}={address}")));
         }

@@ -1,4 +1,4 @@
-//! What the program can do: run a node, or look at the data of one that is stopped.
+//! The node's commands: run a node, or inspect the data directory of a stopped one.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 
 use crate::NodeArgs;
-use crate::console::fit;
+use crate::console::escape_controls;
 use crate::node::{self, NodeError};
 use crate::storage::{Condition, inspect};
 
-/// The flags of a node, or a command about one.
+/// A parsed command line: either the flags for running a node, or a subcommand.
 #[derive(Clone, Debug)]
 pub struct NodeCommand(Action);
 
@@ -21,8 +21,8 @@ enum Action {
     Offline(Offline),
 }
 
-// By hand: derived, flags that are optional as a whole may not have flags of their own flattened
-// into them.
+// Implemented by hand because clap's derive does not support an optional flattened struct that
+// itself has flattened fields.
 impl FromArgMatches for NodeCommand {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         Ok(Self(match matches.subcommand_name() {
@@ -49,45 +49,46 @@ impl Args for NodeCommand {
     }
 }
 
-/// What can be done without running a node.
+/// Subcommands that do not start a node.
 #[derive(Clone, Debug, clap::Subcommand)]
 enum Offline {
-    /// Tell as JSON what is in a data directory, and what is wrong with it; changes nothing
+    /// Print the contents and damage of a data directory as JSON, without modifying it
     ///
-    /// Exits with 0 where the next start would succeed, with 65 where it would be refused, with
-    /// 66 where the directory was never a node's, with 70 where it cannot be read.
+    /// Exits with 0 if the node could start from the directory, 65 if the data is corrupt, 66 if it
+    /// is not a node's data directory, and 70 if it cannot be read.
     Inspect {
         /// The data directory
         dir: PathBuf,
-        /// Also tell every entry of the log
+        /// Also list every log entry
         #[arg(long)]
         entries: bool,
     },
 }
 
-/// Does what was asked for, until it is done or cannot go on: see [`node::run`] for the exit
+/// Runs `command` to completion and returns the process exit code. See [`node::run`] for the exit
 /// codes of a node.
 #[must_use]
 pub fn run(command: NodeCommand) -> ExitCode {
     match command.0 {
-        Action::Offline(Offline::Inspect { dir, entries }) => tell(&dir, entries),
+        Action::Offline(Offline::Inspect { dir, entries }) => print_inspection(&dir, entries),
         Action::Run(args) => node::run(*args),
     }
 }
 
-fn tell(dir: &std::path::Path, entries: bool) -> ExitCode {
+fn print_inspection(dir: &std::path::Path, entries: bool) -> ExitCode {
     match inspect(dir, entries) {
         Ok(report) => {
-            let json = serde_json::to_string_pretty(&report).expect("a report is plain data");
-            // Who reads it may have seen enough.
-            let _ = writeln!(std::io::stdout(), "{}", fit(&json));
+            let json =
+                serde_json::to_string_pretty(&report).expect("the report serializes to JSON");
+            // Ignore write errors: the reader may have closed the pipe.
+            let _ = writeln!(std::io::stdout(), "{}", escape_controls(&json));
             ExitCode::from(match report.condition() {
                 Condition::Sound | Condition::TornTail | Condition::SnapshotUnreadable => 0,
                 Condition::Corrupt => 65,
             })
         }
         Err(error) => {
-            eprintln!("target-node: {}", fit(&error.to_string()));
+            eprintln!("target-node: {}", escape_controls(&error.to_string()));
             ExitCode::from(NodeError::from(error).exit_code())
         }
     }

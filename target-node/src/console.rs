@@ -1,9 +1,9 @@
-//! Log lines for people, on standard error.
+//! Human-readable logging to standard error.
 
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "lines tell their time"
+    reason = "log lines have timestamps"
 )]
 
 use std::fmt;
@@ -12,28 +12,28 @@ use std::time::{Duration, Instant};
 
 use crate::raft::NodeId;
 
-/// Text from elsewhere, fit for a terminal: what would move the cursor, colour what follows or turn
-/// the reading direction is written as its number, which is the spelling of JSON, too.
-pub(crate) fn fit(text: &str) -> String {
-    let is_obeyed = |sign: char| match sign {
+/// Escapes untrusted `text` for a terminal. Characters that could move the cursor, set colors or
+/// change the text direction become `\uXXXX`, so escaped JSON remains valid JSON.
+pub(crate) fn escape_controls(text: &str) -> String {
+    let needs_escape = |character: char| match character {
         '\n' | '\t' => false,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{206f}' => {
             true
         }
-        sign => sign.is_control(),
+        character => character.is_control(),
     };
-    let mut fit = String::with_capacity(text.len());
-    for sign in text.chars() {
-        if is_obeyed(sign) {
-            fit.push_str(&format!("\\u{:04x}", u32::from(sign)));
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if needs_escape(character) {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(character)));
         } else {
-            fit.push(sign);
+            escaped.push(character);
         }
     }
-    fit
+    escaped
 }
 
-/// Writes lines, each with the time since the process started and the node's number.
+/// A logger that prefixes each line with the process uptime and the node ID.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Console {
     start: Instant,
@@ -52,10 +52,10 @@ impl Console {
         self.start.elapsed()
     }
 
-    /// Writes one line. Where nobody reads, it is lost: a node does not stop for that.
-    pub(crate) fn say(&self, line: fmt::Arguments<'_>) {
+    /// Writes one line. Write errors are ignored so that a closed stderr does not stop the node.
+    pub(crate) fn log(&self, line: fmt::Arguments<'_>) {
         let uptime = self.uptime().as_secs_f64();
-        let line = fit(&line.to_string());
+        let line = escape_controls(&line.to_string());
         let _ = writeln!(io::stderr(), "[{uptime:9.3}] n{} {line}", self.node);
     }
 }
@@ -65,10 +65,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_that_a_terminal_obeys_is_printed_and_json_reads_as_before() {
-        let words = "a\u{1b}[2J \u{7f}\u{9b}31m \u{202e}b ü\n";
-        assert_eq!(fit(words), "a\\u001b[2J \\u007f\\u009b31m \\u202eb ü\n");
-        let json = serde_json::to_string(words).unwrap();
-        assert_eq!(serde_json::from_str::<String>(&fit(&json)).unwrap(), words);
+    fn escapes_control_characters_and_preserves_json() {
+        let text = "a\u{1b}[2J \u{7f}\u{9b}31m \u{202e}b ü\n";
+        assert_eq!(
+            escape_controls(text),
+            "a\\u001b[2J \\u007f\\u009b31m \\u202eb ü\n"
+        );
+        let json = serde_json::to_string(text).unwrap();
+        assert_eq!(
+            serde_json::from_str::<String>(&escape_controls(&json)).unwrap(),
+            text
+        );
     }
 }

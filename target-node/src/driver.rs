@@ -1,23 +1,24 @@
-//! The one task that owns the core, and carries out what it wants.
+//! The driver: the task that owns the replication core and performs its I/O.
 //!
 //! ```text
 //!  server ── requests ──▶┌────────┐── batch ──────────▶ writer thread ─┐
 //!  peers ─── events ────▶│ driver │◀───────────── persisted ───────────┘
-//!  clock ─── ticks ─────▶└────────┘── parcels ────────▶ links
+//!  clock ─── ticks ─────▶└────────┘── messages ───────▶ links
 //! ```
 //!
-//! Each round takes everything that waits, then carries out the core's output once: so requests
-//! that come together share an append, a write, a sync and a read round. The order is that of
-//! [`Output`](crate::raft::Output): hand the batch to the disk, send what may run ahead of it, hold
-//! back what is a promise until its batch is durable, apply, answer reads. A round never waits.
+//! Each iteration drains the input queues and then processes the core's output once, so concurrent
+//! requests share one append, disk write, fsync and read round. The steps follow the order of
+//! [`Output`](crate::raft::Output): submit the batch to the log writer, send the messages that need
+//! not wait for it, hold the others until the batch is durable, apply committed entries, and serve
+//! reads. An iteration never blocks.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | [`event_loop`] | the loop, the same for every core |
-//! | [`outbox`] | what leaves: batches, messages, promises held back |
-//! | [`observer`], [`monitor`] | the trace: what the core does, and what it fails to do |
-//! | [`replicated_log`] | what a core must offer to be driven here: a mode of replication |
-//! | [`mod@write`], [`read`], [`forward`], [`deferred`], [`commit_waiter`] | who waits for what |
+//! | [`event_loop`] | the loop, shared by all cores |
+//! | [`outbox`] | outgoing batches and messages, including those waiting for an fsync |
+//! | [`observer`], [`monitor`] | trace events and invariant checks |
+//! | [`replicated_log`] | the interface that a log-based replication mode implements |
+//! | [`mod@write`], [`read`], [`forward`], [`deferred`], [`commit_waiter`] | pending requests |
 
 #![allow(
     clippy::disallowed_types,
@@ -25,16 +26,17 @@
     reason = "the driver owns the clock"
 )]
 
+mod admin;
 mod beacon;
 mod clock;
 mod commit_waiter;
+mod defects;
 mod deferred;
 mod error;
 mod event_loop;
 mod forward;
 mod monitor;
 mod observer;
-mod order;
 mod outbox;
 mod parts;
 mod primary_backup;
@@ -45,7 +47,6 @@ mod replicated_log;
 mod report;
 mod session;
 mod snapshot;
-mod unsound;
 mod write;
 
 use tokio::sync::{oneshot, watch};
@@ -53,11 +54,12 @@ use tokio::sync::{oneshot, watch};
 use crate::failpoint::Site;
 use crate::failure::TermAndLeader;
 use crate::machine::{Applied, Machine, Proposal};
-use crate::peer::Parcel;
+use crate::peer::PeerMessage;
 use crate::protocol::{
     Consistency, ErrorInfo, LogResponse, NetRuleState, NodeId, StateHash, Status,
 };
 use crate::raft::{BatchId, Forgot, Index, Raft};
+use defects::DefectState;
 use event_loop::EventLoop;
 use forward::Forwards;
 use monitor::OwedReplies;
@@ -65,14 +67,13 @@ use observer::TracedState;
 use read::PendingReads;
 use redelivery::Redelivery;
 use session::LogClock;
-use unsound::DefectState;
 use write::Writes;
 
+pub(crate) use admin::{AdminCommand, RuleCommand};
 pub(crate) use beacon::Beacon;
 pub(crate) use clock::Clock;
 pub(crate) use error::DriverError;
 pub(crate) use event_loop::Inbox;
-pub(crate) use order::{Order, RuleOrder};
 pub(crate) use outbox::Outbox;
 pub(crate) use parts::Parts;
 pub(crate) use quorum::QuorumDriver;
@@ -80,50 +81,53 @@ pub(crate) use read::ReadRequest;
 pub(crate) use replicated_log::ReplicatedLog;
 pub(crate) use snapshot::machine_of;
 
-/// Where the answer to a request goes.
+/// The channel on which the driver sends the response to a request.
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, ErrorInfo>>;
 
-/// What a client asks for.
+/// A request from the HTTP server to the driver.
 #[derive(Debug)]
 pub(crate) enum Request {
-    /// Look at the state.
+    /// Read from the state machine.
     Read {
         consistency: Option<Consistency>,
         request: ReadRequest,
     },
-    /// Change a key.
+    /// Replicate and apply a proposal.
     Write {
         proposal: Proposal,
         reply: Reply<Applied>,
     },
-    /// Be the primary from now on.
+    /// Promote this node to primary.
     Promote {
         epoch: Option<u64>,
         reply: Reply<u64>,
     },
-    /// Tell about yourself.
+    /// Report the node's status.
     Status { reply: Reply<Status> },
-    /// Tell the hashes of the state after an entry, the last one applied if none is named.
+    /// Report the state hashes at `index`, or at the last applied entry if it is `None`.
     Hash {
         index: Option<Index>,
         reply: Reply<StateHash>,
     },
-    /// Tell a part of the log.
+    /// Report the log entries in `from..=to`.
     Log {
         from: Index,
         to: Index,
         reply: Reply<LogResponse>,
     },
-    /// Do what an administrator wants.
-    Order { order: Order, reply: Reply<Status> },
-    /// Treat some messages in a way of their own.
+    /// Run an admin command.
+    Admin {
+        command: AdminCommand,
+        reply: Reply<Status>,
+    },
+    /// List or change the message rules.
     Rule {
-        order: RuleOrder,
+        command: RuleCommand,
         reply: Reply<Vec<NetRuleState>>,
     },
 }
 
-/// The task that owns the core.
+/// The task that owns a log-based core and its state machine.
 pub(crate) struct Driver<C: ReplicatedLog> {
     core: C,
     parts: Parts,
@@ -135,21 +139,21 @@ pub(crate) struct Driver<C: ReplicatedLog> {
     traced: Option<TracedState>,
     owed: OwedReplies,
     redelivery: Redelivery,
-    unsound: DefectState,
-    /// Snapshots taken from leaders.
+    defect_state: DefectState,
+    /// The number of snapshots installed from leaders since startup.
     installed: u64,
-    /// Ticks since the start.
+    /// The number of ticks since startup.
     now: u64,
 }
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// The machine holds what the core's newest snapshot says.
+    /// Creates a driver. `machine` must hold the state of the core's latest snapshot.
     pub(crate) fn new(core: C, machine: Machine, parts: Parts) -> Self {
         let forwards = Forwards::new(parts.boot);
         Self {
             owed: None,
             redelivery: Redelivery::new(parts.settings.args.redeliver, parts.election_timeout()),
-            unsound: DefectState::default(),
+            defect_state: DefectState::default(),
             core,
             parts,
             machine,
@@ -163,10 +167,10 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// Runs until told to stop, or until the log fails.
+    /// Runs until `stop` becomes true or a fatal error occurs, such as a failed log write.
     pub(crate) async fn run(mut self, stop: watch::Receiver<bool>) -> Result<(), DriverError> {
-        self.misread();
-        self.introduce();
+        self.run_startup_defects();
+        self.trace_start();
         self.trace_recovered();
         self.start_monitor();
         self.parts.beacon.start();
@@ -177,23 +181,23 @@ impl<C: ReplicatedLog> Driver<C> {
         Ok(())
     }
 
-    /// Tells the core what its clock says: one that is monotonic, and goes on while the process
-    /// does not.
+    /// Passes the current time to the Raft core. The clock is monotonic and keeps running while the
+    /// process is paused.
     fn observe(&mut self) {
         if let Some(raft) = self.core.raft_mut() {
             raft.observe(self.parts.inbox.clock.now());
         }
     }
 
-    /// True where a committed configuration leaves this node out.
+    /// Returns true if a committed configuration excludes this node.
     fn is_outside(&self) -> bool {
         self.core.raft().is_some_and(Raft::is_outside)
     }
 
-    /// Gives the core a message.
-    fn step(&mut self, parcel: Parcel) {
+    /// Delivers a peer message to the core.
+    fn step(&mut self, message: PeerMessage) {
         self.observe();
-        if let Some(message) = C::message(parcel) {
+        if let Some(message) = C::message(message) {
             self.core.step(message);
             self.trace_changes();
         }
@@ -218,13 +222,13 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         }
     }
 
-    fn take_parcel(&mut self, from: NodeId, parcel: Parcel) {
-        match parcel {
-            Parcel::Propose { ticket, command } => self.propose_for(from, ticket, command),
-            Parcel::Proposed { ticket, result } => self.forwarded(from, ticket, &result),
-            parcel => {
-                if self.redelivery.admit(&parcel, self.now) {
-                    self.step(parcel);
+    fn handle_message(&mut self, from: NodeId, message: PeerMessage) {
+        match message {
+            PeerMessage::Propose { ticket, command } => self.propose_for(from, ticket, command),
+            PeerMessage::Proposed { ticket, result } => self.forwarded(from, ticket, &result),
+            message => {
+                if self.redelivery.admit(&message, self.now) {
+                    self.step(message);
                 }
             }
         }
@@ -234,7 +238,7 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         self.forward_lost(to);
     }
 
-    fn take_request(&mut self, request: Request) {
+    fn handle_request(&mut self, request: Request) {
         match request {
             Request::Read {
                 consistency,
@@ -245,8 +249,8 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
             Request::Status { reply } => drop(reply.send(Ok(self.status()))),
             Request::Hash { index, reply } => drop(reply.send(self.hash_at(index))),
             Request::Log { from, to, reply } => drop(reply.send(Ok(self.log(from, to)))),
-            Request::Order { order, reply } => drop(reply.send(self.obey(order))),
-            Request::Rule { order, reply } => drop(reply.send(self.rule(order))),
+            Request::Admin { command, reply } => drop(reply.send(self.run_admin_command(command))),
+            Request::Rule { command, reply } => drop(reply.send(self.rule(command))),
         }
     }
 
@@ -259,12 +263,12 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         self.expire_sessions();
         self.drop_abandoned_reads();
         self.check_tick();
-        while let Some(parcel) = self.redelivery.take_due(self.now) {
-            self.step(parcel);
+        while let Some(message) = self.redelivery.take_due(self.now) {
+            self.step(message);
         }
     }
 
-    fn carry_out(&mut self) -> Result<(), DriverError> {
+    fn process_output(&mut self) -> Result<(), DriverError> {
         self.resume_deferred();
         self.begin_reads();
         if let Some(Forgot { commit, last }) = self.core.raft().and_then(Raft::forgot) {
@@ -289,9 +293,9 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
             .send_durable(output.barrier, output.send_durable);
         self.parts
             .beacon
-            .stand(self.core.term(), self.core.leader());
+            .set_term_and_leader(self.core.term(), self.core.leader());
         for event in output.events {
-            self.take_event(event);
+            self.handle_event(event);
         }
         if output.rebuild {
             self.parts.pass(Site::BeforeInstall);
@@ -299,13 +303,13 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
             self.trace_restored();
             self.parts.pass(Site::AfterInstall);
         }
-        for entry in &self.in_turn(output.committed) {
+        for entry in &self.order_for_apply(output.committed) {
             self.apply(entry);
         }
         let applied = self.core.log().applied;
-        self.parts.beacon.apply(applied);
+        self.parts.beacon.set_applied(applied);
         for read in output.reads {
-            self.answer_read(read);
+            self.serve_ready_reads(read);
         }
         self.compact();
         Ok(())

@@ -1,11 +1,11 @@
-//! Places in the code where a node can be made to crash, to stand still, or to get an error.
+//! Failpoints: named sites in the code at which the node can be made to crash, sleep or fail a
+//! system call.
 //!
-//! Each place asks the table when it is reached. As long as nothing is to be done anywhere, that
-//! is one load of a flag.
+//! If no failpoint is set, passing a site costs one atomic load.
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "to stand still is what is asked for"
+    reason = "the sleep action blocks the thread on purpose"
 )]
 
 use std::collections::BTreeMap;
@@ -22,11 +22,11 @@ use thiserror::Error;
 
 use crate::protocol::{self, FailpointAction, FailpointRequest, FailpointState, SystemError};
 
-/// Declares the closed list: one line a place, with where it is and whether it stands for a system
-/// call, which can fail.
+/// Declares the failpoint sites. Each has a variant, a name, a flag that is true if it represents a
+/// system call that can fail, and a description.
 macro_rules! sites {
     ($($variant:ident $name:literal $fails:literal $summary:literal)*) => {
-        /// A place in the code.
+        /// A location in the code at which a failpoint can be set.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum Site {
             $(#[doc = $summary] $variant,)*
@@ -39,7 +39,7 @@ macro_rules! sites {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// True where an error can be told, as of a system call.
+            /// Returns true if the site represents a system call and can return an error.
             const fn can_fail(self) -> bool {
                 match self { $(Self::$variant => $fails,)* }
             }
@@ -48,31 +48,28 @@ macro_rules! sites {
 }
 
 sites! {
-    BeforeRecover "before_recover" false "the start, before the data directory is read"
-    AfterRecover "after_recover" false
-        "the start, after the data directory was read, before clients are served"
-    BeforePersist "before_persist" false "the driver, before it hands a batch to the log's thread"
-    BeforeSend "before_send" false
-        "the driver, before messages leave that may run ahead of the disk"
-    BeforePromise "before_promise" false "the driver, before votes and acknowledgements leave"
-    AfterPromise "after_promise" false "the driver, after votes and acknowledgements left"
-    BeforeApply "before_apply" false "the driver, before each entry is applied"
-    AfterApply "after_apply" false "the driver, after each entry was applied, before its answer"
-    AfterReply "after_reply" false "the driver, after a client was answered"
-    BeforeInstall "before_install" false "the driver, before the state becomes that of a snapshot"
-    AfterInstall "after_install" false "the driver, after the state became that of a snapshot"
-    BeforeSnapshot "before_snapshot" false "the driver, before a snapshot is taken"
-    AfterSnapshot "after_snapshot" false
-        "the driver, after a snapshot was taken, before it is written"
-    BeforeWrite "before_write" true "the log, before records are written"
-    BeforeSync "before_sync" true "the log, after records were written, before they are synced"
-    AfterSync "after_sync" true "the log, after records were synced, before anybody is told"
-    BeforeSnapshotWrite "before_snapshot_write" true "the storage, before a snapshot is written"
+    BeforeRecover "before_recover" false "At startup, before the data directory is read."
+    AfterRecover "after_recover" false "At startup, after recovery and before serving clients."
+    BeforePersist "before_persist" false "Before the driver submits a batch to the log writer."
+    BeforeSend "before_send" false "Before sending messages that do not wait for the disk."
+    BeforePromise "before_promise" false "Before sending votes and acknowledgements."
+    AfterPromise "after_promise" false "After sending votes and acknowledgements."
+    BeforeApply "before_apply" false "Before applying each entry."
+    AfterApply "after_apply" false "After applying each entry, before responding to its client."
+    AfterReply "after_reply" false "After responding to a client."
+    BeforeInstall "before_install" false "Before restoring the state machine from a snapshot."
+    AfterInstall "after_install" false "After restoring the state machine from a snapshot."
+    BeforeSnapshot "before_snapshot" false "Before taking a snapshot."
+    AfterSnapshot "after_snapshot" false "After taking a snapshot, before it is written."
+    BeforeWrite "before_write" true "Before writing log records."
+    BeforeSync "before_sync" true "After writing log records, before the fsync."
+    AfterSync "after_sync" true "After the fsync of the log, before the driver is notified."
+    BeforeSnapshotWrite "before_snapshot_write" true "Before writing a snapshot file."
     BeforeSnapshotRename "before_snapshot_rename" true
-        "the storage, after a snapshot was written and synced under a temporary name"
-    AfterSnapshotRename "after_snapshot_rename" true "the storage, after a snapshot got its name"
-    BeforePurge "before_purge" true "the storage, before a file of the log is removed"
-    AfterPurge "after_purge" true "the storage, after a file of the log was removed"
+        "After writing and syncing a snapshot under its temporary name."
+    AfterSnapshotRename "after_snapshot_rename" true "After renaming a snapshot to its final name."
+    BeforePurge "before_purge" true "Before deleting a log file."
+    AfterPurge "after_purge" true "After deleting a log file."
 }
 
 impl Site {
@@ -81,16 +78,18 @@ impl Site {
     }
 }
 
-/// Why nothing is to be done somewhere.
+/// An invalid failpoint request.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum FailpointError {
-    #[error("there is no place {0:?}; there are: {places}", places = Site::names().join(", "))]
+    #[error("unknown failpoint site {0:?}; expected one of: {all}", all = Site::names().join(", "))]
     NoSite(String),
-    #[error("at {0} there is no system call that could fail: crash or sleep")]
+    #[error(
+        "failpoint site {0} is not a system call and cannot return an error; use crash or sleep"
+    )]
     CannotFail(&'static str),
 }
 
-/// The table; whoever has a clone has the same one.
+/// The table of active failpoints. Clones share the same table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Failpoints {
     is_armed: Arc<AtomicBool>,
@@ -98,7 +97,7 @@ pub(crate) struct Failpoints {
 }
 
 impl Failpoints {
-    /// The node comes by a place that stands for a system call.
+    /// Runs the failpoint at a system call's `site`, if one is set, and returns any injected error.
     pub(crate) fn hit(&self, site: Site) -> io::Result<()> {
         if self.is_armed.load(Ordering::Relaxed) {
             self.act(site)
@@ -107,11 +106,11 @@ impl Failpoints {
         }
     }
 
-    /// The node comes by a place where nothing can fail.
+    /// Runs the failpoint at a `site` that cannot return an error, if one is set.
     pub(crate) fn pass(&self, site: Site) {
-        debug_assert!(!site.can_fail(), "{site:?} has an error to tell");
+        debug_assert!(!site.can_fail(), "{site:?} can fail; call `hit` instead");
         let done = self.hit(site);
-        done.expect("no error is taken in for a place that cannot fail");
+        done.expect("`set` rejects error actions for sites that cannot fail");
     }
 
     fn act(&self, site: Site) -> io::Result<()> {
@@ -121,11 +120,11 @@ impl Failpoints {
                 return Ok(());
             };
             point.hits += 1;
-            let is_over = point
+            let is_exhausted = point
                 .request
                 .limit
                 .is_some_and(|limit| point.fired >= limit);
-            if point.hits <= point.request.skip || is_over {
+            if point.hits <= point.request.skip || is_exhausted {
                 return Ok(());
             }
             point.fired += 1;
@@ -134,7 +133,7 @@ impl Failpoints {
         match action {
             FailpointAction::Crash => {
                 let sent = kill(Pid::this(), Signal::SIGKILL);
-                unreachable!("the process outlives its SIGKILL: {sent:?}")
+                unreachable!("the process survived SIGKILL: {sent:?}")
             }
             FailpointAction::Sleep { ms } => {
                 thread::sleep(Duration::from_millis(ms));
@@ -147,7 +146,7 @@ impl Failpoints {
         }
     }
 
-    /// What is to be done from the start on.
+    /// Creates a table with the failpoints in `requests` already set.
     pub(crate) fn of(requests: &[FailpointRequest]) -> Result<Self, FailpointError> {
         let failpoints = Self::default();
         requests
@@ -156,7 +155,7 @@ impl Failpoints {
         Ok(failpoints)
     }
 
-    /// From now on this is to be done; it replaces what was to be done there.
+    /// Sets a failpoint, replacing any existing one at the same site.
     pub(crate) fn set(&self, request: FailpointRequest) -> Result<(), FailpointError> {
         let site = find(&request.site)?;
         if matches!(request.action, FailpointAction::Error(_)) && !site.can_fail() {
@@ -172,7 +171,7 @@ impl Failpoints {
         Ok(())
     }
 
-    /// Nothing is to be done there any more; without a name: anywhere.
+    /// Removes the failpoint at `site`, or all failpoints if `site` is `None`.
     pub(crate) fn clear(&self, site: Option<&str>) -> Result<(), FailpointError> {
         let site = site.map(find).transpose()?;
         let mut points = self.points();
@@ -189,7 +188,7 @@ impl Failpoints {
     }
 
     fn points(&self) -> MutexGuard<'_, BTreeMap<Site, FailpointState>> {
-        self.points.lock().expect("no holder of this lock panics")
+        self.points.lock().expect("the lock is not poisoned")
     }
 }
 
@@ -212,15 +211,15 @@ mod tests {
     }
 
     #[test]
-    fn a_point_acts_after_so_many_hits_and_so_often_as_told() {
+    fn failpoint_honors_skip_and_limit() {
         let failpoints = Failpoints::default();
         let error = FailpointAction::Error(SystemError::Io);
-        let wanted = FailpointRequest {
+        let limited = FailpointRequest {
             skip: 1,
             limit: Some(2),
             ..request("before_sync", error)
         };
-        failpoints.set(wanted).unwrap();
+        failpoints.set(limited).unwrap();
         let results: Vec<bool> = (0..5)
             .map(|_| failpoints.hit(Site::BeforeSync).is_ok())
             .collect();
@@ -233,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_place_and_an_error_where_none_can_be_told_are_refused() {
+    fn rejects_unknown_sites_and_impossible_errors() {
         let failpoints = Failpoints::default();
         let unknown = failpoints.set(request("before_lunch", FailpointAction::Crash));
         assert_eq!(
@@ -241,8 +240,8 @@ mod tests {
             Err(FailpointError::NoSite("before_lunch".to_owned()))
         );
         let error = FailpointAction::Error(SystemError::NoSpace);
-        let refused = failpoints.set(request("before_apply", error));
-        assert_eq!(refused, Err(FailpointError::CannotFail("before_apply")));
+        let result = failpoints.set(request("before_apply", error));
+        assert_eq!(result, Err(FailpointError::CannotFail("before_apply")));
         assert!(failpoints.clear(Some("before_lunch")).is_err());
     }
 }

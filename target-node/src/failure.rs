@@ -1,24 +1,24 @@
-//! What an error proves, and how it is told over HTTP.
+//! Builds API errors, and maps each error code to its definiteness and HTTP status.
 
 use axum::http::StatusCode;
 
 use crate::protocol::{ErrorCode, ErrorInfo, LeaderHint, NodeId, Stage};
 
-/// What a node knows of the cluster when it answers.
+/// The node's view of the current term and leader, which every error response includes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TermAndLeader {
     pub(crate) term: u64,
     pub(crate) leader: Option<NodeId>,
 }
 
-/// Whether an error proves that the request was not applied, and never will be.
+/// Whether an error guarantees that the request was not applied and never will be.
 enum Certainty {
     Definite,
     Indefinite,
 }
 
 impl ErrorCode {
-    /// Whether it is definite, and its HTTP status.
+    /// Returns the certainty and HTTP status of this code.
     const fn row(self) -> (Certainty, StatusCode) {
         use Certainty::{Definite, Indefinite};
         match self {
@@ -46,20 +46,21 @@ impl ErrorCode {
         }
     }
 
-    /// True where a node says this only of a request that was not applied and never will be.
+    /// Returns true if this code guarantees that the request was not applied and never will be.
     #[must_use]
     pub const fn is_definite(self) -> bool {
         matches!(self.row(), (Certainty::Definite, _))
     }
 
-    /// The HTTP status that goes with it. Clients decide by `definite`, never by the status.
+    /// Returns the HTTP status for this code. Clients must use `definite`, not the status, to
+    /// decide whether a request may have been applied.
     pub(crate) const fn status(self) -> StatusCode {
         self.row().1
     }
 }
 
 impl TermAndLeader {
-    /// An error that is as definite as its code.
+    /// Builds an error that is definite if `code` is.
     pub(crate) fn error(
         self,
         code: ErrorCode,
@@ -78,7 +79,7 @@ impl TermAndLeader {
         }
     }
 
-    /// An error of a read: whatever the code, a read that failed has changed nothing.
+    /// Builds an error for a read. It is always definite, because reads have no effect.
     pub(crate) fn read_error(self, code: ErrorCode, message: impl Into<String>) -> ErrorInfo {
         ErrorInfo {
             definite: true,

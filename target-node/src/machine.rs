@@ -1,19 +1,18 @@
-//! The state machine: what the entries of a log lead to.
+//! The replicated state machine: a key-value store with client sessions.
 //!
-//! The same entries in the same order lead to the same state and the same outcomes on every
-//! node: no clock, no randomness, no order but that of the keys. Whoever has a log, of Raft or of
-//! another kind, applies it with [`Machine::apply`], entry by entry without a gap.
+//! It is deterministic. It uses no clock or randomness and iterates only in key order, so the same
+//! entries produce the same state and results on every node. Call [`Machine::apply`] for each log
+//! entry, in order and without gaps.
 //!
-//! After each entry the machine knows three hashes; nodes that have applied the same index must
-//! agree on all of them:
+//! The machine maintains three hashes, which must match on all nodes at the same applied index:
 //!
-//! | hash | of | differs where |
+//! | hash | covers | a mismatch means |
 //! |---|---|---|
-//! | `chain` | every entry applied so far, in order | another entry was applied |
-//! | `state` | every key with its value and its numbers | applying came to something else |
-//! | `sessions` | every session with its kept answers, and the time | the same, for sessions |
+//! | `chain` | all applied entries, in order | different entries were applied |
+//! | `state` | all keys, values, versions and indexes | applying changed the keys differently |
+//! | `sessions` | all sessions, cached results and the log time | the sessions diverged |
 //!
-//! They cost as much as the entry, whatever the state holds: see [`digest`].
+//! The cost of updating them depends on the size of the entry, not of the state: see [`digest`].
 
 mod command;
 mod digest;
@@ -30,14 +29,14 @@ use thiserror::Error;
 pub(crate) use command::{
     Applied, Command, Expect, LogTime, Outcome, Proposal, RequestId, SessionId,
 };
-pub(crate) use kv::{Versioned, apply_alone};
+pub(crate) use kv::{Versioned, apply_to_register};
 
 use crate::protocol::{Digest, StateHash};
 use crate::raft::{Index, LogId, Opaque, Payload};
 use kv::Kv;
 use session::{DuplicateCheck, Sessions};
 
-/// The hash of what an entry carries.
+/// Returns the hash of an entry's payload.
 pub(crate) fn payload_hash(payload: &Payload) -> Digest {
     Digest(match payload {
         Payload::Noop => 0,
@@ -46,22 +45,22 @@ pub(crate) fn payload_hash(payload: &Payload) -> Digest {
     })
 }
 
-/// For how many indexes back the hashes are kept.
+/// The number of recent indexes whose hashes are kept.
 const RECENT_MAX: usize = 4096;
 
-/// The state, and how it came about.
+/// The state machine, with the hashes of its recent states.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Machine {
     kv: Kv,
     sessions: Sessions,
-    /// The last entry applied.
+    /// The index of the last applied entry.
     index: Index,
     chain: u64,
-    /// The hashes after the last entries, the newest last.
+    /// The hashes after each recent entry, oldest first.
     recent: VecDeque<StateHash>,
 }
 
-/// A machine as a snapshot holds it.
+/// The serialized form of a [`Machine`].
 #[derive(Serialize, Deserialize)]
 struct MachineSnapshot<'a> {
     index: Index,
@@ -72,23 +71,23 @@ struct MachineSnapshot<'a> {
     session_table: Cow<'a, Sessions>,
 }
 
-/// Why a snapshot is no state.
+/// An error in decoding a snapshot of the state machine.
 #[derive(Debug, Error)]
 pub(crate) enum StateError {
-    /// It was written by another version, or by nobody.
-    #[error("it cannot be read by this version: {0}")]
+    /// The snapshot is malformed or was written by an incompatible version.
+    #[error("unsupported snapshot format: {0}")]
     Format(#[from] serde_json::Error),
-    /// What it holds is not what it says.
-    #[error("it says that its {what} hash to {told}, and they hash to {found}")]
+    /// The snapshot's contents do not match the hash stored in it.
+    #[error("the hash of its {part} is {computed}, but the stored hash is {stored}")]
     Hash {
-        what: &'static str,
-        told: Digest,
-        found: Digest,
+        part: &'static str,
+        stored: Digest,
+        computed: Digest,
     },
 }
 
 impl Machine {
-    /// Applies the next entry; what it came to, where it carries a proposal.
+    /// Applies the next log entry. Returns its result, or `None` if the entry is not a command.
     pub(crate) fn apply(&mut self, id: LogId, payload: &Payload) -> Option<Applied> {
         let LogId { term, index } = id;
         self.index = index;
@@ -105,7 +104,10 @@ impl Machine {
             self.chain = digest::chain(self.chain, bytes.as_bytes());
             Some(match Proposal::decode(bytes) {
                 Some(proposal) => self.apply_proposal(id, proposal),
-                None => Applied::new(id, Outcome::refused("the entry is no proposal")),
+                None => Applied::new(
+                    id,
+                    Outcome::refused("the log entry is not a valid proposal"),
+                ),
             })
         } else {
             None
@@ -130,7 +132,7 @@ impl Machine {
         match self.sessions.check(request_id) {
             DuplicateCheck::New => {
                 let applied = Applied::new(id, self.perform(id.index, command));
-                self.sessions.record_answer(request_id, applied.clone());
+                self.sessions.cache_result(request_id, applied.clone());
                 applied
             }
             DuplicateCheck::Repeat(first) => Applied {
@@ -156,39 +158,39 @@ impl Machine {
         }
     }
 
-    /// What `older` had and this one has not is there again. Only seeded defects ask for this, and
-    /// for the next two.
+    /// Adds back the keys of `older` that this machine lacks. Used only by a seeded defect.
     pub(crate) fn keep(&mut self, older: &Self) {
         let mut keys = older.kv.keys().clone();
         keys.extend(self.kv.keys().clone());
         self.kv = Kv::from_keys(keys);
     }
 
-    /// It is so late, whatever the log says.
+    /// Advances the log time to `now` without a log entry. Used only by a seeded defect.
     pub(crate) fn advance(&mut self, now: LogTime) {
         self.sessions.advance(now);
     }
 
-    /// A request that is repeated is taken for a new one.
-    pub(crate) fn forget_answers(&mut self) {
-        self.sessions.forget_answers();
+    /// Discards all cached results, so that retries are applied again. Used only by a seeded
+    /// defect.
+    pub(crate) fn clear_cached_results(&mut self) {
+        self.sessions.clear_cached_results();
     }
 
-    /// How late it is by the log: the highest stamp applied.
+    /// Returns the log time, which is the highest timestamp applied so far.
     pub(crate) fn now(&self) -> LogTime {
         self.sessions.now()
     }
 
-    /// True where a session has been silent for too long by then; an entry should end it.
-    pub(crate) fn has_silent_session(&self, now: LogTime) -> bool {
-        self.sessions.is_any_over(now)
+    /// Returns true if any session has outlived its TTL at time `now`.
+    pub(crate) fn has_expired_session(&self, now: LogTime) -> bool {
+        self.sessions.has_expired(now)
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&Versioned> {
         self.kv.get(key)
     }
 
-    /// All keys that begin with `prefix`, in order.
+    /// Returns the keys that start with `prefix` and their values, in key order.
     pub(crate) fn scan<'a>(
         &'a self,
         prefix: &'a str,
@@ -197,12 +199,12 @@ impl Machine {
         from.take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    /// The last entry applied.
+    /// Returns the index of the last applied entry.
     pub(crate) fn index(&self) -> Index {
         self.index
     }
 
-    /// The hashes after the last entry.
+    /// Returns the hashes as of the last applied entry.
     pub(crate) fn hash(&self) -> StateHash {
         StateHash {
             index: self.index,
@@ -212,17 +214,17 @@ impl Machine {
         }
     }
 
-    /// The hashes after the entry at `index`; none before that was applied, and none long after.
+    /// Returns the hashes as of `index`, or `None` if that entry is not applied yet or is too old.
     pub(crate) fn hash_at(&self, index: Index) -> Option<StateHash> {
         if index == self.index {
             return Some(self.hash());
         }
         let oldest = self.recent.front()?.index;
-        let place = usize::try_from(index.checked_sub(oldest)?).ok()?;
-        self.recent.get(place).copied()
+        let offset = usize::try_from(index.checked_sub(oldest)?).ok()?;
+        self.recent.get(offset).copied()
     }
 
-    /// The whole state, for a snapshot: JSON, in the order of the keys.
+    /// Serializes the complete state for a snapshot, as JSON in key order.
     pub(crate) fn encode(&self) -> Opaque {
         let StateHash {
             index,
@@ -230,7 +232,7 @@ impl Machine {
             state,
             sessions,
         } = self.hash();
-        let image = MachineSnapshot {
+        let snapshot = MachineSnapshot {
             index,
             chain,
             state,
@@ -238,30 +240,34 @@ impl Machine {
             keys: Cow::Borrowed(self.kv.keys()),
             session_table: Cow::Borrowed(&self.sessions),
         };
-        let bytes = serde_json::to_vec(&image).expect("JSON values can be written as JSON");
+        let bytes = serde_json::to_vec(&snapshot).expect("the state serializes to JSON");
         Opaque::from(bytes)
     }
 
-    /// The state in a snapshot.
+    /// Deserializes a snapshot and verifies its hashes.
     pub(crate) fn decode(state: &Opaque) -> Result<Self, StateError> {
-        let image: MachineSnapshot<'_> = serde_json::from_slice(state.as_bytes())?;
-        let kv = Kv::from_keys(image.keys.into_owned());
-        let mut sessions = image.session_table.into_owned();
+        let snapshot: MachineSnapshot<'_> = serde_json::from_slice(state.as_bytes())?;
+        let kv = Kv::from_keys(snapshot.keys.into_owned());
+        let mut sessions = snapshot.session_table.into_owned();
         sessions.rehash();
-        for (what, told, found) in [
-            ("keys", image.state, kv.hash()),
-            ("sessions", image.sessions, sessions.hash()),
+        for (part, stored, computed) in [
+            ("keys", snapshot.state, kv.hash()),
+            ("sessions", snapshot.sessions, sessions.hash()),
         ] {
-            let found = Digest(found);
-            if told != found {
-                return Err(StateError::Hash { what, told, found });
+            let computed = Digest(computed);
+            if stored != computed {
+                return Err(StateError::Hash {
+                    part,
+                    stored,
+                    computed,
+                });
             }
         }
         Ok(Self {
             kv,
             sessions,
-            index: image.index,
-            chain: image.chain.0,
+            index: snapshot.index,
+            chain: snapshot.chain.0,
             recent: VecDeque::new(),
         })
     }
@@ -293,7 +299,7 @@ mod tests {
         Payload::Command(Proposal::from(command).encode())
     }
 
-    /// A proposal of a session, stamped with the time.
+    /// Returns the payload of a session-related proposal with the timestamp `at`.
     fn in_session(command: Command, request_id: Option<RequestId>, at: LogTime) -> Payload {
         let at = Some(at);
         Payload::Command(
@@ -307,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeat_in_a_session_changes_nothing_also_after_a_snapshot() {
+    fn retries_are_deduplicated_across_a_snapshot() {
         let add = Command::Add {
             key: "n".to_owned(),
             delta: 5,
@@ -339,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_survives_its_snapshot_with_its_hashes() {
+    fn snapshot_round_trip_preserves_state_and_hashes() {
         let mut machine = Machine::default();
         machine.apply(LogId::new(1, 1), &Payload::Noop);
         machine.apply(LogId::new(1, 2), &put("x", json!({"deep": [1, null]})));
@@ -354,22 +360,19 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_is_none_or_was_changed_is_refused() {
-        let none = Machine::decode(&Opaque::from(&b"[]"[..]));
-        assert!(matches!(none, Err(StateError::Format(_))));
+    fn rejects_malformed_and_modified_snapshots() {
+        let malformed = Machine::decode(&Opaque::from(&b"[]"[..]));
+        assert!(matches!(malformed, Err(StateError::Format(_))));
         let mut machine = Machine::default();
         machine.apply(LogId::new(1, 1), &put("x", json!("old")));
         let text = String::from_utf8(machine.encode().as_bytes().to_vec()).unwrap();
         let forged = Opaque::from(text.replace("old", "new").into_bytes());
-        let refused = Machine::decode(&forged);
-        assert!(
-            matches!(refused, Err(StateError::Hash { .. })),
-            "{refused:?}"
-        );
+        let result = Machine::decode(&forged);
+        assert!(matches!(result, Err(StateError::Hash { .. })), "{result:?}");
     }
 
     #[test]
-    fn every_index_has_its_hashes_for_a_while() {
+    fn keeps_hashes_of_recent_indexes_only() {
         let mut machine = Machine::default();
         let mut seen = Vec::new();
         for index in 1..=5000 {
@@ -382,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn the_chain_tells_entries_apart_and_the_state_does_not_see_them() {
+    fn entry_term_affects_only_the_chain_hash() {
         let (mut one, mut other) = (Machine::default(), Machine::default());
         one.apply(LogId::new(1, 1), &Payload::Noop);
         other.apply(LogId::new(2, 1), &Payload::Noop);
@@ -391,13 +394,13 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_finds_what_begins_with_the_prefix() {
+    fn scan_returns_keys_with_the_prefix() {
         let mut machine = Machine::default();
         for (index, key) in (1..).zip(["a", "ab", "abc", "b"]) {
             machine.apply(LogId::new(1, index), &put(key, json!(1)));
         }
-        let found: Vec<_> = machine.scan("ab").map(|(key, _)| key.as_str()).collect();
-        assert_eq!(found, ["ab", "abc"]);
+        let keys: Vec<_> = machine.scan("ab").map(|(key, _)| key.as_str()).collect();
+        assert_eq!(keys, ["ab", "abc"]);
         assert_eq!(machine.scan("").count(), 4);
     }
 }

@@ -1,5 +1,6 @@
-//! The node as a program of its own. The control binary runs the same code as `ordeal node`, and a
-//! first argument `node` is taken here too, so that `ordeal run --node-binary` can start this one.
+//! The standalone node executable, which runs the same code as `ordeal node`.
+//!
+//! It ignores a leading `node` argument, so that `ordeal run --node-binary` can start it.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -7,7 +8,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use target_node::NodeCommand;
 
-/// A Raft node to put on trial
+/// A Raft key-value store with seeded defects, for testing ordeal
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Cli {
@@ -15,16 +16,16 @@ struct Cli {
     node: NodeCommand,
 }
 
-/// The command line, without the subcommand that the control binary has for it.
-fn words(mut words: Vec<OsString>) -> Vec<OsString> {
-    if words.get(1).is_some_and(|word| word == "node") {
-        words.remove(1);
+/// Removes the `node` subcommand, which `ordeal` passes, from the command line.
+fn strip_subcommand(mut args: Vec<OsString>) -> Vec<OsString> {
+    if args.get(1).is_some_and(|arg| arg == "node") {
+        args.remove(1);
     }
-    words
+    args
 }
 
 fn main() -> ExitCode {
-    match Cli::try_parse_from(words(std::env::args_os().collect())) {
+    match Cli::try_parse_from(strip_subcommand(std::env::args_os().collect())) {
         Ok(cli) => target_node::run(cli.node),
         Err(error) => {
             let _ = error.print();
@@ -38,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_started_as_the_control_binary_starts_its_own_node() {
+    fn accepts_an_optional_node_subcommand() {
         let flags = [
             "--id=1",
             "--cluster=c",
@@ -48,7 +49,7 @@ mod tests {
         ];
         for first in [&["target-node"][..], &["target-node", "node"]] {
             let line = first.iter().chain(&flags).map(OsString::from).collect();
-            let parsed = Cli::try_parse_from(words(line));
+            let parsed = Cli::try_parse_from(strip_subcommand(line));
             assert!(parsed.is_ok(), "{:?}", parsed.err());
         }
     }

@@ -1,9 +1,9 @@
-//! A node, put together: flags in, exit code out.
+//! Starts a node's components, runs them until shutdown, and maps errors to exit codes.
 
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "tasks, signals, a clock"
+    reason = "startup uses tasks, signals and the clock"
 )]
 
 mod mode;
@@ -38,13 +38,13 @@ use recovery::Restored;
 use signals::Signals;
 use sockets::Sockets;
 
-/// How many requests, and how many parcels of peers, may wait for the driver.
+/// The capacity of the driver's request queue and of its peer message queue.
 const QUEUE_MAX: usize = 8192;
 
-/// How long open connections may take to end when the node stops.
+/// The time that open client connections get to finish at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Why a node does not run.
+/// An error that prevents the node from starting or forces it to exit.
 #[derive(Debug, Error)]
 pub(crate) enum NodeError {
     #[error("{0}")]
@@ -59,31 +59,31 @@ pub(crate) enum NodeError {
     Storage(#[from] StorageError),
     #[error("{0}")]
     Driver(#[from] DriverError),
-    #[error("cannot listen for {whom} on {address}: {source}")]
+    #[error("cannot listen for {purpose} on {address}: {source}")]
     Listen {
-        whom: &'static str,
+        purpose: &'static str,
         address: String,
         source: io::Error,
     },
-    #[error("cannot {doing}: {source}")]
+    #[error("cannot {action}: {source}")]
     Io {
-        doing: &'static str,
+        action: &'static str,
         source: io::Error,
     },
     #[error("cannot write the trace to {}: {source}", path.display())]
     Trace { path: PathBuf, source: io::Error },
-    #[error("a bug: {0}")]
+    #[error("internal error: {0}")]
     Panic(#[from] JoinError),
-    #[error("a bug: reading back the data directory panicked")]
+    #[error("internal error: the recovery thread panicked")]
     RecoveryPanicked,
 }
 
 impl NodeError {
-    fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {
-        move |source| Self::Io { doing, source }
+    fn io(action: &'static str) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Io { action, source }
     }
 
-    /// The exit codes of `sysexits.h`, as far as it has one for the case.
+    /// Returns the exit code for this error, following `sysexits.h` as far as possible.
     pub(crate) fn exit_code(&self) -> u8 {
         const USAGE: u8 = 64;
         const DATA: u8 = 65;
@@ -102,7 +102,7 @@ impl NodeError {
             Self::Storage(StorageError::Foreign { .. }) => FOREIGN,
             Self::Storage(StorageError::Full { .. })
             | Self::Driver(DriverError::Storage(StorageError::Full { .. })) => FULL,
-            // A name that is none, or has no address, has no number of the system's.
+            // A malformed or unresolvable address has no OS error code.
             Self::Listen { source, .. } if source.raw_os_error().is_none() => USAGE,
             Self::Storage(StorageError::Locked { .. }) | Self::Listen { .. } => UNAVAILABLE,
             Self::Storage(StorageError::Io { .. })
@@ -115,7 +115,7 @@ impl NodeError {
     }
 }
 
-/// One run of a node: from a start to its end.
+/// The state shared by the startup steps of one process incarnation.
 #[derive(Clone)]
 struct NodeRun {
     settings: Arc<Settings>,
@@ -123,17 +123,16 @@ struct NodeRun {
     boot: u64,
 }
 
-/// Runs a node until SIGTERM or SIGINT, or until it cannot go on.
+/// Runs a node until it receives SIGTERM or SIGINT, or hits a fatal error.
 ///
-/// | exit code | means |
+/// | exit code | meaning |
 /// |---|---|
-/// | 0 | stopped in order |
-/// | 64 | flags that make no sense, or an address that is none |
-/// | 65 | data that is corrupt: nothing was changed, and the message says where; or less than this
-/// node had acknowledged, or another one |
-/// | 66 | a data directory of another node or another cluster |
+/// | 0 | graceful shutdown |
+/// | 64 | invalid flags or address |
+/// | 65 | corrupt data, or a node lost acknowledged entries; the data is left unchanged |
+/// | 66 | the data directory belongs to another node or cluster |
 /// | 69 | an address or the data directory is in use |
-/// | 70 | an I/O error, of the log above all, or a bug |
+/// | 70 | an I/O error, typically on the log, or an internal error |
 /// | 73 | the disk is full |
 #[must_use]
 pub(crate) fn run(args: NodeArgs) -> ExitCode {
@@ -145,35 +144,36 @@ pub(crate) fn run(args: NodeArgs) -> ExitCode {
         }
     };
     let console = Console::new(settings.membership.id);
-    // The core, the links and the server share one thread: five nodes fit on two cores, and no
-    // lock is ever waited for. Only the log has a thread of its own.
+    // The core, the peer links and the server share one thread, so five nodes fit on two cores and
+    // locks are never contended. Only the log writer has its own thread.
     let runtime = runtime::Builder::new_current_thread().enable_all().build();
-    let end = runtime
+    let result = runtime
         .map_err(NodeError::io("start the runtime"))
-        .and_then(|runtime| runtime.block_on(live(settings, console)));
-    match end {
+        .and_then(|runtime| runtime.block_on(run_node(settings, console)));
+    match result {
         Ok(()) => {
-            console.say(format_args!("stopped"));
+            console.log(format_args!("stopped"));
             ExitCode::SUCCESS
         }
         Err(error) => {
-            console.say(format_args!("stops: {error}"));
+            console.log(format_args!("fatal: {error}"));
             ExitCode::from(error.exit_code())
         }
     }
 }
 
-async fn live(settings: Settings, console: Console) -> Result<(), NodeError> {
+async fn run_node(settings: Settings, console: Console) -> Result<(), NodeError> {
     let run = NodeRun {
         settings: Arc::new(settings),
         console,
         boot: boot_number(),
     };
     let settings = &run.settings;
-    announce(settings, console);
-    let mut signals = Signals::hear()?;
-    let tracer = begin_trace(settings, run.boot)?;
-    // Addresses first: who has the address has the data too, and its message is the clearer one.
+    log_settings(settings, console);
+    let mut signals = Signals::install()?;
+    let tracer = start_trace(settings, run.boot)?;
+    // Bind before opening the data directory. If this node is already running, both are in use, and
+    // the error about the address is clearer.
     let sockets = Sockets::bind(settings).await?;
     let (requests, queue) = mpsc::channel(QUEUE_MAX);
     let gateway = Gateway {
@@ -198,16 +198,16 @@ async fn live(settings: Settings, console: Console) -> Result<(), NodeError> {
     let restored = tokio::select! {
         restored = recovery::recover(run.clone()) => restored?,
         signal = signals.next() => {
-            console.say(format_args!("stopping: {signal}, before all of the log was read back"));
+            console.log(format_args!("received {signal} during recovery; shutting down"));
             return Ok(());
         }
     };
     let driver = run.drive(restored, &gateway, queue, sockets.peers, stopped)?;
-    work(driver, signals, stop, server, console).await
+    supervise(driver, signals, stop, server, console).await
 }
 
 impl NodeRun {
-    /// From here on the node takes part.
+    /// Starts the log writer, the peer transport and the driver task.
     fn drive(
         &self,
         restored: Restored,
@@ -217,7 +217,7 @@ impl NodeRun {
         stop: watch::Receiver<bool>,
     ) -> Result<JoinHandle<Result<(), DriverError>>, NodeError> {
         let settings = &self.settings;
-        // Only Raft's members change; in the other modes all are those of the flags.
+        // Only Raft has membership changes. The other modes take their members from the flags.
         let founders = match settings.args.replication.mode {
             Mode::Raft => restored.storage.founders().clone(),
             _ => settings.membership.founders.clone(),
@@ -261,8 +261,8 @@ impl NodeRun {
     }
 }
 
-/// The trace of this life, which is on where a file is named.
-fn begin_trace(settings: &Settings, boot: u64) -> Result<Tracer, NodeError> {
+/// Creates the tracer for this process incarnation, and starts it if `--trace` is set.
+fn start_trace(settings: &Settings, boot: u64) -> Result<Tracer, NodeError> {
     let tracer = Tracer::new(settings.membership.id, boot);
     if let Some(path) = &settings.args.trace {
         tracer
@@ -275,8 +275,8 @@ fn begin_trace(settings: &Settings, boot: u64) -> Result<Tracer, NodeError> {
     Ok(tracer)
 }
 
-/// Drives and serves until a signal comes or the driver ends.
-async fn work(
+/// Waits until the driver exits or a signal arrives. On a signal, shuts down gracefully.
+async fn supervise(
     mut driver: JoinHandle<Result<(), DriverError>>,
     mut signals: Signals,
     stop: watch::Sender<bool>,
@@ -284,17 +284,17 @@ async fn work(
     console: Console,
 ) -> Result<(), NodeError> {
     tokio::select! {
-        end = &mut driver => return Ok(end??),
-        signal = signals.next() => console.say(format_args!("stopping: {signal}")),
+        result = &mut driver => return Ok(result??),
+        signal = signals.next() => console.log(format_args!("received {signal}; shutting down")),
     }
     let _ = stop.send(true);
     driver.await??;
-    // A client that keeps its connection open does not keep the node alive.
+    // A client that keeps its connection open must not block the shutdown.
     let _ = timeout(STOP_TIMEOUT, server).await;
     Ok(())
 }
 
-fn announce(settings: &Settings, console: Console) {
+fn log_settings(settings: &Settings, console: Console) {
     let (args, membership, modes) = (&settings.args, &settings.membership, settings.modes());
     let Config {
         voters,
@@ -309,21 +309,19 @@ fn announce(settings: &Settings, console: Console) {
         names if names.is_empty() => "none".to_owned(),
         names => names.join(" "),
     };
-    console.say(format_args!(
-        "node {} of cluster {:?}, pid {}: peers {:?}, clients on {}, administrators \
-         on {}, data in {}, replication {}, \
-         seed {}, tick {:?}, election after {} ticks, jitter {jitter:?}, pre-vote {pre_vote}, \
-         check-quorum {check_quorum}, snapshot every {} entries with \
-         {} kept, {} bytes of the log a message, \
-         routing {:?}, reads {}, redelivery {}, \
-         voters at first {voters:?}, changed {conf_change:?}, effective on \
+    console.log(format_args!(
+        "starting node {} of cluster {:?}, pid {}: peers {:?}, client address {}, admin address \
+         {}, data directory {}, replication {}, seed {}, tick {:?}, election timeout {} ticks, \
+         jitter {jitter:?}, pre-vote {pre_vote}, check-quorum {check_quorum}, snapshot every {} \
+         entries, {} trailing entries, append limit {} bytes, routing {:?}, reads {}, redelivery \
+         {}, initial voters {voters:?}, conf-change {conf_change:?}, conf-effective \
          {conf_effective:?}, defects: {defects}",
         membership.id,
         membership.cluster,
         std::process::id(),
         membership.addresses,
         args.listen_client,
-        args.listen_admin.as_deref().unwrap_or("nothing"),
+        args.listen_admin.as_deref().unwrap_or("none"),
         args.data_dir.display(),
         [modes.replication, modes.replication_flags]
             .join(" ")
@@ -340,9 +338,10 @@ fn announce(settings: &Settings, console: Console) {
     ));
 }
 
-/// A number that grows with every start: microseconds since 1970. Where the clock was set back,
-/// a late answer to a read of the life before could meet a read of this one; it would have to
-/// survive the restart in a connection that the restart has closed.
+/// Returns a number that increases with every process start: microseconds since the Unix epoch.
+///
+/// If the clock is set back, read IDs can repeat across incarnations. A late response could then
+/// match a new read only by surviving the restart, which closes the connection that carries it.
 fn boot_number() -> u64 {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,19 +1,19 @@
-//! The way between nodes: one TCP connection for each ordered pair, dialled by the sender.
+//! The peer transport: one TCP connection per ordered pair of nodes, dialed by the sender.
 //!
-//! A frame arrives once, or not at all: what was written to a connection that broke is never
-//! written again. Raft needs no more, and a forwarded request must not come twice.
+//! Delivery is at most once: data written to a broken connection is never resent. That is enough
+//! for Raft, and it prevents a forwarded write from being applied twice.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | [`frame`] | a parcel as bytes: pure |
-//! | [`link`] | dials a peer and sends |
-//! | [`rule`] | loses, holds and doubles single messages, where told to: pure |
-//! | [`listener`] | accepts peers and receives |
+//! | [`frame`] | encodes and decodes messages, without I/O |
+//! | [`link`] | dials a peer and sends messages |
+//! | [`rule`] | drops, holds or duplicates selected messages, without I/O |
+//! | [`listener`] | accepts connections and receives messages |
 
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "links and listeners own sockets and time-outs"
+    reason = "links and listeners use sockets and timeouts"
 )]
 
 mod frame;
@@ -29,37 +29,37 @@ use tokio::sync::mpsc;
 
 pub(crate) use link::Links;
 pub(crate) use listener::listen;
-pub(crate) use rule::{AddressedParcel, RuleError, Rules};
+pub(crate) use rule::{AddressedMessage, RuleError, Rules};
 
 use crate::console::Console;
 use crate::primary_backup;
 use crate::quorum;
 use crate::raft::{AppendOutcome, Body, Index, Message, NodeId, Opaque, Term};
 
-/// What nodes send each other.
+/// A message on a peer connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Parcel {
-    /// The first on every connection: who speaks, for which cluster, where its clients reach it,
-    /// and who voted at first as it was told; nobody for a node that waited to be taken in.
+pub(crate) enum PeerMessage {
+    /// The first message on every connection: the sender's cluster, client address and initial
+    /// voters. `founders` is empty if the sender was started with `--join`.
     Hello {
         cluster: String,
         client: String,
         founders: BTreeSet<NodeId>,
     },
-    /// A word between the cores.
+    /// A message between Raft cores.
     Raft(Message),
-    /// A word between a primary and its backups.
+    /// A message between a primary and a backup.
     PrimaryBackup(primary_backup::Message),
-    /// A word between a coordinator and replicas.
+    /// A message between a quorum coordinator and a replica.
     Quorum(quorum::Message),
-    /// Propose this for a client of mine.
+    /// A client's write, forwarded to the leader.
     Propose { ticket: u64, command: Opaque },
-    /// What became of that: JSON, because a value is.
+    /// The result of the forwarded write `ticket`. It is JSON because it may contain JSON values.
     Proposed { ticket: u64, result: Opaque },
 }
 
-impl Parcel {
-    /// What parcels are called that are no words between Raft's cores.
+impl PeerMessage {
+    /// The names of the message types that Raft does not have, for message rules.
     const KINDS: &[&str] = &[
         "propose",
         "proposed",
@@ -76,7 +76,7 @@ impl Parcel {
         "stored",
     ];
 
-    /// What it is called, and the term that it speaks in, if any.
+    /// Returns the message's type name and its term, if it has one.
     fn label(&self) -> (&'static str, Option<Term>) {
         match self {
             Self::Hello { .. } => ("hello", None),
@@ -88,7 +88,8 @@ impl Parcel {
         }
     }
 
-    /// What it binds its sender to: its kind, the term, and up to where a log is acknowledged.
+    /// Returns the type, term and acknowledged index of a Raft message that commits its sender to
+    /// durable state: a vote request, a granted vote or a successful append response.
     pub(crate) fn promise(&self) -> Option<(&'static str, Term, Option<Index>)> {
         let Self::Raft(Message { term, body, .. }) = self else {
             return None;
@@ -101,14 +102,14 @@ impl Parcel {
         Some((body.kind(), *term, matched))
     }
 
-    /// False for a write on its way to the leader and its answer: they travel on one connection,
-    /// which does not double, and nobody who takes them has to tell a second one from the first.
-    fn may_come_twice(&self) -> bool {
+    /// Returns false for forwarded writes and their responses. TCP never duplicates them, so their
+    /// receivers do not deduplicate.
+    fn may_be_duplicated(&self) -> bool {
         !matches!(self, Self::Propose { .. } | Self::Proposed { .. })
     }
 
-    /// Who claims to speak, where the parcel tells it.
-    fn speaker(&self) -> Option<NodeId> {
+    /// Returns the sender that the message itself names, if any.
+    fn sender(&self) -> Option<NodeId> {
         match self {
             Self::Raft(message) => Some(message.from),
             Self::PrimaryBackup(message) => Some(message.from),
@@ -118,12 +119,12 @@ impl Parcel {
     }
 }
 
-/// A word between two cores, as a parcel.
+/// A core's message that can be sent to a peer.
 pub(crate) trait Envelope {
-    /// To whom.
+    /// Returns the recipient.
     fn to(&self) -> NodeId;
-    /// The parcel.
-    fn into_parcel(self) -> Parcel;
+    /// Wraps the message for the transport.
+    fn into_peer_message(self) -> PeerMessage;
 }
 
 impl Envelope for Message {
@@ -131,8 +132,8 @@ impl Envelope for Message {
         self.to
     }
 
-    fn into_parcel(self) -> Parcel {
-        Parcel::Raft(self)
+    fn into_peer_message(self) -> PeerMessage {
+        PeerMessage::Raft(self)
     }
 }
 
@@ -141,8 +142,8 @@ impl Envelope for primary_backup::Message {
         self.to
     }
 
-    fn into_parcel(self) -> Parcel {
-        Parcel::PrimaryBackup(self)
+    fn into_peer_message(self) -> PeerMessage {
+        PeerMessage::PrimaryBackup(self)
     }
 }
 
@@ -151,43 +152,43 @@ impl Envelope for quorum::Message {
         self.to
     }
 
-    fn into_parcel(self) -> Parcel {
-        Parcel::Quorum(self)
+    fn into_peer_message(self) -> PeerMessage {
+        PeerMessage::Quorum(self)
     }
 }
 
-/// What happened on the links, told to the driver.
+/// A transport event for the driver.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
-    /// A parcel came.
-    Arrived { from: NodeId, parcel: Parcel },
-    /// The connection to a peer broke: what was sent last may or may not have come.
+    /// A message arrived.
+    Arrived { from: NodeId, message: PeerMessage },
+    /// The connection to a peer broke. Recently sent messages may or may not have arrived.
     Lost { to: NodeId },
 }
 
-/// Who this node is and whom it knows.
+/// This node's identity and the addresses of its peers.
 #[derive(Clone, Debug)]
 pub(crate) struct Membership {
     pub(crate) id: NodeId,
     pub(crate) cluster: String,
-    /// What its modes of replication have in common, where that is not Raft.
+    /// The family of the replication mode, or `None` for Raft.
     pub(crate) family: Option<&'static str>,
-    /// Every member's peer address, this node's own among them.
+    /// The peer address of every node, including this one.
     pub(crate) addresses: BTreeMap<NodeId, String>,
-    /// Who voted at first; empty for a node that waited to be taken in.
+    /// The initial voters. Empty if the node was started with `--join`.
     pub(crate) founders: BTreeSet<NodeId>,
-    /// Where clients reach this node.
+    /// This node's advertised client address.
     pub(crate) client: String,
 }
 
-/// Where clients reach each node, as far as its peers have been told.
+/// The client address of each node, learned from the peers' `Hello` messages.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     clients: Mutex<BTreeMap<NodeId, String>>,
 }
 
 impl Directory {
-    /// What a node knows that has heard nobody yet: where it is itself.
+    /// Creates a directory that contains only this node's address.
     pub(crate) fn of(membership: &Membership) -> Self {
         let directory = Self::default();
         directory.insert(membership.id, membership.client.clone());
@@ -198,19 +199,19 @@ impl Directory {
         self.clients().insert(node, client);
     }
 
-    /// `HOST:PORT`.
+    /// Returns the client address of `node` as `HOST:PORT`, if known.
     pub(crate) fn client(&self, node: NodeId) -> Option<String> {
         self.clients().get(&node).cloned()
     }
 
     fn clients(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
-        self.clients.lock().expect("no holder of this lock panics")
+        self.clients.lock().expect("the lock is not poisoned")
     }
 }
 
 impl Membership {
-    /// What nodes must agree on to understand each other, and each other's disks: the cluster,
-    /// and the family of its replication.
+    /// Returns the cluster name, qualified with the replication family. It must match for a node to
+    /// accept a peer connection or a data directory.
     pub(crate) fn realm(&self) -> String {
         match self.family {
             None => self.cluster.clone(),
@@ -219,7 +220,7 @@ impl Membership {
     }
 }
 
-/// What links and listeners need of the node.
+/// The node state that links and listeners share.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerContext {
     pub(crate) membership: Membership,

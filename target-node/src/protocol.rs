@@ -1,6 +1,6 @@
-//! What a client and a node say to each other: JSON over HTTP, one type per request and answer.
+//! The client API: JSON over HTTP, with one type for each request and response.
 //!
-//! | method, path | body | answer |
+//! | method, path | request | response |
 //! |---|---|---|
 //! | `POST /v1/kv/get` | [`GetRequest`] | [`GetResponse`] |
 //! | `POST /v1/kv/changes` | [`ChangesRequest`] | [`ChangesResponse`] |
@@ -14,16 +14,15 @@
 //! | `POST /v1/session/open` | [`OpenSessionRequest`] | [`SessionResponse`] |
 //! | `POST /v1/session/keepalive`, `/close` | [`SessionRequest`] | [`SessionResponse`] |
 //! | `GET /v1/status` | – | [`Status`] |
-//! | `GET /v1/hash?index=N` | – | [`StateHash`], of what this node has applied |
-//! | `GET /v1/log?from=N&to=N` | – | [`LogResponse`], 1000 entries at most |
+//! | `GET /v1/hash?index=N` | – | [`StateHash`] of this node's applied state |
+//! | `GET /v1/log?from=N&to=N` | – | [`LogResponse`], at most 1,000 entries |
 //!
-//! Every answer that is not 200 carries an [`ErrorBody`], and its `definite` flag is a promise:
-//! *definite* means that the request was not applied and never will be. A compare-and-set that
-//! found another value, or a transaction whose guards did not hold, is not an error but an
-//! observation, and comes with 200.
+//! Every response other than 200 has an [`ErrorBody`]. If its `definite` flag is true, the request
+//! was not applied and never will be. A compare-and-set that finds a different value, or a
+//! transaction whose guards do not hold, is not an error and returns 200.
 //!
-//! Every write takes a `session` ([`SessionTurn`]); without one, a write that is sent twice may be
-//! applied twice.
+//! Every write accepts a `session` ([`SessionTurn`]). Without one, a write that is sent twice may
+//! be applied twice.
 
 pub mod admin;
 
@@ -53,30 +52,29 @@ pub use transaction::{
     Compare, Guard, GuardTarget, MicroOp, TransactionRequest, TransactionResponse,
 };
 
-/// A node's number in its cluster, from 1.
+/// The ID of a node within its cluster, starting at 1.
 pub type NodeId = u64;
 
-/// Who answered, and from where.
+/// Response metadata: the responding node and the request's position in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meta {
-    /// The node that answered.
+    /// The node that responded.
     pub node: NodeId,
-    /// The term of the entry that carries a write; for a read the node's current term.
+    /// For a write, the term of its log entry. For a read, the node's current term.
     pub term: u64,
-    /// The index of the entry that carries a write; for a read the applied index it was made at.
+    /// For a write, the index of its log entry. For a read, the applied index that it observed.
     pub index: u64,
-    /// The highest index that the node had applied when it answered.
+    /// The node's applied index when it responded.
     #[serde(default)]
     pub applied: u64,
-    /// The leader as this node knows it.
+    /// The current leader, if the node knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
-    /// For a read that the leader vouched for: everything acknowledged before it was asked is at or
-    /// below this index, and `applied` had come to it.
+    /// The read index, for a read that the leader confirmed. Every write acknowledged before the
+    /// read began is at or below this index, and `applied` is at least this index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_index: Option<u64>,
-    /// True where the write had been applied before, in its session, and this is the answer of
-    /// then.
+    /// Whether the write was a retry within its session, answered with the original result.
     #[serde(default, skip_serializing_if = "is_false")]
     pub session_dup: bool,
 }

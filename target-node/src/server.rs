@@ -1,16 +1,16 @@
-//! The client API: JSON over HTTP, as [`crate::protocol`] describes it.
+//! The HTTP server for the API defined in [`crate::protocol`].
 //!
-//! A request is refused here where it makes no sense, and given to the driver otherwise.
+//! The server validates each request and passes the valid ones to the driver.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | [`admin`] | orders, rules for messages, failpoints: on a port of its own |
-//! | [`body`] | a body as JSON, taken as it was meant or not at all: pure |
-//! | [`gateway`] | the way from a request to the driver and back |
+//! | [`admin`] | admin commands, message rules and failpoints, on a separate address |
+//! | [`body`] | strict JSON parsing of request bodies |
+//! | [`gateway`] | sends requests to the driver and converts its results |
 //! | [`keys`] | reads, writes and transactions |
-//! | [`session`] | sessions |
-//! | [`socket`] | where a server listens |
-//! | [`view`] | what the node tells about itself |
+//! | [`session`] | client sessions |
+//! | [`socket`] | TCP and Unix listeners |
+//! | [`view`] | the status, hash and log endpoints |
 
 #![allow(
     clippy::disallowed_types,
@@ -40,7 +40,7 @@ pub(crate) use socket::Socket;
 use crate::protocol::ErrorCode;
 use gateway::{BODY_BYTES_MAX, Failure, LeaderUrl};
 
-/// Serves clients until told to stop.
+/// Serves the client API until `stop` becomes true.
 pub(crate) async fn serve(
     socket: Socket,
     gateway: Gateway,
@@ -53,7 +53,7 @@ pub(crate) async fn serve(
     socket.serve(router, stop).await
 }
 
-/// Serves administrators until told to stop.
+/// Serves the admin API until `stop` becomes true.
 pub(crate) async fn serve_admin(
     socket: Socket,
     gateway: Gateway,
@@ -62,7 +62,7 @@ pub(crate) async fn serve_admin(
     socket.serve(router(admin::routes(), gateway), stop).await
 }
 
-/// Makes a redirection of a refusal that names the leader and where it is. The body stays.
+/// Turns a `NOT_LEADER` response into a redirect if the leader's URL is known. The body is kept.
 async fn redirect(request: Request, next: Next) -> Response {
     let path = request.uri().path().to_owned();
     let mut response = next.run(request).await;
@@ -76,18 +76,19 @@ async fn redirect(request: Request, next: Next) -> Response {
 }
 
 async fn unknown_route(State(gateway): State<Gateway>, uri: Uri) -> Failure {
-    let message = format!("there is nothing at {}", uri.path());
+    let message = format!("unknown path {}", uri.path());
     let Failure(_, error) = gateway.error(ErrorCode::Invalid, message);
     Failure(StatusCode::NOT_FOUND, error)
 }
 
 async fn unknown_method(State(gateway): State<Gateway>, method: Method, uri: Uri) -> Failure {
-    let message = format!("{} does not take {method}", uri.path());
+    let message = format!("method {method} is not allowed for {}", uri.path());
     let Failure(_, error) = gateway.error(ErrorCode::Invalid, message);
     Failure(StatusCode::METHOD_NOT_ALLOWED, error)
 }
 
-/// Adds what both ports have: the views, the limit, and words for what is not there.
+/// Adds the parts that both APIs share: the status endpoints, the body limit and the 404 and 405
+/// handlers.
 fn router(routes: Router<Gateway>, gateway: Gateway) -> Router {
     routes
         .merge(view::routes())

@@ -1,92 +1,95 @@
-//! The flags of the modes of replication, and what the cores of those modes are told.
+//! The flags that select a replication mode, and the core configurations derived from them.
 
 use std::collections::BTreeSet;
 
 use clap::ValueEnum;
 
-use super::{ArgsError, Settings, name_of};
+use super::{ArgsError, Settings, value_name};
 use crate::primary_backup::{self, Acknowledge};
 use crate::quorum::{self, Repair};
 use crate::raft::NodeId;
 
-/// How the nodes keep copies of each other's data.
+/// The replication flags.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Replication {
-    /// Who decides what is written, and how many nodes must have it
+    /// Replication protocol
     #[arg(id = "replication", long = "replication", value_enum, default_value_t = Mode::Raft)]
     #[arg(value_name = "REPLICATION")]
     pub(crate) mode: Mode,
-    /// semisync: go on without the backups when none answers in this time [default: 500]
+    /// For semisync: acknowledge writes without a backup if none responds within this time
+    /// [default: 500]
     #[arg(long, value_name = "MS")]
     semisync_timeout_ms: Option<u64>,
-    /// quorum: how many replicas a key has [default: all nodes]
+    /// For quorum: number of replicas per key [default: all nodes]
     #[arg(long, value_name = "N")]
     n: Option<usize>,
-    /// quorum: how many replicas must have stored a write [default: a majority of the replicas]
+    /// For quorum: number of replicas that must store a write [default: a majority of the replicas]
     #[arg(long, value_name = "W")]
     w: Option<usize>,
-    /// quorum: how many replicas must have answered a read [default: a majority of the replicas]
+    /// For quorum: number of replicas that must respond to a read [default: a majority of the
+    /// replicas]
     #[arg(long, value_name = "R")]
     r: Option<usize>,
-    /// quorum: what a read does about replicas that are behind [default: none]
+    /// For quorum: how a read repairs stale replicas [default: none]
     #[arg(long, value_enum)]
     read_repair: Option<Repair>,
-    /// quorum: what to do with operations that depend on the present value [default: refuse]
+    /// For quorum: how to handle operations that depend on the current value, such as
+    /// compare-and-set [default: refuse]
     #[arg(long, value_enum)]
     conditional: Option<Conditional>,
 }
 
-/// A mode of replication.
+/// A replication protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mode {
-    /// A majority elects a leader, which orders everything
+    /// Raft: a majority elects a leader, which orders all writes
     Raft,
-    /// A primary; a write must be on all backups
+    /// Primary-backup: a write waits for all backups
     Sync,
-    /// A primary; a write must be on one backup, or none where none answers in time
+    /// Primary-backup: a write waits for one backup, until a timeout
     Semisync,
-    /// A primary; backups get writes later
+    /// Primary-backup: a write does not wait for backups
     Async,
-    /// No leader; a write asks W of N replicas, a read R
+    /// Leaderless: a write waits for W of N replicas, a read for R
     Quorum,
 }
 
-/// What a node without a common order does with an operation that needs one.
+/// How a leaderless node handles operations that depend on a key's current value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Conditional {
-    /// Refuses it, in words
+    /// Reject them with UNSUPPORTED
     Refuse,
-    /// Reads, decides and writes; what others write in between is lost
+    /// Run them as a read followed by a write, which can lose concurrent updates
     Unsafe,
 }
 
 impl Replication {
-    /// Refuses flags of a mode that is not chosen: they would be without effect.
+    /// Rejects flags that belong to a replication mode other than the selected one.
     pub(super) fn check(&self) -> Result<(), ArgsError> {
         if self.semisync_timeout_ms.is_some() && self.mode != Mode::Semisync {
             return Err(ArgsError::OtherMode("--semisync-timeout-ms", "semisync"));
         }
-        let of_quorum = [
+        let quorum_flags = [
             ("--n", self.n.is_some()),
             ("--w", self.w.is_some()),
             ("--r", self.r.is_some()),
             ("--read-repair", self.read_repair.is_some()),
             ("--conditional", self.conditional.is_some()),
         ];
-        let given = of_quorum.into_iter().find(|&(_, is_given)| is_given);
+        let given = quorum_flags.into_iter().find(|&(_, is_given)| is_given);
         match given.filter(|_| self.mode != Mode::Quorum) {
             Some((flag, _)) => Err(ArgsError::OtherMode(flag, "quorum")),
             None => Ok(()),
         }
     }
 
-    /// The name of the mode, as the flag spells it.
+    /// Returns the command-line name of the mode.
     pub(crate) fn name(&self) -> String {
-        name_of(&self.mode)
+        value_name(&self.mode)
     }
 
-    /// Whose data it can read: what one family writes means nothing to another. The three modes
-    /// with a primary are one.
+    /// Returns the mode's family, or `None` for Raft. Modes can read each other's data only within
+    /// a family. The three primary-backup modes form one family.
     pub(super) const fn family(&self) -> Option<&'static str> {
         match self.mode {
             Mode::Raft => None,
@@ -99,14 +102,14 @@ impl Replication {
         self.semisync_timeout_ms.unwrap_or(500)
     }
 
-    /// Whether a leaderless node does what depends on the present value of a key.
-    pub(crate) fn takes_conditionals(&self) -> bool {
+    /// Returns true if a leaderless node accepts operations that depend on a key's current value.
+    pub(crate) fn allows_conditionals(&self) -> bool {
         self.conditional == Some(Conditional::Unsafe)
     }
 }
 
 impl Settings {
-    /// What the mode was told, as the flags spell it.
+    /// Returns a summary of the mode's parameters, for the status response and the startup log.
     pub(crate) fn replication_flags(&self) -> String {
         let flags = &self.args.replication;
         match flags.mode {
@@ -115,14 +118,14 @@ impl Settings {
             Mode::Quorum => {
                 let config = self.quorum(0);
                 let (n, w, r) = (config.replicas, config.writes, config.reads);
-                let repair = name_of(&config.repair);
-                let conditional = name_of(&flags.conditional.unwrap_or(Conditional::Refuse));
+                let repair = value_name(&config.repair);
+                let conditional = value_name(&flags.conditional.unwrap_or(Conditional::Refuse));
                 format!("n {n}, w {w}, r {r}, read-repair {repair}, conditional {conditional}")
             }
         }
     }
 
-    /// What a primary or a backup is told in the life `boot`.
+    /// Returns the primary-backup configuration for the process incarnation `boot`.
     pub(crate) fn primary_backup(
         &self,
         acknowledge: Acknowledge,
@@ -137,7 +140,7 @@ impl Settings {
         }
     }
 
-    /// When a semi-synchronous primary acknowledges.
+    /// Returns the acknowledgement policy of a semi-synchronous primary.
     pub(crate) fn semisync(&self) -> Acknowledge {
         let timeout_ms = u128::from(self.args.replication.semisync_timeout_ms());
         let ticks = timeout_ms.div_ceil(self.tick.as_millis().max(1));
@@ -145,7 +148,7 @@ impl Settings {
         Acknowledge::One { patience_ticks }
     }
 
-    /// What a leaderless node is told in the life `boot`.
+    /// Returns the leaderless configuration for the process incarnation `boot`.
     pub(crate) fn quorum(&self, boot: u64) -> quorum::Config {
         let (flags, members) = (&self.args.replication, self.nodes());
         let replicas = flags.n.unwrap_or(members.len());
@@ -164,7 +167,7 @@ impl Settings {
         }
     }
 
-    /// All nodes that have a `--peer`.
+    /// Returns the IDs of all nodes that have a `--peer`.
     pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
         self.membership.addresses.keys().copied().collect()
     }

@@ -1,8 +1,9 @@
-//! What is made of flags, and which are refused.
+//! Tests of flag parsing and validation.
 
 use clap::Parser;
 
 use super::*;
+use crate::quorum::Repair;
 
 #[derive(Debug, Parser)]
 struct Cli {
@@ -10,14 +11,14 @@ struct Cli {
     node: NodeArgs,
 }
 
-fn settings(extra: &[&str]) -> Result<Settings, String> {
+fn settings(extra: &[&str]) -> Result<Settings, Box<dyn std::error::Error>> {
     let flags = ["node", "--listen-client", "127.0.0.1:0", "--data-dir", "d"];
-    let cli = Cli::try_parse_from(flags.iter().chain(extra)).map_err(|e| e.to_string())?;
-    cli.node.into_settings().map_err(|error| error.to_string())
+    let cli = Cli::try_parse_from(flags.iter().chain(extra))?;
+    Ok(cli.node.into_settings()?)
 }
 
 #[test]
-fn a_good_line_is_understood() {
+fn valid_flags_are_parsed() {
     let line = [
         "--id",
         "2",
@@ -36,7 +37,7 @@ fn a_good_line_is_understood() {
 }
 
 #[test]
-fn the_switches_of_elections_are_told_as_they_were_given() {
+fn modes_reflect_election_flags() {
     let base = ["--id", "1", "--cluster", "demo", "--peer", "1=a:1"];
     let modes = |extra: &[&str]| settings(&[&base[..], extra].concat()).unwrap().modes();
     assert!(modes(&[]).pre_vote && modes(&[]).check_quorum);
@@ -50,7 +51,7 @@ fn the_switches_of_elections_are_told_as_they_were_given() {
 }
 
 #[test]
-fn a_profile_sets_the_pace_and_a_switch_of_its_own_wins() {
+fn profile_sets_timing_and_flags_override_it() {
     let base = ["--id", "1", "--cluster", "demo", "--peer", "1=a:1"];
     let of = |extra: &[&str]| settings(&[&base[..], extra].concat()).unwrap();
     let etcd = of(&["--profile", "fast", "--profile", "etcd-default"]);
@@ -69,50 +70,73 @@ fn a_profile_sets_the_pace_and_a_switch_of_its_own_wins() {
 }
 
 #[test]
-fn a_quorum_is_a_majority_unless_it_is_told_otherwise() {
+fn quorum_sizes_default_to_a_majority() {
     let mut line = vec!["--id", "1", "--cluster", "demo", "--replication", "quorum"];
     for peer in ["1=a:1", "2=a:2", "3=a:3", "4=a:4"] {
         line.extend(["--peer", peer]);
     }
-    let mode = |extra: &[&str]| settings(&[&line[..], extra].concat()).unwrap();
-    let told = mode(&[]).replication_flags();
-    assert!(
-        told.starts_with("n 4, w 3, r 3, read-repair none"),
-        "{told}"
-    );
-    let told = mode(&["--n", "3", "--r", "1", "--read-repair", "abd"]).replication_flags();
-    assert!(told.starts_with("n 3, w 2, r 1, read-repair abd"), "{told}");
+    let quorum = |extra: &[&str]| {
+        let config = settings(&[&line[..], extra].concat()).unwrap().quorum(0);
+        (config.replicas, config.writes, config.reads, config.repair)
+    };
+    assert_eq!(quorum(&[]), (4, 3, 3, Repair::None));
+    let flags = ["--n", "3", "--r", "1", "--read-repair", "abd"];
+    assert_eq!(quorum(&flags), (3, 2, 1, Repair::Abd));
 }
 
 #[test]
-fn each_mistake_has_its_own_message() {
-    let base = ["--id", "1", "--cluster", "demo", "--peer", "1=a:1"];
-    let with = |extra: &[&str]| settings(&[&base, extra].concat()).unwrap_err();
-    assert!(with(&["--peer", "1=b:2"]).contains("twice"));
-    assert!(with(&["--peer", "2=a:1"]).contains("1 and 2 one address, a:1"));
-    assert!(with(&["--peer", "2"]).contains("ID=HOST:PORT"));
-    assert!(with(&["--peer", "2=b:99999"]).contains("ID=HOST:PORT"));
-    assert!(with(&["--peer", "2=b:0"]).contains("ID=HOST:PORT"));
-    assert!(with(&["--peer", "0=b:1"]).contains("begin at 1"));
-    assert!(with(&["--defect", "gremlins"]).contains("read_leader_local"));
-    assert!(with(&["--profile", "slow"]).contains("fast"));
-    assert!(with(&["--replication", "paxos"]).contains("semisync"));
-    assert!(with(&["--w", "2"]).contains("--replication quorum"));
-    let timeout = ["--replication", "sync", "--semisync-timeout-ms", "9"];
-    assert!(with(&timeout).contains("--replication semisync"));
-    let defect = ["--replication", "async", "--defect", "ack_on_append"];
-    assert!(with(&defect).contains("mistakes of Raft"));
-    let useless = with(&["--replication", "quorum", "--join"]);
-    assert!(useless.contains("--join has no effect"), "{useless}");
-    let useless = with(&["--replication", "sync", "--conf-change", "joint"]);
-    assert!(useless.contains("--replication sync"), "{useless}");
-    let useless = with(&["--replication", "quorum", "--read-mode", "log"]);
-    assert!(useless.contains("--read-mode"), "{useless}");
-    assert!(with(&["--pre-vote", "maybe"]).contains("off"));
-    assert!(with(&["--snapshot-entries", "0"]).contains("--snapshot-entries"));
-    assert!(with(&["--election-jitter", "lots"]).contains("sofa"));
-    let lonely = settings(&["--id", "3", "--cluster", "demo", "--peer", "1=a:1"]).unwrap_err();
-    assert!(lonely.contains("--id 3"), "{lonely}");
-    let nameless = settings(&["--id", "1", "--cluster", "", "--peer", "1=a:1"]).unwrap_err();
-    assert!(nameless.contains("--cluster"), "{nameless}");
+fn replication_flags_are_summarized() {
+    let summaries = ["semisync", "quorum", "quorum --n 3 --r 1 --read-repair abd"].map(|flags| {
+        let peers = "--peer 1=a:1 --peer 2=a:2 --peer 3=a:3 --peer 4=a:4";
+        let line = format!("--id 1 --cluster demo {peers} --replication {flags}");
+        let settings = settings(&line.split(' ').collect::<Vec<_>>()).unwrap();
+        format!("{flags} => {}", settings.replication_flags())
+    });
+    insta::assert_snapshot!(summaries.join("\n"));
+}
+
+/// Returns the first paragraph of the error message for the command line `line`.
+fn error_message(line: &str) -> String {
+    let error = settings(&line.split(' ').collect::<Vec<_>>()).unwrap_err();
+    error.to_string().split("\n\n").next().unwrap().to_owned()
+}
+
+#[test]
+fn invalid_flags_are_rejected() {
+    let extended = [
+        "--peer 1=b:2",
+        "--peer 2=a:1",
+        "--peer 2",
+        "--peer 2=b:99999",
+        "--peer 2=b:0",
+        "--peer 0=b:1",
+        "--initial-voters 1,2",
+        "--profile slow",
+        "--replication paxos",
+        "--w 2",
+        "--replication sync --semisync-timeout-ms 9",
+        "--replication async --defect ack_on_append",
+        "--replication quorum --join",
+        "--replication sync --conf-change joint",
+        "--replication quorum --read-mode log",
+        "--pre-vote maybe",
+        "--snapshot-entries 0",
+        "--election-jitter lots",
+    ]
+    .map(|flags| {
+        let message = error_message(&format!("--id 1 --cluster demo --peer 1=a:1 {flags}"));
+        format!("{flags} => {message}")
+    });
+    let complete = [
+        "--id 3 --cluster demo --peer 1=a:1",
+        "--id 1 --cluster= --peer 1=a:1",
+    ]
+    .map(|line| format!("{line} => {}", error_message(line)));
+    insta::assert_snapshot!([&extended[..], &complete].concat().join("\n"));
+}
+
+#[test]
+fn unknown_defect_error_lists_valid_names() {
+    let error = settings(&["--defect", "gremlins"]).unwrap_err().to_string();
+    assert!(error.contains("read_leader_local"), "{error}");
 }

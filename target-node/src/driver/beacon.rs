@@ -1,23 +1,23 @@
-//! What the server knows of the driver without asking it.
+//! Driver state that the HTTP server can read without sending a request.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::failure::TermAndLeader;
 use crate::raft::{Index, NodeId, Term};
 
-/// The present term and leader, for those who answer without the driver.
+/// The current term, leader and applied index, for responses that the server builds itself.
 #[derive(Debug, Default)]
 pub(crate) struct Beacon {
-    /// There is a driver, with all that the disk holds.
+    /// Whether recovery has finished and the driver is running.
     has_started: AtomicBool,
     term: AtomicU64,
-    /// 0: not known.
+    /// The leader's ID, or 0 if it is unknown.
     leader: AtomicU64,
     applied: AtomicU64,
 }
 
 impl Beacon {
-    /// False while the node reads back what is on its disk.
+    /// Returns false while the node is still recovering from its data directory.
     pub(crate) fn has_started(&self) -> bool {
         self.has_started.load(Ordering::Relaxed)
     }
@@ -35,17 +35,17 @@ impl Beacon {
         }
     }
 
-    /// The highest index applied.
+    /// Returns the highest applied index.
     pub(crate) fn applied(&self) -> Index {
         self.applied.load(Ordering::Relaxed)
     }
 
-    pub(super) fn stand(&self, term: Term, leader: Option<NodeId>) {
+    pub(super) fn set_term_and_leader(&self, term: Term, leader: Option<NodeId>) {
         self.term.store(term, Ordering::Relaxed);
         self.leader.store(leader.unwrap_or(0), Ordering::Relaxed);
     }
 
-    pub(super) fn apply(&self, index: Index) {
+    pub(super) fn set_applied(&self, index: Index) {
         self.applied.store(index, Ordering::Relaxed);
     }
 }

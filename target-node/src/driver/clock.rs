@@ -1,4 +1,4 @@
-//! The node's clock, whose rate can be changed.
+//! The node's monotonic clock, with an adjustable rate for simulating drift.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use crate::raft::Moment;
 
-/// What the wall clock says, in nanoseconds since 1970: for those who look at this node from
-/// outside. Nothing here goes by it.
+/// Returns the wall-clock time in nanoseconds since the Unix epoch. It is only reported in the
+/// status; the node's behavior does not depend on it.
 pub(super) fn wall_ns() -> u64 {
     let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| {
@@ -15,14 +15,14 @@ pub(super) fn wall_ns() -> u64 {
     })
 }
 
-/// What the core is told of time: a count of thousandths of a tick, monotonic, that goes on while
-/// the process stands still. A rate other than 1 makes it run wrong, and ticks with it.
+/// The core's time source, in thousandths of a tick. It is monotonic and keeps running while the
+/// process is paused. A rate other than 1 speeds up or slows down both the clock and the ticks.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    /// How long a tick is where the clock runs right.
+    /// The tick length at rate 1.
     tick: Duration,
     rate: f64,
-    /// When the rate was set, and what the clock showed then.
+    /// The instant of the last rate change, and the clock's reading at that instant.
     since: (Instant, Moment),
 }
 
@@ -39,25 +39,25 @@ impl Clock {
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         clippy::cast_precision_loss,
-        reason = "thousandths of ticks of centuries fit, and no part of one matters"
+        reason = "centuries of milliticks fit in a u64, and fractions do not matter"
     )]
     pub(super) fn now(&self) -> Moment {
-        let (start, shown) = self.since;
+        let (start, reading) = self.since;
         let ticks = start.elapsed().as_secs_f64() / self.tick.as_secs_f64();
-        shown + (ticks * 1000.0 * self.rate) as Moment
+        reading + (ticks * 1000.0 * self.rate) as Moment
     }
 
     pub(super) fn rate(&self) -> f64 {
         self.rate
     }
 
-    /// From now on the clock runs so fast.
+    /// Changes the rate without making the clock jump.
     pub(super) fn set_rate(&mut self, rate: f64) {
         self.since = (Instant::now(), self.now());
         self.rate = rate;
     }
 
-    /// How long a tick takes now.
+    /// Returns the tick length at the current rate.
     pub(super) fn tick(&self) -> Duration {
         self.tick.div_f64(self.rate)
     }

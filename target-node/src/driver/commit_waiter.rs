@@ -1,8 +1,7 @@
-//! Who waits for which entry.
+//! Tracks the writes that are waiting for their log entries to commit.
 //!
-//! A waiter is completed by the *name* of its entry, index and term. Another entry may be
-//! committed at its index; the index alone would then give its client the outcome of somebody
-//! else's command.
+//! A waiter is matched by both index and term. A different entry may be committed at the same
+//! index, and matching by index alone would give the client the result of another client's command.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -12,36 +11,36 @@ use crate::machine::Applied;
 use crate::protocol::NodeId;
 use crate::raft::{Index, LogId};
 
-/// Who wants to know what becomes of a write.
+/// The recipient of a write's result.
 #[derive(Debug)]
 pub(super) enum ReplyTo {
     /// A client of this node.
     Client(Reply<Applied>),
-    /// A peer, for a client of its own.
+    /// A peer that forwarded the write for one of its clients.
     Peer { node: NodeId, ticket: u64 },
 }
 
-/// Someone who waits for the commit of an entry.
+/// A write that is waiting for its entry to commit.
 #[derive(Debug)]
 struct CommitWaiter {
     id: LogId,
     reply_to: ReplyTo,
-    /// The tick at which this node stopped to lead with the entry in its log.
+    /// The tick at which this node lost leadership with the entry still pending.
     lost_at: Option<u64>,
 }
 
-/// Those who wait for entries in this node's log.
+/// The pending writes, by log index.
 #[derive(Debug, Default)]
 pub(super) struct CommitWaiters {
     by_index: BTreeMap<Index, CommitWaiter>,
 }
 
-/// What the commit of an entry means to the one who waited at its index.
+/// The effect of a commit on the write that was waiting at its index.
 #[derive(Debug)]
 pub(super) enum CommitOutcome {
-    /// It is the entry waited for, of this name.
+    /// The write's own entry, with this ID, was committed.
     Committed(ReplyTo, LogId),
-    /// It is another: the entry waited for, of this name, can never be committed.
+    /// A different entry was committed, so the write's entry, with this ID, never will be.
     Superseded(ReplyTo, LogId),
 }
 
@@ -50,9 +49,10 @@ impl CommitWaiters {
         self.by_index.len()
     }
 
-    /// Someone waits for a new entry. Who stood at its index until now waited for an entry of a
-    /// term that is over, which was cut off here. That proves nothing: it may be in another log,
-    /// and win there.
+    /// Registers a waiter for the new entry `id`, and returns the previous waiter at that index.
+    ///
+    /// The previous waiter's entry is from an earlier term and was truncated from this log. Its
+    /// outcome is unknown: the entry may survive in another node's log and still be committed.
     pub(super) fn wait(&mut self, id: LogId, reply_to: ReplyTo) -> Option<(ReplyTo, LogId)> {
         let waiter = CommitWaiter {
             id,
@@ -64,38 +64,40 @@ impl CommitWaiters {
             .map(|displaced| (displaced.reply_to, displaced.id))
     }
 
-    /// An entry is committed. With a seeded defect `any` other is as good as the one waited for.
-    pub(super) fn committed(&mut self, id: LogId, any: bool) -> Option<CommitOutcome> {
+    /// Removes and resolves the waiter at the index of the committed entry `id`. If `ignore_term`
+    /// is set (a seeded defect), any entry at that index counts as the waiter's own.
+    pub(super) fn committed(&mut self, id: LogId, ignore_term: bool) -> Option<CommitOutcome> {
         let waiter = self.by_index.remove(&id.index)?;
-        Some(if waiter.id == id || any {
+        Some(if waiter.id == id || ignore_term {
             CommitOutcome::Committed(waiter.reply_to, waiter.id)
         } else {
             CommitOutcome::Superseded(waiter.reply_to, waiter.id)
         })
     }
 
-    /// This node stopped to lead. Its entries may yet be committed, or others in their place: the
-    /// waiters stay a while to learn which.
+    /// Records that this node lost leadership at tick `now`. The waiters are kept for a while,
+    /// because their entries may still be committed or superseded.
     pub(super) fn leadership_lost(&mut self, now: u64) {
         for waiter in self.by_index.values_mut() {
             waiter.lost_at.get_or_insert(now);
         }
     }
 
-    /// Those whose fate did not show within `patience` ticks of the loss.
-    pub(super) fn take_expired(&mut self, now: u64, patience: u64) -> Vec<(ReplyTo, LogId)> {
-        let is_over = |_: &Index, waiter: &mut CommitWaiter| {
+    /// Removes and returns the waiters that are unresolved `timeout` ticks after leadership was
+    /// lost.
+    pub(super) fn take_expired(&mut self, now: u64, timeout: u64) -> Vec<(ReplyTo, LogId)> {
+        let is_expired = |_: &Index, waiter: &mut CommitWaiter| {
             waiter
                 .lost_at
-                .is_some_and(|lost_at| lost_at + patience <= now)
+                .is_some_and(|lost_at| lost_at + timeout <= now)
         };
         self.by_index
-            .extract_if(.., is_over)
+            .extract_if(.., is_expired)
             .map(|(_, waiter)| (waiter.reply_to, waiter.id))
             .collect()
     }
 
-    /// All of them.
+    /// Removes and returns all waiters.
     pub(super) fn take_all(&mut self) -> Vec<(ReplyTo, LogId)> {
         mem::take(&mut self.by_index)
             .into_values()
@@ -114,13 +116,13 @@ mod tests {
 
     fn ticket(reply_to: &ReplyTo) -> u64 {
         let ReplyTo::Peer { ticket, .. } = reply_to else {
-            panic!("only peers ask here")
+            panic!("these tests only use peer waiters")
         };
         *ticket
     }
 
     #[test]
-    fn a_waiter_gets_the_outcome_of_its_own_entry_only() {
+    fn waiter_is_matched_by_term_and_index() {
         let mut waiters = CommitWaiters::default();
         waiters.wait(LogId::new(3, 7), reply_to(1));
         waiters.wait(LogId::new(3, 8), reply_to(2));
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn leading_again_at_the_same_index_displaces_without_a_verdict() {
+    fn reused_index_displaces_the_previous_waiter() {
         let mut waiters = CommitWaiters::default();
         waiters.wait(LogId::new(3, 7), reply_to(1));
         let (displaced, _) = waiters.wait(LogId::new(5, 7), reply_to(2)).unwrap();
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_leadership_is_waited_out_for_a_while() {
+    fn waiters_expire_after_leadership_is_lost() {
         let mut waiters = CommitWaiters::default();
         waiters.wait(LogId::new(3, 7), reply_to(1));
         waiters.leadership_lost(100);

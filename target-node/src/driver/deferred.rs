@@ -1,15 +1,13 @@
-//! Writes that wait while the leadership is handed over.
+//! Writes that are deferred during a leadership transfer.
 //!
-//! ```text
-//!   the leader hands over       ── write ──▶ held
-//!     it leads on, or again:      proposed here
-//!     another leads:              a client's goes there, if this node forwards at all
-//!                                 a peer's is refused, and the peer holds it in turn
-//!     nobody, for too long:       refused, as what was never appended anywhere
-//! ```
+//! A leader stops accepting writes during a transfer so that the target can catch up (Raft thesis,
+//! section 3.10). The driver holds those writes instead of failing them. When the transfer ends:
 //!
-//! A leader that hands over takes no new writes, so that the one to come can have all of its log
-//! (Raft thesis section 3.10); it need not send clients away for that.
+//! - If this node is the leader, it proposes them.
+//! - If another node is the leader, a client's write is forwarded, provided that forwarding is
+//!   enabled. A peer's write is rejected, and the peer defers it in turn.
+//! - If no leader emerges within two election timeouts, they fail with a definite error, because
+//!   they were never appended.
 
 use super::commit_waiter::ReplyTo;
 use super::{Driver, ReplicatedLog};
@@ -17,29 +15,30 @@ use crate::args::Routing;
 use crate::protocol::ErrorCode;
 use crate::raft::{Opaque, Raft, Term};
 
-/// A write that was appended nowhere yet.
+/// A write that has not been appended to any log yet.
 #[derive(Debug)]
 pub(super) struct DeferredWrite {
     proposal: Opaque,
     reply_to: ReplyTo,
-    /// Whoever leads in this term or an earlier one has refused it.
-    refused_in: Term,
-    /// In ticks.
+    /// The term in which a leader rejected the write. It is only forwarded to a leader of a later
+    /// term.
+    rejected_in: Term,
+    /// The tick at which the write was deferred.
     since: u64,
 }
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// Keeps a write until it shows who leads after the term `refused_in`.
-    pub(super) fn defer(&mut self, proposal: Opaque, reply_to: ReplyTo, refused_in: Term) {
+    /// Holds a write until the outcome of the leadership transfer in term `rejected_in` is known.
+    pub(super) fn defer(&mut self, proposal: Opaque, reply_to: ReplyTo, rejected_in: Term) {
         self.writes.deferred.push(DeferredWrite {
             proposal,
             reply_to,
-            refused_in,
+            rejected_in,
             since: self.now,
         });
     }
 
-    /// Lets go on what needs to wait no more.
+    /// Retries the deferred writes, unless a leadership transfer is still in progress.
     pub(super) fn resume_deferred(&mut self) {
         if self.core.raft().and_then(Raft::transferring_to).is_none() {
             for write in std::mem::take(&mut self.writes.deferred) {
@@ -50,7 +49,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     fn resume(&mut self, write: DeferredWrite) {
         let forwards = self.parts.settings.routing == Routing::Forward;
-        let is_new_term = self.core.term() > write.refused_in;
+        let is_new_term = self.core.term() > write.rejected_in;
         let may_wait = self.now < write.since + 2 * self.parts.election_timeout();
         match (self.core.leader(), write.reply_to) {
             (Some(leader), reply_to) if leader == self.parts.id() => {
@@ -66,18 +65,18 @@ impl<C: ReplicatedLog> Driver<C> {
                 self.writes.deferred.push(write);
             }
             (_, reply_to) => {
-                let why =
-                    "the leadership was being handed over, and is not here any more; ask again";
-                self.refuse(reply_to, ErrorCode::TransferInProgress, why);
+                let reason =
+                    "this node is not the leader after a leadership transfer; retry the write";
+                self.reject(reply_to, ErrorCode::TransferInProgress, reason);
             }
         }
     }
 
-    /// The node is stopping.
+    /// Fails all deferred writes because the node is shutting down.
     pub(super) fn abort_deferred(&mut self) {
         for write in std::mem::take(&mut self.writes.deferred) {
-            let why = "the node is stopping";
-            self.refuse(write.reply_to, ErrorCode::ShuttingDown, why);
+            let reason = "the node is shutting down";
+            self.reject(write.reply_to, ErrorCode::ShuttingDown, reason);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What ends a driver.
+//! Fatal driver errors.
 
 use thiserror::Error;
 
@@ -6,43 +6,43 @@ use crate::machine::StateError;
 use crate::raft::{Breach, Index, LogId};
 use crate::storage::StorageError;
 
-/// Why a driver gave up. The node must stop: nobody knows what is on its disk.
+/// An error that stops the driver. The node must exit, because its stored state cannot be trusted.
 #[derive(Debug, Error)]
 pub(crate) enum DriverError {
-    /// The log failed.
-    #[error("the log failed, and a node must not go on without it: {0}")]
+    /// A storage operation failed.
+    #[error("log storage failed: {0}")]
     Storage(#[from] StorageError),
-    /// The log's thread is gone.
-    #[error("the thread that writes the log is gone")]
+    /// The log writer thread exited.
+    #[error("the log writer thread exited unexpectedly")]
     WriterGone,
-    /// A leader counts on what is not there any more.
+    /// This node's log is missing entries that it acknowledged to the leader.
     #[error(
-        "this node acknowledged entries up to {commit}, and its log ends at {last}: its data \
-         directory was emptied, cut, or replaced by an older one; take the node out of the \
-         cluster, and add it again as a new one"
+        "this node acknowledged entries up to index {commit}, but its log ends at {last}: the \
+         data directory was wiped, truncated or restored from an older copy; remove the node \
+         from the cluster and add it back as a new node"
     )]
     Forgot {
-        /// Up to here it had acknowledged.
+        /// The index up to which this node acknowledged entries.
         commit: Index,
-        /// Here its log ends.
+        /// The last index in its log.
         last: Index,
     },
-    /// Another node does not have what it has acknowledged.
+    /// A safety invariant was violated because some node lost acknowledged data.
     #[error(
-        "{0}: some node has lost what it had acknowledged, through its disk or its data directory; \
-         this node has changed nothing for it, and may be the only one that has the entries: keep \
-         its data directory, and find out which node that is"
+        "{0}: a node in the cluster lost acknowledged data through a disk fault or a changed \
+         data directory; this node's log is unmodified and may be the only copy of those \
+         entries, so keep its data directory and find the faulty node"
     )]
     Breach(Breach),
-    /// A snapshot holds no state.
+    /// A snapshot could not be decoded.
     #[error(
-        "the snapshot up to {last} is no state: {source}; start the version that wrote it, or \
-         remove the node"
+        "cannot load the snapshot at {last}: {source}; run the version that wrote it, or remove \
+         the node from the cluster"
     )]
     State {
-        /// Its last entry.
+        /// The last entry that the snapshot covers.
         last: LogId,
-        /// What is wrong with it.
+        /// The decoding error.
         source: StateError,
     },
 }

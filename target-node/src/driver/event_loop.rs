@@ -1,25 +1,25 @@
-//! The loop that every driver runs, whatever its core does: wait, take all that came, carry out.
+//! The event loop shared by all drivers: wait for input, drain the queues, process the output.
 //!
-//! Each round takes everything that waits, then carries out the core's output once: so requests
-//! that come together share an append, a write, a sync and a read round. Nothing in a round waits.
+//! The core's output is processed once per iteration, so concurrent requests share one append, disk
+//! write, fsync and read round. Nothing in an iteration blocks.
 
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Clock, DriverError, Parts, Request, RuleOrder};
+use super::{Clock, DriverError, Parts, Request, RuleCommand};
 use crate::failure::TermAndLeader;
-use crate::peer::{Parcel, PeerEvent};
+use crate::peer::{PeerEvent, PeerMessage};
 use crate::protocol::{ErrorCode, ErrorInfo, NetRuleState};
 use crate::raft::{BatchId, NodeId};
 use crate::storage::StorageError;
 
-/// How much of each queue one round takes: enough to share the costs, and little enough that a
-/// tick is not late.
+/// The maximum number of items taken from each queue per iteration. It is large enough to amortize
+/// the I/O and small enough not to delay a tick.
 const BATCH_MAX: usize = 512;
 
-/// Everything that can reach a driver.
+/// The driver's input queues and clock.
 pub(crate) struct Inbox {
     pub(crate) persisted: mpsc::UnboundedReceiver<Result<BatchId, StorageError>>,
     pub(crate) peers: mpsc::Receiver<PeerEvent>,
@@ -27,59 +27,59 @@ pub(crate) struct Inbox {
     pub(crate) clock: Clock,
 }
 
-/// How late a timer may be: tokio counts milliseconds.
+/// The maximum lateness of a timer. Tokio's timers have millisecond granularity.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(2);
 
-/// A driver, as its loop sees it.
+/// The callbacks through which the event loop runs a driver.
 pub(super) trait EventLoop {
-    /// Where its work comes from, and where its messages go.
+    /// Returns the driver's queues, settings and other shared components.
     fn parts(&mut self) -> &mut Parts;
-    /// All batches up to this one are durable.
+    /// Reports that all batches up to and including `batch` are durable.
     fn persisted(&mut self, batch: BatchId);
 
-    /// A parcel has come, and has passed the rules for messages.
-    fn take_parcel(&mut self, from: NodeId, parcel: Parcel);
-    /// The connection to a node broke. Cores send again what was under way.
+    /// Handles a peer message that has passed the message rules.
+    fn handle_message(&mut self, from: NodeId, message: PeerMessage);
+    /// Handles a broken connection to a peer. Cores retransmit their own messages.
     fn link_lost(&mut self, _to: NodeId) {}
-    /// A client asks.
-    fn take_request(&mut self, request: Request);
-    /// A tick has passed.
+    /// Handles a request from the HTTP server.
+    fn handle_request(&mut self, request: Request);
+    /// Advances the driver by one tick.
     fn tick(&mut self);
-    /// Does what the core wants done since the last round.
-    fn carry_out(&mut self) -> Result<(), DriverError>;
+    /// Processes the output that the core has produced since the previous iteration.
+    fn process_output(&mut self) -> Result<(), DriverError>;
 
-    /// The term and the leader, where there are such.
+    /// Returns the current term and leader, or the default if the mode has neither.
     fn term_and_leader(&self) -> TermAndLeader {
         TermAndLeader::default()
     }
 
-    /// Something happened on the links.
-    fn take_peer_event(&mut self, event: PeerEvent) {
+    /// Handles a transport event, applying the message rules to incoming messages.
+    fn handle_peer_event(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Arrived { from, parcel } if !self.parts().outbox.has_rules() => {
-                self.take_parcel(from, parcel);
+            PeerEvent::Arrived { from, message } if !self.parts().outbox.has_rules() => {
+                self.handle_message(from, message);
             }
-            PeerEvent::Arrived { from, parcel } => {
-                for addressed in self.parts().outbox.admit(from, parcel) {
-                    self.take_parcel(addressed.from, addressed.parcel);
+            PeerEvent::Arrived { from, message } => {
+                for addressed in self.parts().outbox.admit(from, message) {
+                    self.handle_message(addressed.from, addressed.message);
                 }
             }
             PeerEvent::Lost { to } => self.link_lost(to),
         }
     }
 
-    /// Changes the rules for messages, and lists them.
-    fn rule(&mut self, order: RuleOrder) -> Result<Vec<NetRuleState>, ErrorInfo> {
-        let arrived = self.parts().outbox.rule(order);
-        for addressed in arrived.map_err(|error| self.refusal(ErrorCode::Invalid, error))? {
-            self.take_parcel(addressed.from, addressed.parcel);
+    /// Applies `command` to the message rules and returns the resulting rules.
+    fn rule(&mut self, command: RuleCommand) -> Result<Vec<NetRuleState>, ErrorInfo> {
+        let arrived = self.parts().outbox.rule(command);
+        for addressed in arrived.map_err(|error| self.definite_error(ErrorCode::Invalid, error))? {
+            self.handle_message(addressed.from, addressed.message);
         }
         Ok(self.parts().outbox.rules())
     }
 
-    /// The definite error for a read, or for what was appended nowhere.
-    fn refusal(&self, code: ErrorCode, why: impl ToString) -> ErrorInfo {
-        self.term_and_leader().read_error(code, why.to_string())
+    /// Builds a definite error, for a read or for a write that was never appended.
+    fn definite_error(&self, code: ErrorCode, reason: impl ToString) -> ErrorInfo {
+        self.term_and_leader().read_error(code, reason.to_string())
     }
 }
 
@@ -104,7 +104,7 @@ impl Inbox {
     }
 }
 
-/// Runs a driver until it is told to stop, or until its log fails.
+/// Runs `driver` until `stop` becomes true or a fatal error occurs.
 pub(super) async fn run(
     driver: &mut impl EventLoop,
     mut stop: watch::Receiver<bool>,
@@ -118,22 +118,22 @@ pub(super) async fn run(
         };
         match arrival {
             Arrival::Persisted(batch) => driver.persisted(batch),
-            Arrival::Peer(event) => driver.take_peer_event(event),
-            Arrival::Request(request) => driver.take_request(request),
+            Arrival::Peer(event) => driver.handle_peer_event(event),
+            Arrival::Request(request) => driver.handle_request(request),
             Arrival::Time => {}
         }
-        take_waiting(driver)?;
-        next_tick = take_ticks(driver, next_tick);
-        driver.carry_out()?;
+        drain_queues(driver)?;
+        next_tick = run_due_ticks(driver, next_tick);
+        driver.process_output()?;
     }
 }
 
-/// Takes the ticks that are due; returns when the next one is.
+/// Runs the ticks that are due and returns the time of the next tick.
 ///
-/// A late tick does not put off the next one; but after a pause of the whole process there is no
-/// burst of them: what the leader said meanwhile still waits in the queue and has to be heard
-/// first. Only where ticks are shorter than a timer can tell are several taken at once.
-fn take_ticks(driver: &mut impl EventLoop, mut next_tick: Instant) -> Instant {
+/// A late tick does not delay the following one. However, ticks missed while the process was paused
+/// are skipped: a burst of them would start an election before the leader's queued heartbeats are
+/// handled. Several ticks run per call only if a tick is shorter than the timer resolution.
+fn run_due_ticks(driver: &mut impl EventLoop, mut next_tick: Instant) -> Instant {
     let now = Instant::now();
     let tick = driver.parts().inbox.clock.tick();
     let ticks_max = TIMER_RESOLUTION.as_micros() / tick.as_micros().max(1);
@@ -147,8 +147,8 @@ fn take_ticks(driver: &mut impl EventLoop, mut next_tick: Instant) -> Instant {
     next_tick.max(now)
 }
 
-/// Takes what else waits.
-fn take_waiting(driver: &mut impl EventLoop) -> Result<(), DriverError> {
+/// Handles the input that is already queued, without blocking.
+fn drain_queues(driver: &mut impl EventLoop) -> Result<(), DriverError> {
     while let Ok(report) = driver.parts().inbox.persisted.try_recv() {
         driver.persisted(report?);
     }
@@ -156,13 +156,13 @@ fn take_waiting(driver: &mut impl EventLoop) -> Result<(), DriverError> {
         let Ok(event) = driver.parts().inbox.peers.try_recv() else {
             break;
         };
-        driver.take_peer_event(event);
+        driver.handle_peer_event(event);
     }
     for _ in 0..BATCH_MAX {
         let Ok(request) = driver.parts().inbox.requests.try_recv() else {
             break;
         };
-        driver.take_request(request);
+        driver.handle_request(request);
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
-//! Writes that came to a node that does not lead.
+//! Forwarding of writes from a follower to the leader.
 //!
-//! A write is forwarded once, and again only where the leader said that it was handing over and
-//! appended it nowhere: so what a leader says of it is final. What the leader does not say is not
-//! known, and the answer is an indefinite error.
+//! A write is forwarded once. It is forwarded again only if the leader reports that it did not
+//! append the write because of a leadership transfer. The leader's response is therefore final. If
+//! no response arrives, the outcome is unknown and the client gets an indefinite error.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::mem;
@@ -10,16 +10,16 @@ use std::mem;
 use super::{Driver, EventLoop, ReplicatedLog, Reply};
 use crate::defect::SeededDefect;
 use crate::machine::Applied;
-use crate::peer::Parcel;
+use crate::peer::PeerMessage;
 use crate::protocol::{ErrorCode, ErrorInfo, NodeId, Stage};
 use crate::raft::Opaque;
 
 use super::commit_waiter::ReplyTo;
 
-/// The longest answer that goes from one node to another.
-const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The maximum size of a response that the leader relays to a follower.
+const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// A write under way to another node.
+/// A forwarded write that is waiting for the leader's response.
 #[derive(Debug)]
 struct Forwarded {
     leader: NodeId,
@@ -27,11 +27,11 @@ struct Forwarded {
     reply: Reply<Applied>,
 }
 
-/// Writes under way to another node.
+/// The forwarded writes in flight, by ticket.
 #[derive(Debug)]
 pub(super) struct Forwards {
-    /// Above every ticket of an earlier life: a late answer to one of those must not meet a new
-    /// request.
+    /// The ID for the next forwarded write. It exceeds all tickets of earlier process incarnations,
+    /// so that a late response to one of those cannot match a new request.
     next_ticket: u64,
     waiting: BTreeMap<u64, Forwarded>,
 }
@@ -49,11 +49,11 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Sends a client's write to the leader.
     pub(super) fn forward(&mut self, leader: NodeId, command: Opaque, reply: Reply<Applied>) {
         let ticket = self.forwards.next_ticket;
-        let parcel = Parcel::Propose {
+        let message = PeerMessage::Propose {
             ticket,
             command: command.clone(),
         };
-        if self.parts.outbox.post(leader, parcel) {
+        if self.parts.outbox.post(leader, message) {
             self.forwards.next_ticket += 1;
             let forwarded = Forwarded {
                 leader,
@@ -63,50 +63,52 @@ impl<C: ReplicatedLog> Driver<C> {
             self.forwards.waiting.insert(ticket, forwarded);
             return;
         }
-        let message = format!("the link to node {leader}, which leads, is down or congested");
-        let _ = reply.send(Err(self.refusal(ErrorCode::NoLeader, message)));
+        let message = format!("the connection to the leader, node {leader}, is down or congested");
+        let _ = reply.send(Err(self.definite_error(ErrorCode::NoLeader, message)));
     }
 
-    /// A peer wants a write proposed here.
+    /// Proposes a write that `node` forwarded to this node.
     pub(super) fn propose_for(&mut self, node: NodeId, ticket: u64, command: Opaque) {
         self.propose_encoded(command, ReplyTo::Peer { node, ticket });
     }
 
-    /// Tells a peer what became of its write.
-    pub(super) fn answer_forward(
+    /// Sends the result of a forwarded write back to `node`.
+    pub(super) fn respond_to_peer(
         &mut self,
         node: NodeId,
         ticket: u64,
         result: &Result<Applied, ErrorInfo>,
     ) {
-        let mut json = serde_json::to_vec(result).expect("JSON values can be written as JSON");
-        if json.len() > ANSWER_BYTES_MAX {
+        let mut json = serde_json::to_vec(result).expect("the result serializes to JSON");
+        if json.len() > RESPONSE_BYTES_MAX {
             let message = format!(
-                "the write was applied, and its answer of {} bytes is longer than the \
-                 {ANSWER_BYTES_MAX} that go between nodes; ask the leader itself, or for less",
+                "the write was applied, but its {}-byte response exceeds the \
+                 {RESPONSE_BYTES_MAX}-byte limit for forwarded writes; send the request to the \
+                 leader, or request less data",
                 json.len()
             );
             let error = self.forward_failed(&message);
             let result: Result<Applied, ErrorInfo> = Err(error);
-            json = serde_json::to_vec(&result).expect("an error can be written as JSON");
+            json = serde_json::to_vec(&result).expect("the error serializes to JSON");
         }
         self.parts.outbox.post(
             node,
-            Parcel::Proposed {
+            PeerMessage::Proposed {
                 ticket,
                 result: Opaque::from(json),
             },
         );
     }
 
-    /// The leader told what became of a write.
+    /// Handles the leader's response to the forwarded write `ticket`.
     pub(super) fn forwarded(&mut self, from: NodeId, ticket: u64, result: &Opaque) {
         let forwarded = match self.forwards.waiting.entry(ticket) {
             Entry::Occupied(waiting) if waiting.get().leader == from => waiting.remove(),
             _ => return,
         };
-        let result = serde_json::from_slice(result.as_bytes())
-            .unwrap_or_else(|error| Err(self.forward_failed(&format!("a wrong answer: {error}"))));
+        let result = serde_json::from_slice(result.as_bytes()).unwrap_or_else(|error| {
+            Err(self.forward_failed(&format!("invalid response from the leader: {error}")))
+        });
         let Forwarded { command, reply, .. } = forwarded;
         match result {
             Err(ErrorInfo {
@@ -120,7 +122,8 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// The connection to a node broke: nobody knows what it did with the writes under way to it.
+    /// Fails the writes in flight to node `to` after its connection broke. Their outcome is
+    /// unknown.
     pub(super) fn forward_lost(&mut self, to: NodeId) {
         let lost: Vec<_> = self
             .forwards
@@ -131,12 +134,12 @@ impl<C: ReplicatedLog> Driver<C> {
         let next = leader.filter(|&leader| leader != self.parts.id());
         for (_, forwarded) in lost {
             if let Some(next) = next
-                && self.carries(SeededDefect::ForwardRetried)
+                && self.has_defect(SeededDefect::ForwardRetried)
             {
                 self.forward(next, forwarded.command, forwarded.reply);
                 continue;
             }
-            let error = self.forward_failed("the connection to the leader broke");
+            let error = self.forward_failed("lost the connection to the leader");
             let _ = forwarded.reply.send(Err(error));
         }
     }
@@ -148,7 +151,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     pub(super) fn abandon_forwards(&mut self) {
         for forwarded in mem::take(&mut self.forwards.waiting).into_values() {
-            let message = "the node is stopping";
+            let message = "the node is shutting down";
             let error =
                 self.term_and_leader()
                     .error(ErrorCode::ShuttingDown, Stage::Unknown, message);

@@ -1,5 +1,5 @@
-//! The rules about clients and the state machine, which the core's own
-//! [monitor](crate::raft::monitor) cannot see; and the lines that both write into the trace.
+//! Checks the invariants on clients and the state machine, which the core's
+//! [monitor](crate::raft::monitor) cannot observe, and writes the violations of both to the trace.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,16 @@ use super::{Driver, ReplicatedLog};
 use crate::raft::monitor::LapseKind;
 use crate::raft::{Index, LogId, Raft, ReadyRead, Role};
 
-/// An answer that is due within two election timeouts is missed after so many.
-const PATIENCE: u64 = 3;
+/// The number of election timeouts after which a response counts as missing. It is due within two.
+const REPLY_TIMEOUTS: u64 = 3;
 
-/// Entries whose clients wait, each with the ticks for which its term has not been led. None where
-/// the node is not monitored.
+/// The entries whose clients await a response, or `None` if monitoring is off. Each entry has the
+/// number of ticks since it was applied or this node stopped being the leader of its term.
 pub(super) type OwedReplies = Option<BTreeMap<LogId, u64>>;
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// A node is monitored that is traced from its start on: the rules need all of its past.
+    /// Starts the monitor if tracing is on at startup. It cannot start later, because its checks
+    /// need the node's complete history.
     pub(super) fn start_monitor(&mut self) {
         if let Some(raft) = self.core.raft_mut().filter(|_| self.parts.tracer.is_on()) {
             raft.start_monitor();
@@ -30,19 +31,19 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    fn lapse(&self, kind: LapseKind, index: Index) {
+    fn report_violation(&self, kind: LapseKind, index: Index) {
         let id = self.parts.id();
         self.trace_client(kind.name(), id, self.core.term(), Some(index));
     }
 
-    /// A client waits for this entry.
+    /// Records that a client is waiting for the result of `entry`.
     pub(super) fn owe_reply(&mut self, entry: LogId) {
         if let Some(owed) = &mut self.owed {
             owed.insert(entry, 0);
         }
     }
 
-    /// It is told something.
+    /// Records that the client of `entry` has been sent a response.
     pub(super) fn settle_reply(&mut self, entry: LogId) {
         if let Some(owed) = &mut self.owed {
             owed.remove(&entry);
@@ -51,7 +52,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     pub(super) fn check_read(&self, read: ReadyRead) {
         if self.owed.is_some() && self.machine.index() < read.index {
-            self.lapse(LapseKind::ReadUnproven, self.machine.index());
+            self.report_violation(LapseKind::ReadUnproven, self.machine.index());
         }
     }
 
@@ -59,18 +60,18 @@ impl<C: ReplicatedLog> Driver<C> {
         let Some(owed) = &mut self.owed else {
             return;
         };
-        let patience = PATIENCE * self.parts.election_timeout();
-        let led = (self.core.role() == Role::Leader).then(|| self.core.term());
+        let timeout = REPLY_TIMEOUTS * self.parts.election_timeout();
+        let leader_term = (self.core.role() == Role::Leader).then(|| self.core.term());
         let applied = self.machine.index();
         let is_overdue = |entry: &LogId, ticks: &mut u64| {
-            *ticks += u64::from(led != Some(entry.term) || entry.index <= applied);
-            *ticks > patience
+            *ticks += u64::from(leader_term != Some(entry.term) || entry.index <= applied);
+            *ticks > timeout
         };
         if let Some((entry, _)) = owed.extract_if(.., is_overdue).last() {
-            self.lapse(LapseKind::ClientForgotten, entry.index);
+            self.report_violation(LapseKind::ClientForgotten, entry.index);
         }
         if applied < self.core.log().applied {
-            self.lapse(LapseKind::NotApplied, applied + 1);
+            self.report_violation(LapseKind::NotApplied, applied + 1);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The driver's part of the trace: it looks at the core from outside, after every input.
+//! Emits the driver's trace events by comparing the core's visible state after every input.
 
 use super::{Driver, ReplicatedLog};
 use crate::machine;
@@ -6,10 +6,10 @@ use crate::protocol;
 use crate::raft::{Batch, Entry, Index, LogId, Members, NodeId, Raft, Role, Term};
 use crate::trace::{Event, HardStateView, SnapshotSource};
 
-/// So many of the newest entries that a start reads back are told.
+/// The maximum number of recovered entries that are traced at startup. The newest ones are traced.
 const RECOVERED_MAX: Index = 5000;
 
-/// What the core showed when it was last looked at.
+/// The core's state as of the last trace event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TracedState {
     role: Role,
@@ -21,10 +21,10 @@ pub(super) struct TracedState {
 }
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// The first lines of a trace; none where there is no trace.
-    pub(super) fn introduce(&mut self) {
+    /// Emits the initial events of a trace, if tracing is on.
+    pub(super) fn trace_start(&mut self) {
         let (base, last) = (self.core.log().base(), self.core.log().last());
-        let (base, last) = (self.name_of(base.index), self.name_of(last.index));
+        let (base, last) = (self.log_id_at(base.index), self.log_id_at(last.index));
         let hard_state = HardStateView {
             term: self.core.term(),
             vote: self.core.raft().and_then(Raft::vote),
@@ -42,8 +42,8 @@ impl<C: ReplicatedLog> Driver<C> {
         self.trace_changes();
     }
 
-    /// An entry's name by its index; with term 0 where the core does not have it any more.
-    fn name_of(&self, index: Index) -> LogId {
+    /// Returns the ID of the entry at `index`, with term 0 if the core does not have the entry.
+    fn log_id_at(&self, index: Index) -> LogId {
         let log = self.core.log();
         let snapshot = log.snapshot.as_ref().map(|snapshot| snapshot.last);
         let entry = log.range(index, index).first().map(|entry| entry.id);
@@ -51,7 +51,7 @@ impl<C: ReplicatedLog> Driver<C> {
         known.unwrap_or(LogId::new(0, index))
     }
 
-    /// Tells what has changed since the last look.
+    /// Emits an event for each change in the core's state since the previous call.
     pub(super) fn trace_changes(&mut self) {
         let tracer = &self.parts.tracer;
         if !tracer.is_on() {
@@ -92,7 +92,7 @@ impl<C: ReplicatedLog> Driver<C> {
         if is_new(|traced| traced.commit) {
             tracer.emit(|| Event::Commit { index: now.commit });
         }
-        // After the commit: who has committed a joint configuration has the next one in effect.
+        // Trace the commit first: committing a joint configuration activates the next one.
         if before.is_none_or(|traced| traced.members != *members) {
             tracer.emit(|| Event::Configuration {
                 voters: members.voters.iter().copied().collect(),
@@ -101,7 +101,7 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// What is handed to the disk is what the log has become.
+    /// Traces the log changes in a batch that is about to be written.
     pub(super) fn trace_batch(&self, batch: &Batch) {
         let tracer = &self.parts.tracer;
         if !tracer.is_on() {
@@ -129,7 +129,7 @@ impl<C: ReplicatedLog> Driver<C> {
         self.trace_entries(&batch.append);
     }
 
-    /// What a start has read back has to be what was written.
+    /// Traces the recovered entries, so that the audit can compare them with those written earlier.
     pub(super) fn trace_recovered(&self) {
         let log = self.core.log();
         let first = log.last().index.saturating_sub(RECOVERED_MAX) + 1;
@@ -139,7 +139,7 @@ impl<C: ReplicatedLog> Driver<C> {
     fn trace_entries(&self, entries: &[Entry]) {
         let tracer = &self.parts.tracer;
         if let Some(first) = entries.first().filter(|_| tracer.is_on()) {
-            let prev = self.name_of(first.id.index - 1);
+            let prev = self.log_id_at(first.id.index - 1);
             self.parts.trace_append(prev, entries);
         }
     }
@@ -152,13 +152,13 @@ impl<C: ReplicatedLog> Driver<C> {
         });
     }
 
-    /// A client is told what becomes of its entry.
+    /// Traces the response to the client that wrote `entry`.
     pub(super) fn trace_reply(&mut self, kind: &str, entry: LogId) {
         self.settle_reply(entry);
         self.trace_client(kind, 0, entry.term, Some(entry.index));
     }
 
-    /// A promise to a client: `number` names its request where there are several lines about it.
+    /// Traces a client event. `number` links the events that belong to the same request.
     pub(super) fn trace_client(&self, kind: &str, number: u64, term: Term, matched: Option<Index>) {
         self.parts.tracer.emit(|| Event::Promise {
             to: number,
@@ -168,7 +168,7 @@ impl<C: ReplicatedLog> Driver<C> {
         });
     }
 
-    /// The state machine is what a snapshot says.
+    /// Traces that the state machine was restored from the latest snapshot, if there is one.
     pub(super) fn trace_restored(&self) {
         let newest = self.core.log().snapshot.as_ref();
         let Some(last) = newest.map(|snapshot| snapshot.last) else {

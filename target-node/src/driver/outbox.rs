@@ -1,18 +1,18 @@
-//! What leaves a node: batches to its disk, messages to its peers, in the order that a core's
-//! promises need.
+//! The node's output: batches for the disk and messages for peers. Votes and acknowledgements are
+//! held until the state that they depend on is durable.
 
 use std::collections::VecDeque;
 
-use super::RuleOrder;
+use super::RuleCommand;
 use crate::args::Settings;
 use crate::failpoint::{Failpoints, Site};
-use crate::peer::{AddressedParcel, Envelope, Links, Parcel, RuleError, Rules};
+use crate::peer::{AddressedMessage, Envelope, Links, PeerMessage, RuleError, Rules};
 use crate::protocol::{NetRuleState, NetSide};
 use crate::raft::{Batch, BatchId, NodeId};
 use crate::storage::Writer;
 use crate::trace::{Event, Tracer};
 
-/// The ways to the disk and to the peers.
+/// The driver's connection to the log writer and the peer links.
 ///
 /// ```text
 ///   batch ─────────▶ writer thread ── durable ──┐
@@ -26,8 +26,8 @@ pub(crate) struct Outbox {
     rules: Rules,
     failpoints: Failpoints,
     tracer: Tracer,
-    /// Promises, each with the batch that must be durable first.
-    held: VecDeque<(BatchId, Vec<(NodeId, Parcel)>)>,
+    /// Messages that are waiting for an fsync, grouped by the batch that must be durable first.
+    held: VecDeque<(BatchId, Vec<(NodeId, PeerMessage)>)>,
     durable: BatchId,
 }
 
@@ -45,7 +45,7 @@ impl Outbox {
         }
     }
 
-    /// Hands a batch to the disk.
+    /// Submits a batch to the log writer.
     pub(super) fn persist(&self, batch: Option<Batch>) {
         if let Some(batch) = batch {
             self.failpoints.pass(Site::BeforePersist);
@@ -53,27 +53,27 @@ impl Outbox {
         }
     }
 
-    /// Sends what may run ahead of the disk.
+    /// Sends messages that do not need to wait for the disk.
     pub(super) fn send_now(&mut self, messages: Vec<impl Envelope>) {
         if !messages.is_empty() {
             self.failpoints.pass(Site::BeforeSend);
         }
         for message in messages {
-            self.post(message.to(), message.into_parcel());
+            self.post(message.to(), message.into_peer_message());
         }
     }
 
-    fn send_promises(&mut self, parcels: Vec<(NodeId, Parcel)>) {
+    fn send_promises(&mut self, messages: Vec<(NodeId, PeerMessage)>) {
         self.failpoints.pass(Site::BeforePromise);
-        for (to, parcel) in parcels {
-            self.trace_promise(to, &parcel);
-            self.post(to, parcel);
+        for (to, message) in messages {
+            self.trace_promise(to, &message);
+            self.post(to, message);
         }
         self.failpoints.pass(Site::AfterPromise);
     }
 
-    fn trace_promise(&self, to: NodeId, parcel: &Parcel) {
-        let promise = self.tracer.is_on().then(|| parcel.promise()).flatten();
+    fn trace_promise(&self, to: NodeId, message: &PeerMessage) {
+        let promise = self.tracer.is_on().then(|| message.promise()).flatten();
         if let Some((kind, term, matched)) = promise {
             let kind = kind.to_owned();
             self.tracer.emit(|| Event::Promise {
@@ -85,85 +85,90 @@ impl Outbox {
         }
     }
 
-    /// Sends promises as soon as the batch `barrier` is durable.
+    /// Sends `messages` as soon as the batch `barrier` is durable.
     pub(super) fn send_durable(&mut self, barrier: BatchId, messages: Vec<impl Envelope>) {
         if messages.is_empty() {
             return;
         }
-        let parcels = messages
+        let messages = messages
             .into_iter()
-            .map(|message| (message.to(), message.into_parcel()));
+            .map(|message| (message.to(), message.into_peer_message()));
         if barrier <= self.durable {
-            self.send_promises(parcels.collect());
+            self.send_promises(messages.collect());
         } else {
-            self.held.push_back((barrier, parcels.collect()));
+            self.held.push_back((barrier, messages.collect()));
         }
     }
 
-    /// All batches up to this one are durable: their promises may leave.
+    /// Records that all batches up to `batch` are durable, and sends the messages that waited for
+    /// them.
     pub(super) fn persisted(&mut self, batch: BatchId) {
         self.durable = self.durable.max(batch);
-        while let Some((_, parcels)) = self.held.pop_front_if(|(barrier, _)| *barrier <= batch) {
-            self.send_promises(parcels);
+        while let Some((_, messages)) = self.held.pop_front_if(|(barrier, _)| *barrier <= batch) {
+            self.send_promises(messages);
         }
     }
 
-    /// Puts a parcel on the way that is no word between cores. False: it provably was not sent.
-    pub(super) fn post(&mut self, to: NodeId, parcel: Parcel) -> bool {
+    /// Sends a message, subject to the message rules. Returns false only if it was definitely not
+    /// sent.
+    pub(super) fn post(&mut self, to: NodeId, message: PeerMessage) -> bool {
         if self.rules.is_empty() {
-            return self.links.send(to, parcel);
+            return self.links.send(to, message);
         }
         let from = self.node;
-        let parcels = self
+        let messages = self
             .rules
-            .pass(NetSide::Send, AddressedParcel { from, to, parcel });
-        // What a rule lost or holds back is as if it were under way.
-        let mut is_under_way = parcels.is_empty();
-        for addressed in parcels {
-            is_under_way |= self.links.send(addressed.to, addressed.parcel);
+            .pass(NetSide::Send, AddressedMessage { from, to, message });
+        // A message that a rule dropped or held counts as in flight.
+        let mut is_in_flight = messages.is_empty();
+        for addressed in messages {
+            is_in_flight |= self.links.send(addressed.to, addressed.message);
         }
-        is_under_way
+        is_in_flight
     }
 
     pub(super) fn has_rules(&self) -> bool {
         !self.rules.is_empty()
     }
 
-    /// What the rules leave of a parcel that has come.
-    pub(super) fn admit(&mut self, from: NodeId, parcel: Parcel) -> Vec<AddressedParcel> {
+    /// Applies the message rules to an incoming message and returns the messages to deliver.
+    pub(super) fn admit(&mut self, from: NodeId, message: PeerMessage) -> Vec<AddressedMessage> {
         let to = self.node;
         self.rules
-            .pass(NetSide::Receive, AddressedParcel { from, to, parcel })
+            .pass(NetSide::Receive, AddressedMessage { from, to, message })
     }
 
-    /// Changes the rules for messages. What a rule held on its way out is sent; what one held on
-    /// its way in is returned.
-    pub(super) fn rule(&mut self, order: RuleOrder) -> Result<Vec<AddressedParcel>, RuleError> {
-        let released = match order {
-            RuleOrder::List => Vec::new(),
-            RuleOrder::Add(rule) => {
+    /// Applies `command` to the message rules. Of the messages that a removed rule was holding, the
+    /// outgoing ones are sent and the incoming ones are returned.
+    pub(super) fn rule(
+        &mut self,
+        command: RuleCommand,
+    ) -> Result<Vec<AddressedMessage>, RuleError> {
+        let released = match command {
+            RuleCommand::List => Vec::new(),
+            RuleCommand::Add(rule) => {
                 self.rules.add(rule)?;
                 Vec::new()
             }
-            RuleOrder::Remove(id) => self.rules.remove(Some(id))?,
-            RuleOrder::Clear => self.rules.remove(None)?,
+            RuleCommand::Remove(id) => self.rules.remove(Some(id))?,
+            RuleCommand::Clear => self.rules.remove(None)?,
         };
         let mut arrived = Vec::new();
         for (side, addressed) in released {
             match side {
-                NetSide::Send => drop(self.links.send(addressed.to, addressed.parcel)),
+                NetSide::Send => drop(self.links.send(addressed.to, addressed.message)),
                 NetSide::Receive => arrived.push(addressed),
             }
         }
         Ok(arrived)
     }
 
-    /// The rules, and what they have done.
+    /// Returns the message rules and their counters.
     pub(super) fn rules(&self) -> Vec<NetRuleState> {
         self.rules.list()
     }
 
-    /// Writes what is under way, and closes the log.
+    /// Finishes the pending writes and closes the log.
     pub(super) fn close(self) {
         self.writer.close();
     }

@@ -1,4 +1,4 @@
-//! What a driver is given beside its core.
+//! The components that every driver needs in addition to its core.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::protocol::{Role, StateHash, Status};
 use crate::raft::{Entry, LogId, NodeId};
 use crate::trace::{Event, TracedEntry, Tracer};
 
-/// What a driver is given beside its core.
+/// A driver's settings, queues, logger and tracer.
 pub(crate) struct Parts {
     pub(crate) settings: Settings,
     pub(crate) boot: u64,
@@ -25,7 +25,7 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    /// How long a tick is.
+    /// Returns the tick length in milliseconds, at the current clock rate.
     pub(super) fn tick_ms(&self) -> u64 {
         u64::try_from(self.inbox.clock.tick().as_millis()).unwrap_or(u64::MAX)
     }
@@ -34,24 +34,25 @@ impl Parts {
         self.settings.membership.id
     }
 
-    /// The shortest election timeout, in ticks.
+    /// Returns the minimum election timeout, in ticks.
     pub(super) fn election_timeout(&self) -> u64 {
         u64::from(self.settings.raft.election_ticks)
     }
 
-    /// Passes a failpoint.
+    /// Runs the failpoint at `site`, if one is set.
     pub(super) fn pass(&self, site: Site) {
         self.settings.failpoints.pass(site);
     }
 
-    /// Begins a trace, in memory and in a file if one is named, or ends it.
+    /// Starts or stops tracing. The trace goes to memory, and also to a file if `request` names
+    /// one.
     pub(super) fn set_trace(&self, request: &TraceRequest) -> Result<(), String> {
         if !request.on {
             self.tracer.stop();
             return Ok(());
         }
         let started = self.tracer.start(request.file.as_deref());
-        started.map_err(|error| format!("the file of the trace: {error}"))
+        started.map_err(|error| format!("cannot open the trace file: {error}"))
     }
 
     pub(super) fn trace_append(&self, prev: LogId, entries: &[Entry]) {
@@ -64,7 +65,8 @@ impl Parts {
         self.tracer.emit(|| Event::Append { prev, entries });
     }
 
-    /// The status of a replica with an empty log: each driver adds what its core knows.
+    /// Returns the status of a replica with an empty log. Each driver overrides the fields that its
+    /// core provides.
     pub(super) fn status(&self) -> Status {
         let membership = &self.settings.membership;
         Status {

@@ -1,8 +1,8 @@
-//! Primary and backups, driven like any core with one log.
+//! The [`ReplicatedLog`] implementation for the primary-backup core.
 
 use super::ReplicatedLog;
-use super::order::OrderRefusal;
-use crate::peer::Parcel;
+use super::admin::AdminRejection;
+use crate::peer::PeerMessage;
 use crate::primary_backup::{Message, PrimaryBackup};
 use crate::protocol::ErrorCode;
 use crate::raft::log::Log;
@@ -13,9 +13,9 @@ use crate::raft::{
 impl ReplicatedLog for PrimaryBackup {
     type Message = Message;
 
-    fn message(parcel: Parcel) -> Option<Message> {
-        match parcel {
-            Parcel::PrimaryBackup(message) => Some(message),
+    fn message(message: PeerMessage) -> Option<Message> {
+        match message {
+            PeerMessage::PrimaryBackup(message) => Some(message),
             _ => None,
         }
     }
@@ -40,7 +40,7 @@ impl ReplicatedLog for PrimaryBackup {
         self.propose(command)
     }
 
-    /// Neither a lease nor the log makes a read more certain here: what the mode has is taken.
+    /// Ignores the read mode: with a primary, neither a lease nor a log entry strengthens a read.
     fn read(&mut self, _mode: ReadMode) -> Result<u64, NoLeader> {
         self.read()
     }
@@ -77,8 +77,8 @@ impl ReplicatedLog for PrimaryBackup {
         self.term()
     }
 
-    fn promote(&mut self, epoch: Option<Term>) -> Result<Term, OrderRefusal> {
+    fn promote(&mut self, epoch: Option<Term>) -> Result<Term, AdminRejection> {
         self.promote(epoch)
-            .map_err(|refused| (ErrorCode::Invalid, refused.to_string()))
+            .map_err(|error| (ErrorCode::Invalid, error.to_string()))
     }
 }

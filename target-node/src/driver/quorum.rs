@@ -1,7 +1,9 @@
-//! A leaderless node, driven: nobody to forward to, no log in common, and so no common state; what
-//! is shared with the other modes is the loop, what leaves the node, and what a command means.
+//! The driver for leaderless replication.
+//!
+//! This mode has no leader to forward to, and no shared log or state machine. It shares only the
+//! event loop, the outbox and the semantics of commands with the other modes.
 
-mod order;
+mod admin;
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -13,8 +15,8 @@ use super::event_loop::{self, EventLoop};
 use super::{DriverError, Parts, ReadRequest, Reply, Request};
 use crate::failpoint::Site;
 use crate::failure::TermAndLeader;
-use crate::machine::{Applied, Command, Outcome, Proposal, apply_alone};
-use crate::peer::Parcel;
+use crate::machine::{Applied, Command, Outcome, Proposal, apply_to_register};
+use crate::peer::PeerMessage;
 use crate::protocol::{Consistency, ErrorCode, ErrorInfo, GetResponse, Meta, Stage, Status};
 use crate::quorum::{Answer, Decision, Quorum, Register, Stage as Reached, Stamp};
 use crate::raft::{BatchId, LogId, NodeId, Opaque};
@@ -26,18 +28,18 @@ pub(crate) struct QuorumDriver {
     pending: BTreeMap<u64, PendingOperation>,
 }
 
-/// Who waits for an operation.
+/// A client operation that is waiting for a quorum.
 enum PendingOperation {
     Read(Reply<GetResponse>),
     Write {
         command: Command,
-        /// What it comes to, once that is decided.
+        /// The command's result, which is known once the current value has been read.
         outcome: Option<Outcome>,
         reply: Reply<Applied>,
     },
 }
 
-/// How many operations may be under way.
+/// The maximum number of pending operations.
 const WAITING_MAX: usize = 4096;
 
 impl QuorumDriver {
@@ -49,12 +51,12 @@ impl QuorumDriver {
         }
     }
 
-    /// Runs until told to stop, or until the log fails.
+    /// Runs until `stop` becomes true or a log write fails.
     pub(crate) async fn run(mut self, stop: watch::Receiver<bool>) -> Result<(), DriverError> {
-        self.introduce();
+        self.trace_start();
         self.parts.beacon.start();
         event_loop::run(&mut self, stop).await?;
-        let message = "the node is stopping";
+        let message = "the node is shutting down";
         for pending in mem::take(&mut self.pending).into_values() {
             self.fail(pending, ErrorCode::ShuttingDown, Stage::Unknown, message);
         }
@@ -68,7 +70,7 @@ impl QuorumDriver {
             let _ = reply.send(Ok(found));
         } else if self.pending.len() >= WAITING_MAX {
             let pending = PendingOperation::Read(reply);
-            self.fail(pending, ErrorCode::Overloaded, Stage::PreAppend, FULL);
+            self.fail(pending, ErrorCode::Overloaded, Stage::PreAppend, OVERLOADED);
         } else {
             let operation = self.core.read(key);
             self.pending
@@ -88,26 +90,26 @@ impl QuorumDriver {
             return;
         };
         let flags = &self.parts.settings.args.replication;
-        let is_refused = !command.is_blind() && !flags.takes_conditionals();
+        let is_rejected = !command.is_blind() && !flags.allows_conditionals();
         let pending = PendingOperation::Write {
             command,
             outcome: None,
             reply,
         };
-        if is_refused {
-            let message = "a leaderless quorum has no order in which to decide this: only reads \
-                           and plain writes are taken (--conditional refuse)";
+        if is_rejected {
+            let message = "quorum replication cannot order operations that depend on the current \
+                           value; --conditional refuse allows only reads and plain writes";
             self.fail(pending, ErrorCode::Unsupported, Stage::PreAppend, message);
         } else if self.pending.len() >= WAITING_MAX {
-            self.fail(pending, ErrorCode::Overloaded, Stage::PreAppend, FULL);
+            self.fail(pending, ErrorCode::Overloaded, Stage::PreAppend, OVERLOADED);
         } else {
             let operation = self.core.write(&key);
             self.pending.insert(operation, pending);
         }
     }
 
-    /// What a command makes of what the replicas hold: the state machine's answer, on this key
-    /// alone.
+    /// Evaluates a pending write against the value read from the replicas, and passes the new value
+    /// to the core.
     fn decide(&mut self, decision: &Decision) {
         let operation = decision.operation;
         let Some(PendingOperation::Write {
@@ -116,9 +118,9 @@ impl QuorumDriver {
         else {
             return self.core.cancel(operation);
         };
-        let before = decision.current.as_ref().and_then(held);
-        let (change, comes_to) = apply_alone(&decision.key, before, command.clone());
-        *outcome = Some(comes_to);
+        let before = decision.current.as_ref().and_then(value_and_version);
+        let (change, result) = apply_to_register(&decision.key, before, command.clone());
+        *outcome = Some(result);
         let change = change.map(|value| value.as_ref().map(encode));
         self.core.decide(operation, change);
     }
@@ -146,21 +148,22 @@ impl QuorumDriver {
                 }));
             }
             (pending, Answer::GivenUp(Reached::Query)) => {
-                let message = "too few replicas answered; nothing was stored";
+                let message = "too few replicas responded; nothing was stored";
                 self.fail(pending, ErrorCode::NoQuorum, Stage::PreAppend, message);
             }
             (pending, Answer::GivenUp(Reached::Store)) => {
-                let message = "too few replicas have stored it in time, and some may have";
+                let message =
+                    "timed out waiting for a write quorum; some replicas may have stored the value";
                 self.fail(pending, ErrorCode::Timeout, Stage::PostAppend, message);
             }
             (pending, answer) => {
-                let message = format!("an operation came to {answer:?}");
+                let message = format!("unexpected operation result: {answer:?}");
                 self.fail(pending, ErrorCode::Internal, Stage::Unknown, &message);
             }
         }
     }
 
-    /// Does what the core wants done, until it wants nothing more.
+    /// Processes the core's output until there is none left.
     fn flush(&mut self) {
         loop {
             let output = self.core.take_output();
@@ -179,7 +182,7 @@ impl QuorumDriver {
                 self.answer(operation, answer);
                 self.parts.pass(Site::AfterReply);
             }
-            // A decision leads to messages, so the core is asked again.
+            // Deciding a write produces more output, which the next iteration handles.
             for decision in &output.decisions {
                 self.decide(decision);
             }
@@ -199,7 +202,7 @@ impl QuorumDriver {
     }
 
     fn response(&self, register: Option<&Register>) -> GetResponse {
-        let found = register.and_then(held);
+        let found = register.and_then(value_and_version);
         let counter = register.map_or(0, |register| register.stamp.counter);
         let version = found.as_ref().map_or(0, |&(_, version)| version);
         GetResponse {
@@ -218,7 +221,7 @@ impl QuorumDriver {
     }
 
     fn status(&self) -> Status {
-        // Its own log, of what this replica alone has stored.
+        // These indexes refer to this replica's local log, which is not shared.
         let (last, snapshot) = (self.core.last(), self.core.snapshot_index());
         Status {
             commit: last,
@@ -231,25 +234,25 @@ impl QuorumDriver {
     }
 }
 
-const FULL: &str = "too many operations are under way already";
+const OVERLOADED: &str = "too many pending operations";
 
-/// What needs one order of all operations, or one state of all keys.
+/// Returns the error for requests that need a total order of operations or a view of all keys.
 fn unsupported() -> ErrorInfo {
-    let message = "a leaderless quorum has registers only: no sessions, no transactions, no \
-                   state of all keys, no log in common, no members to change, nobody to promote";
+    let message = "quorum replication supports only single-key registers: it has no sessions, \
+         transactions, multi-key reads, shared log, membership changes or promotion";
     let code = ErrorCode::Unsupported;
     TermAndLeader::default().error(code, Stage::PreAppend, message)
 }
 
-/// What a register holds, and its version's counter; none where it is deleted.
-fn held(register: &Register) -> Option<(Value, u64)> {
+/// Returns a register's value and version counter, or `None` if it was deleted.
+fn value_and_version(register: &Register) -> Option<(Value, u64)> {
     let value = register.value.as_ref()?;
     let value = serde_json::from_slice(value.as_bytes()).unwrap_or_default();
     Some((value, register.stamp.counter))
 }
 
 fn encode(value: &Value) -> Opaque {
-    Opaque::from(serde_json::to_vec(value).expect("JSON values can be written as JSON"))
+    Opaque::from(serde_json::to_vec(value).expect("a JSON value serializes to JSON"))
 }
 
 impl EventLoop for QuorumDriver {
@@ -262,26 +265,26 @@ impl EventLoop for QuorumDriver {
         self.parts.outbox.persisted(batch);
     }
 
-    fn take_parcel(&mut self, _from: NodeId, parcel: Parcel) {
-        if let Parcel::Quorum(message) = parcel {
+    fn handle_message(&mut self, _from: NodeId, message: PeerMessage) {
+        if let PeerMessage::Quorum(message) = message {
             self.core.step(message);
         }
     }
 
-    fn take_request(&mut self, request: Request) {
+    fn handle_request(&mut self, request: Request) {
         match request {
             Request::Read {
                 consistency,
                 request: ReadRequest::Key { key, reply },
             } => self.get(&key, consistency, reply),
-            Request::Read { request, .. } => request.refuse(unsupported()),
+            Request::Read { request, .. } => request.reject(unsupported()),
             Request::Write { proposal, reply } => self.write(proposal, reply),
             Request::Promote { reply, .. } => drop(reply.send(Err(unsupported()))),
             Request::Hash { reply, .. } => drop(reply.send(Err(unsupported()))),
             Request::Log { reply, .. } => drop(reply.send(Err(unsupported()))),
             Request::Status { reply } => drop(reply.send(Ok(self.status()))),
-            Request::Order { order, reply } => drop(reply.send(self.obey(order))),
-            Request::Rule { order, reply } => drop(reply.send(self.rule(order))),
+            Request::Admin { command, reply } => drop(reply.send(self.run_admin_command(command))),
+            Request::Rule { command, reply } => drop(reply.send(self.rule(command))),
         }
     }
 
@@ -289,7 +292,7 @@ impl EventLoop for QuorumDriver {
         self.core.tick();
     }
 
-    fn carry_out(&mut self) -> Result<(), DriverError> {
+    fn process_output(&mut self) -> Result<(), DriverError> {
         self.flush();
         Ok(())
     }

@@ -1,9 +1,10 @@
-//! Reads: at once from what is applied, or when the core says that it is new enough.
+//! Reads. A local read is served immediately; any other waits until the core confirms that the
+//! applied state is recent enough.
 
 use std::collections::BTreeMap;
 use std::mem;
 
-use super::write::OUTSIDE;
+use super::write::NOT_MEMBER;
 use super::{Driver, EventLoop, ReplicatedLog, Reply};
 use crate::defect::SeededDefect;
 use crate::machine::Versioned;
@@ -13,23 +14,23 @@ use crate::protocol::{
 use crate::raft::{Index, ReadMode, ReadyRead};
 use crate::trace::audit::clients;
 
-/// How often reads that nobody waits for any more are looked for, in ticks.
+/// The interval between sweeps for reads whose clients have gone away, in ticks.
 const SWEEP_TICKS: u64 = 100;
 
-/// What to look at, and who wants to know.
+/// A read and the channel for its response.
 #[derive(Debug)]
 pub(crate) enum ReadRequest {
-    /// One key.
+    /// Read the value of one key.
     Key {
         key: String,
         reply: Reply<GetResponse>,
     },
-    /// All that one key has held.
+    /// Read the value history of one key.
     Changes {
         key: String,
         reply: Reply<ChangesResponse>,
     },
-    /// All keys that begin with this.
+    /// Read all keys that start with `prefix`.
     Prefix {
         prefix: String,
         reply: Reply<DumpResponse>,
@@ -37,7 +38,7 @@ pub(crate) enum ReadRequest {
 }
 
 impl ReadRequest {
-    pub(super) fn refuse(self, error: ErrorInfo) {
+    pub(super) fn reject(self, error: ErrorInfo) {
         match self {
             Self::Key { reply, .. } => drop(reply.send(Err(error))),
             Self::Changes { reply, .. } => drop(reply.send(Err(error))),
@@ -54,29 +55,29 @@ impl ReadRequest {
     }
 }
 
-/// Reads that wait for the core.
+/// The reads that are waiting for the core.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads {
-    /// They came in this round of the loop; the core will be asked once for all of a kind.
+    /// The reads received in this iteration. Those with the same mode share one core request.
     gathered: Vec<(ReadMode, ReadRequest)>,
-    /// By the core's name for them, each with the number of its question in the trace.
+    /// The batches of reads by the core's read ID, each with its number in the trace.
     waiting: BTreeMap<u64, (u64, Vec<ReadRequest>)>,
-    /// How many questions there were.
-    questions: u64,
-    /// How many reads clients asked for.
+    /// The number of batches submitted to the core.
+    batches: u64,
+    /// The number of client reads received.
     count: usize,
 }
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// A client's read; one that does not say how it is to be made is made as the flag says.
+    /// Handles a client's read. If `consistency` is `None`, `--read-mode` applies.
     pub(super) fn read(&mut self, consistency: Option<Consistency>, request: ReadRequest) {
-        if self.reads_unasked() {
+        if self.serves_unconfirmed_reads() {
             return self.serve_read(request, None);
         }
-        if self.is_outside() && !self.carries(SeededDefect::RemovedNodeServes) {
-            // Also a read that may be old: it would grow older for ever.
-            let refusal = self.refusal(ErrorCode::NotMember, OUTSIDE);
-            return request.refuse(refusal);
+        if self.is_outside() && !self.has_defect(SeededDefect::RemovedNodeServes) {
+            // Reject local reads too: a removed node's state would stay stale forever.
+            let error = self.definite_error(ErrorCode::NotMember, NOT_MEMBER);
+            return request.reject(error);
         }
         self.reads.count += 1;
         let (default, count) = (self.parts.settings.default_read, self.reads.count);
@@ -89,7 +90,7 @@ impl<C: ReplicatedLog> Driver<C> {
         self.reads.gathered.push((mode, request));
     }
 
-    /// Asks the core about the reads of this round.
+    /// Submits the reads of this iteration to the core, one batch per read mode.
     pub(super) fn begin_reads(&mut self) {
         if self.reads.gathered.is_empty() {
             return;
@@ -105,33 +106,33 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     fn begin(&mut self, mode: ReadMode, reads: Vec<ReadRequest>) {
-        self.reads.questions += 1;
-        let (question, term) = (self.reads.questions, self.core.term());
-        // Before the core is asked: what is committed later need not be in the answer. Nor may its
-        // lease have run out by then, so it learns the time only now.
-        self.trace_client(clients::QUESTION, question, term, None);
+        self.reads.batches += 1;
+        let (batch, term) = (self.reads.batches, self.core.term());
+        // Trace before calling the core: the response need not reflect later commits. Update the
+        // core's clock after tracing, so that its lease is still valid at the traced time.
+        self.trace_client(clients::QUESTION, batch, term, None);
         self.observe();
         match self.core.read(mode) {
             Ok(name) => {
-                self.reads.waiting.insert(name, (question, reads));
+                self.reads.waiting.insert(name, (batch, reads));
             }
             Err(no_leader) => {
                 for request in reads {
                     let message = no_leader.to_string();
-                    request.refuse(self.refusal(ErrorCode::NoLeader, message));
+                    request.reject(self.definite_error(ErrorCode::NoLeader, message));
                 }
             }
         }
     }
 
-    /// The state machine is new enough for these reads.
-    pub(super) fn answer_read(&mut self, read: ReadyRead) {
-        let Some((question, requests)) = self.reads.waiting.remove(&read.name) else {
+    /// Serves a batch of reads after the state machine has reached its read index.
+    pub(super) fn serve_ready_reads(&mut self, read: ReadyRead) {
+        let Some((batch, requests)) = self.reads.waiting.remove(&read.name) else {
             return;
         };
         self.check_read(read);
         let (term, index) = (self.core.term(), self.machine.index());
-        self.trace_client(clients::ANSWER, question, term, Some(index));
+        self.trace_client(clients::ANSWER, batch, term, Some(index));
         for request in requests {
             self.serve_read(request, Some(read.index));
         }
@@ -178,7 +179,7 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// Forgets reads whose clients have gone.
+    /// Cancels reads whose clients have gone away.
     pub(super) fn drop_abandoned_reads(&mut self) {
         if !self.now.is_multiple_of(SWEEP_TICKS) {
             return;
@@ -198,8 +199,8 @@ impl<C: ReplicatedLog> Driver<C> {
         let waiting = waiting.flat_map(|(_, requests)| requests);
         let gathered = mem::take(&mut self.reads.gathered).into_iter();
         for request in waiting.chain(gathered.map(|(_, request)| request)) {
-            let message = "the node is stopping";
-            request.refuse(self.refusal(ErrorCode::ShuttingDown, message));
+            let message = "the node is shutting down";
+            request.reject(self.definite_error(ErrorCode::ShuttingDown, message));
         }
     }
 }

@@ -1,31 +1,35 @@
-//! `--redeliver`: some messages arrive a second time, late; some only late, and some never.
+//! Implements `--redeliver`, which duplicates, delays and drops some incoming Raft messages.
 //!
-//! Raft allows the network to double, reorder and lose messages. TCP hides that but for the moment
-//! in which one connection follows another, so faults of packets hardly try the code for it.
+//! Raft must tolerate duplicated, reordered and lost messages. TCP hides these except around a
+//! reconnect, so packet faults rarely exercise that code.
+//!
+//! Appends, heartbeats, ReadIndex messages and their responses are *frequent*. All others are
+//! *rare*.
 
 use std::collections::BTreeMap;
 
-use crate::peer::Parcel;
+use crate::peer::PeerMessage;
 use crate::raft::Body;
 
-/// Of so many messages of the kinds that come all the time one is kept; of the others each.
-const ONE_IN: u64 = 23;
-/// Of so many messages of any kind one does not arrive the first time.
-const HELD_ONE_IN: u64 = 7 * ONE_IN;
-/// Of so many messages of the kinds that come all the time one never arrives, …
+/// One in this many frequent messages is delivered again later. Every rare message is.
+const DUPLICATED_ONE_IN: u64 = 23;
+/// One in this many messages is only delivered late.
+const HELD_ONE_IN: u64 = 7 * DUPLICATED_ONE_IN;
+/// One in this many frequent messages is dropped.
 const LOST_ONE_IN: u64 = 211;
-/// … and of so many of the others, or a short run would lose none.
+/// One in this many rare messages is dropped. The rate is higher so that short runs lose some.
 const RARE_LOST_ONE_IN: u64 = 11;
 
-/// Messages that are to arrive again.
+/// The messages that are scheduled for late delivery.
 #[derive(Debug)]
 pub(super) struct Redelivery {
     is_on: bool,
-    /// In turn: before the next message of its kind, a few later, in the next election, after it.
+    /// The delays in ticks, used in rotation. They deliver a copy before the next message of its
+    /// kind, a few messages later, during the next election, or after it.
     delays: [u64; 5],
     arrived: u64,
-    /// By the tick at which they are due, and their number.
-    waiting: BTreeMap<(u64, u64), Parcel>,
+    /// The scheduled messages, keyed by due tick and arrival number.
+    waiting: BTreeMap<(u64, u64), PeerMessage>,
 }
 
 impl Redelivery {
@@ -38,14 +42,14 @@ impl Redelivery {
         }
     }
 
-    /// A parcel has arrived at this tick; whether it is taken in now.
-    pub(super) fn admit(&mut self, parcel: &Parcel, now: u64) -> bool {
-        let (true, Parcel::Raft(message)) = (self.is_on, parcel) else {
+    /// Handles a message that arrived at tick `now`. Returns true if it should be delivered now.
+    pub(super) fn admit(&mut self, message: &PeerMessage, now: u64) -> bool {
+        let (true, PeerMessage::Raft(raft_message)) = (self.is_on, message) else {
             return true;
         };
         self.arrived += 1;
         let is_rare = !matches!(
-            message.body,
+            raft_message.body,
             Body::Append { .. }
                 | Body::AppendResponse(_)
                 | Body::Heartbeat { .. }
@@ -61,16 +65,16 @@ impl Redelivery {
         if self.arrived.is_multiple_of(lost_one_in) {
             return false;
         }
-        if is_rare || self.arrived.is_multiple_of(ONE_IN) {
+        if is_rare || self.arrived.is_multiple_of(DUPLICATED_ONE_IN) {
             self.waiting
-                .insert((now + self.delays[0], self.arrived), parcel.clone());
+                .insert((now + self.delays[0], self.arrived), message.clone());
             self.delays.rotate_left(1);
         }
         !self.arrived.is_multiple_of(HELD_ONE_IN)
     }
 
-    /// One that is due by this tick.
-    pub(super) fn take_due(&mut self, now: u64) -> Option<Parcel> {
+    /// Removes and returns a message that is due at or before tick `now`.
+    pub(super) fn take_due(&mut self, now: u64) -> Option<PeerMessage> {
         let first = self.waiting.first_entry()?;
         (first.key().0 <= now).then(|| first.remove())
     }
@@ -81,21 +85,21 @@ mod tests {
     use super::*;
     use crate::raft::{Message, Opaque};
 
-    /// After how many ticks copies are due of a parcel that arrives again and again.
-    fn due(is_on: bool, parcel: &Parcel) -> Vec<u64> {
+    /// Admits `message` repeatedly at tick 0 and returns the ticks at which copies are due.
+    fn due(is_on: bool, message: &PeerMessage) -> Vec<u64> {
         let mut redelivery = Redelivery::new(is_on, 30);
-        (0..5 * ONE_IN).for_each(|_| assert!(redelivery.admit(parcel, 0)));
+        (0..5 * DUPLICATED_ONE_IN).for_each(|_| assert!(redelivery.admit(message, 0)));
         (0..200)
             .filter(|&now| redelivery.take_due(now).is_some())
             .collect()
     }
 
-    fn heartbeat_response(round: u64) -> Parcel {
+    fn heartbeat_response(round: u64) -> PeerMessage {
         of_term(1, Body::HeartbeatResponse { round })
     }
 
-    fn of_term(term: u64, body: Body) -> Parcel {
-        Parcel::Raft(Message {
+    fn of_term(term: u64, body: Body) -> PeerMessage {
+        PeerMessage::Raft(Message {
             from: 1,
             to: 2,
             term,
@@ -103,29 +107,30 @@ mod tests {
         })
     }
 
-    /// Of so many parcels, each with its number: how many come only late, and how many never.
-    fn late_and_lost(count: u64, parcel: fn(u64) -> Parcel) -> (usize, usize) {
+    /// Admits `count` distinct messages. Returns how many are only delivered late, and how many are
+    /// dropped.
+    fn late_and_lost(count: u64, message: fn(u64) -> PeerMessage) -> (usize, usize) {
         let mut redelivery = Redelivery::new(true, 30);
-        let mut held: Vec<_> = (1..=count).map(parcel).collect();
-        held.retain(|parcel| !redelivery.admit(parcel, 0));
+        let mut held: Vec<_> = (1..=count).map(message).collect();
+        held.retain(|message| !redelivery.admit(message, 0));
         let due: Vec<_> = std::iter::from_fn(|| redelivery.take_due(120)).collect();
-        let late = held.iter().filter(|parcel| due.contains(parcel)).count();
+        let late = held.iter().filter(|message| due.contains(message)).count();
         (late, held.len() - late)
     }
 
     #[test]
-    fn some_messages_come_only_late_and_some_never_of_rare_kinds_more() {
+    fn delays_some_messages_and_drops_more_rare_ones() {
         assert_eq!(late_and_lost(500, heartbeat_response), (3, 2));
         let timeout_now = |term| of_term(term, Body::TimeoutNow);
         assert_eq!(late_and_lost(500, timeout_now), (3, 45));
     }
 
     #[test]
-    fn some_messages_of_raft_come_again_and_no_forwarded_write() {
+    fn duplicates_raft_messages_but_not_forwarded_writes() {
         let message = heartbeat_response(1);
         assert_eq!(due(true, &message), [1, 5, 30, 60, 120]);
         assert!(due(false, &message).is_empty());
         let command = Opaque::from(Vec::new());
-        assert!(due(true, &Parcel::Propose { ticket: 1, command }).is_empty());
+        assert!(due(true, &PeerMessage::Propose { ticket: 1, command }).is_empty());
     }
 }

@@ -1,71 +1,70 @@
-//! What a driver needs of a core that puts commands into one log, which one node at a time leads.
+//! The interface between the driver and a core that replicates one log under one leader.
 //!
-//! The driver knows no rule of any mode of replication: when an entry is committed, who leads and
-//! what a read must wait for is the core's business. So a mode is a core with this face, and not a
-//! branch in the driver. What only one mode has, such as members and leases, the driver asks of
-//! that core itself: [`ReplicatedLog::raft`], [`ReplicatedLog::primary_backup`].
+//! The driver contains no replication logic. The core decides when an entry is committed, which
+//! node is the leader, and how long a read must wait. A new mode is therefore a new implementation
+//! of this trait, not a branch in the driver. For mode-specific features such as membership and
+//! leases, the driver uses [`ReplicatedLog::raft`] and [`ReplicatedLog::primary_backup`].
 
-use super::order::{OrderRefusal, unsupported};
-use crate::peer::{Envelope, Parcel};
+use super::admin::{AdminRejection, unsupported};
+use crate::peer::{Envelope, PeerMessage};
 use crate::primary_backup::PrimaryBackup;
 use crate::raft::log::Log;
 use crate::raft::{
     BatchId, LogId, NoLeader, NodeId, Opaque, Output, ProposeError, Raft, ReadMode, Role, Term,
 };
 
-/// A core that puts commands into one log, which one node at a time leads.
+/// A core that replicates commands in one log, with one leader at a time.
 pub(crate) trait ReplicatedLog {
-    /// What two of them say to each other.
+    /// The type of the messages that these cores exchange.
     type Message: Envelope;
 
-    /// The message in a parcel; none where it is for another kind of core.
-    fn message(parcel: Parcel) -> Option<Self::Message>;
+    /// Unwraps a peer message. Returns `None` if it belongs to another replication mode.
+    fn message(message: PeerMessage) -> Option<Self::Message>;
 
-    /// The core, where it is Raft's.
+    /// Returns the core if it is a Raft core.
     fn raft(&self) -> Option<&Raft> {
         None
     }
-    /// The same, to be changed.
+    /// Returns the core mutably if it is a Raft core.
     fn raft_mut(&mut self) -> Option<&mut Raft> {
         None
     }
-    /// The core, where it is that of a primary or a backup.
+    /// Returns the core if it is a primary-backup core.
     fn primary_backup(&self) -> Option<&PrimaryBackup> {
         None
     }
 
-    /// One unit of time has passed.
+    /// Advances the core's logical clock by one tick.
     fn tick(&mut self);
-    /// A message has come.
+    /// Handles a message from a peer.
     fn step(&mut self, message: Self::Message);
-    /// All batches up to this one are durable.
+    /// Reports that all batches up to and including `batch` are durable.
     fn persisted(&mut self, batch: BatchId);
-    /// Everything that the inputs since the last call have led to.
+    /// Returns the output accumulated since the previous call.
     fn take_output(&mut self) -> Output<Self::Message>;
 
-    /// Puts a command into the leader's log; refuses where this node does not lead.
+    /// Appends a command to the log. Fails if this node is not the leader.
     fn propose(&mut self, command: Opaque) -> Result<LogId, ProposeError>;
-    /// The name that the output gives back once a read may be answered from what is applied. A
-    /// core that cannot make it certain in the way asked for takes one that is as good.
+    /// Starts a read and returns its ID. The ID appears in the output once the read can be served
+    /// from the applied state. A core that lacks `mode` uses an equivalent one.
     fn read(&mut self, mode: ReadMode) -> Result<u64, NoLeader>;
-    /// Nobody waits for this read any more.
+    /// Cancels a pending read.
     fn cancel_read(&mut self, read: u64);
-    /// Takes the state right after the last applied entry as a snapshot.
+    /// Stores `state`, the state machine as of the last applied entry, as a snapshot.
     fn compact(&mut self, state: Opaque);
-    /// Drops the entries that the newest snapshot stands for, but for the last `kept` of them.
+    /// Discards the entries that the latest snapshot covers, except for the last `kept`.
     fn drop_entries(&mut self, kept: u64);
-    /// This node's log, with the newest snapshot and how far it is committed and applied.
+    /// Returns the log, including the latest snapshot and the commit and applied indexes.
     fn log(&self) -> &Log;
-    /// What this node is.
+    /// Returns this node's role.
     fn role(&self) -> Role;
-    /// The leader as this node knows it.
+    /// Returns the current leader, if known.
     fn leader(&self) -> Option<NodeId>;
-    /// The current term.
+    /// Returns the current term.
     fn term(&self) -> Term;
 
-    /// Makes this node the primary of a new epoch, because somebody outside has decided so; its
-    /// number.
-    fn promote(&mut self, _epoch: Option<Term>) -> Result<Term, OrderRefusal> {
+    /// Promotes this node to primary at an operator's request, and returns the new epoch.
+    fn promote(&mut self, _epoch: Option<Term>) -> Result<Term, AdminRejection> {
         Err(unsupported())
     }
 }
@@ -73,9 +72,9 @@ pub(crate) trait ReplicatedLog {
 impl ReplicatedLog for Raft {
     type Message = crate::raft::Message;
 
-    fn message(parcel: Parcel) -> Option<Self::Message> {
-        match parcel {
-            Parcel::Raft(message) => Some(message),
+    fn message(message: PeerMessage) -> Option<Self::Message> {
+        match message {
+            PeerMessage::Raft(message) => Some(message),
             _ => None,
         }
     }

@@ -1,4 +1,4 @@
-//! What a node tells about itself: lines for people, and its status.
+//! The node's reports about itself: log lines, status, state hashes and log entries.
 
 use super::observer::protocol_role;
 use super::{Driver, EventLoop, ReplicatedLog};
@@ -8,11 +8,11 @@ use crate::protocol::{
 };
 use crate::raft::{Entry, Event, Index, Members, Payload, Raft};
 
-/// How many entries of the log one answer has at most.
+/// The maximum number of entries in one `/v1/log` response.
 const LOGGED_MAX: u64 = 1000;
 
 impl<C: ReplicatedLog> Driver<C> {
-    pub(super) fn take_event(&mut self, event: Event) {
+    pub(super) fn handle_event(&mut self, event: Event) {
         match event {
             Event::BecameLeader { .. } => self.start_log_clock(),
             Event::BecameFollower { .. } => self.lose_leadership(),
@@ -21,34 +21,38 @@ impl<C: ReplicatedLog> Driver<C> {
         }
         let line = match event {
             Event::PreCampaigned { campaign, last } => {
-                format!("asks whether it would win term {campaign}, log ends at {last}")
+                format!("started a pre-vote for term {campaign}, last entry {last}")
             }
-            Event::LostQuorum { term } => format!("has not heard a majority in term {term}"),
+            Event::LostQuorum { term } => format!("lost contact with a majority in term {term}"),
             Event::Campaigned { term, last } => {
-                format!("campaigns in term {term}, log ends at {last}")
+                format!("started an election in term {term}, last entry {last}")
             }
-            Event::Voted { term, candidate } => format!("votes for n{candidate} in term {term}"),
-            Event::BecameLeader { term, last } => format!("leads term {term}, log ends at {last}"),
-            Event::TransferBegan { term, to } => format!("hands term {term} over to n{to}"),
+            Event::Voted { term, candidate } => format!("voted for n{candidate} in term {term}"),
+            Event::BecameLeader { term, last } => {
+                format!("became leader in term {term}, last entry {last}")
+            }
+            Event::TransferBegan { term, to } => {
+                format!("transferring leadership to n{to} in term {term}")
+            }
             Event::TransferFailed { term, to } => {
-                format!("leads term {term} on: n{to} did not take over")
+                format!("leadership transfer to n{to} failed; still leader in term {term}")
             }
-            Event::BecameFollower { term } => format!("steps down in term {term}"),
-            Event::Follows { term, leader } => format!("follows n{leader} in term {term}"),
+            Event::BecameFollower { term } => format!("stepped down in term {term}"),
+            Event::Follows { term, leader } => format!("following n{leader} in term {term}"),
             Event::Configured { index, members } => {
-                format!("the configuration is {members} from {index} on")
+                format!("switched to configuration {members} at index {index}")
             }
-            Event::Compacted { last } => format!("takes a snapshot of its state at {last}"),
+            Event::Compacted { last } => format!("took a snapshot at {last}"),
             Event::Installed { last } => {
-                format!("takes the leader's snapshot at {last} for its log")
+                format!("installed the leader's snapshot at {last}")
             }
             Event::WentAlone { term, last } => {
-                format!("no backup answers in epoch {term}: goes on alone from {last}")
+                format!("no backup responded in epoch {term}; acknowledging alone from {last}")
             }
-            Event::Accompanied { term } => format!("a backup has caught up in epoch {term}"),
-            Event::Truncated { from, last } => format!("drops its entries from {from} to {last}"),
+            Event::Accompanied { term } => format!("a backup caught up in epoch {term}"),
+            Event::Truncated { from, last } => format!("truncated log entries {from} to {last}"),
         };
-        self.parts.console.say(format_args!("{line}"));
+        self.parts.console.log(format_args!("{line}"));
     }
 
     pub(super) fn status(&self) -> Status {
@@ -79,7 +83,8 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// Who takes part: everyone, where the core has no say in it.
+    /// Returns the current configuration. In modes without membership changes, it contains all
+    /// peers.
     pub(super) fn members(&self) -> Members {
         let members = self.core.raft().map(Raft::members).cloned();
         members.unwrap_or_else(|| Members::of(self.parts.settings.nodes()))
@@ -104,10 +109,10 @@ impl<C: ReplicatedLog> Driver<C> {
         let index = index.unwrap_or(applied);
         self.machine.hash_at(index).ok_or_else(|| {
             let message = format!(
-                "the hash at {index} is not known: this node has applied up to {applied}, and \
-                 keeps the hashes of a few thousand entries"
+                "no hash is available for index {index}: the applied index is {applied}, and \
+                 only the last few thousand hashes are kept"
             );
-            self.refusal(ErrorCode::Invalid, message)
+            self.definite_error(ErrorCode::Invalid, message)
         })
     }
 
@@ -115,7 +120,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let to = to.min(from.saturating_add(LOGGED_MAX - 1));
         let log = self.core.log();
         let entries = log.range(from.max(log.base().index + 1), to);
-        let tell = |entry: &Entry| {
+        let describe = |entry: &Entry| {
             let (kind, command) = match &entry.payload {
                 Payload::Noop => ("noop", None),
                 Payload::Members(members) => ("members", serde_json::to_value(members).ok()),
@@ -133,7 +138,7 @@ impl<C: ReplicatedLog> Driver<C> {
             }
         };
         LogResponse {
-            entries: entries.iter().map(tell).collect(),
+            entries: entries.iter().map(describe).collect(),
         }
     }
 }

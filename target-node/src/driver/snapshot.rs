@@ -1,4 +1,4 @@
-//! Snapshots: from the state machine to the core, and back.
+//! Takes snapshots of the state machine and restores it from them.
 
 use super::{Driver, DriverError, ReplicatedLog};
 use crate::machine::Machine;
@@ -6,11 +6,12 @@ use crate::primary_backup::PrimaryBackup;
 use crate::raft::Snapshot;
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// Takes a snapshot where enough has been applied since the last one. The state is small, and
-    /// is written on the spot; the disk has a thread of its own.
+    /// Takes a snapshot if enough entries were applied since the last one. The state is small
+    /// enough to serialize inline, and the log writer thread does the disk I/O.
     pub(super) fn compact(&mut self) {
         let core = &self.core;
-        // A snapshot of the leader may have come that is not yet durable, and so not applied.
+        // The snapshot index can exceed the applied index while a snapshot from the leader is not
+        // yet durable.
         let newest = core.log().snapshot_index();
         let is_due =
             core.log().applied >= newest.saturating_add(self.parts.settings.args.snapshot_entries);
@@ -20,16 +21,16 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// The state becomes what the newest snapshot says.
+    /// Replaces the state machine with the contents of the latest snapshot.
     pub(super) fn restore(&mut self) -> Result<(), DriverError> {
         let newest = machine_of(self.core.log().snapshot.as_ref())?;
         let older = std::mem::replace(&mut self.machine, newest);
-        self.replaced(&older);
+        self.on_restored(&older);
         Ok(())
     }
 }
 
-/// The state that a snapshot holds; without one it is empty.
+/// Decodes the state machine in `snapshot`, or returns an empty one if there is no snapshot.
 pub(crate) fn machine_of(snapshot: Option<&Snapshot>) -> Result<Machine, DriverError> {
     let Some(Snapshot { last, state, .. }) = snapshot else {
         return Ok(Machine::default());

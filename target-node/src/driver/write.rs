@@ -1,4 +1,4 @@
-//! Writes: from a request to an entry, and from a committed entry to its answer.
+//! Writes: proposes client requests, applies committed entries and sends the responses.
 
 use super::commit_waiter::{CommitOutcome, CommitWaiters, ReplyTo};
 use super::deferred::DeferredWrite;
@@ -11,27 +11,27 @@ use crate::protocol::{ErrorCode, ErrorInfo, Stage};
 use crate::raft::{Entry, LogId, Opaque, ProposeError};
 use crate::trace::audit::clients;
 
-/// How many writes may wait for their commit.
+/// The maximum number of pending writes, including deferred ones.
 const WAITING_MAX: usize = 4096;
 
-/// What a node says that takes no part.
-pub(super) const OUTSIDE: &str = "this node is no member of the cluster";
+/// The error message of a node that the configuration excludes.
+pub(super) const NOT_MEMBER: &str = "this node is not a member of the cluster";
 
-/// Writes that stand in this node's log and wait for their commit.
+/// The writes that this node has accepted and not yet completed.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     waiters: CommitWaiters,
-    /// Writes that stand in no log yet.
+    /// The writes that are waiting for a leadership transfer to finish.
     pub(super) deferred: Vec<DeferredWrite>,
-    /// With [`SeededDefect::AckOnAppend`]: the state that the log leads to if all of it commits.
+    /// For [`SeededDefect::AckOnAppend`], the state that results if the entire log commits.
     speculation: Option<Machine>,
 }
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// A client's write.
+    /// Proposes, forwards or rejects a client's write, depending on which node is the leader.
     pub(super) fn write(&mut self, proposal: Proposal, reply: Reply<Applied>) {
-        let refusal = match self.core.leader() {
-            _ if self.is_outside() => self.refusal(ErrorCode::NotMember, OUTSIDE),
+        let error = match self.core.leader() {
+            _ if self.is_outside() => self.definite_error(ErrorCode::NotMember, NOT_MEMBER),
             Some(leader) if leader == self.parts.id() => {
                 return self.propose(proposal, ReplyTo::Client(reply));
             }
@@ -39,49 +39,51 @@ impl<C: ReplicatedLog> Driver<C> {
                 return self.forward(leader, proposal.encode(), reply);
             }
             Some(leader) => {
-                let message = format!("node {leader} leads, and this node does not forward");
-                self.refusal(ErrorCode::NotLeader, message)
+                let message =
+                    format!("node {leader} is the leader, and this node does not forward writes");
+                self.definite_error(ErrorCode::NotLeader, message)
             }
-            None => self.refusal(ErrorCode::NoLeader, "no leader is known"),
+            None => self.definite_error(ErrorCode::NoLeader, "no leader is known"),
         };
-        let _ = reply.send(Err(refusal));
+        let _ = reply.send(Err(error));
     }
 
-    /// A proposal as another node wrote it.
+    /// Proposes a write that is already serialized, such as one that a peer forwarded.
     pub(super) fn propose_encoded(&mut self, bytes: Opaque, reply_to: ReplyTo) {
         match Proposal::decode(&bytes) {
             Some(proposal) if proposal.needs_time() => self.propose(proposal, reply_to),
             Some(_) => self.append(bytes, reply_to),
-            None => self.refuse(reply_to, ErrorCode::Invalid, "the proposal cannot be read"),
+            None => self.reject(reply_to, ErrorCode::Invalid, "cannot decode the proposal"),
         }
     }
 
     fn propose(&mut self, mut proposal: Proposal, reply_to: ReplyTo) {
-        if let Some(applied) = self.remembered_answer(&proposal) {
+        if let Some(applied) = self.cached_result(&proposal) {
             return self.complete(reply_to, Ok(applied));
         }
-        // Whatever a client or another node may have said: the leader says how late it is.
+        // Only the leader sets the timestamp, so overwrite any existing one.
         proposal.at = proposal.needs_time().then(|| self.log_time());
         self.append(proposal.encode(), reply_to);
     }
 
-    /// Puts a proposal into this leader's log; refuses where it does not lead.
+    /// Appends a proposal to the log. Defers it during a leadership transfer, and rejects it if
+    /// this node is not the leader or is overloaded.
     fn append(&mut self, proposal: Opaque, reply_to: ReplyTo) {
         if self.writes.waiters.len() + self.writes.deferred.len() >= WAITING_MAX {
-            let message = format!("{WAITING_MAX} writes are waiting already");
-            return self.refuse(reply_to, ErrorCode::Overloaded, &message);
+            let message = format!("too many pending writes (the limit is {WAITING_MAX})");
+            return self.reject(reply_to, ErrorCode::Overloaded, &message);
         }
         let id = match self.core.propose(proposal.clone()) {
             Ok(id) => id,
             Err(ProposeError::Transferring { .. }) => {
                 return self.defer(proposal, reply_to, self.core.term());
             }
-            Err(refusal @ ProposeError::NotLeader { .. }) => {
-                return self.refuse(reply_to, ErrorCode::NotLeader, &refusal.to_string());
+            Err(error @ ProposeError::NotLeader { .. }) => {
+                return self.reject(reply_to, ErrorCode::NotLeader, &error.to_string());
             }
         };
         self.owe_reply(id);
-        if self.carries(SeededDefect::AckOnAppend) {
+        if self.has_defect(SeededDefect::AckOnAppend) {
             let applied = self.speculate(id);
             self.trace_reply(clients::ACKNOWLEDGEMENT, id);
             self.complete(reply_to, Ok(applied));
@@ -90,7 +92,8 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// The defect: what a new entry will come to, if everything before it is committed.
+    /// Returns the result that entry `id` will have if all entries up to it commit. Used only by
+    /// [`SeededDefect::AckOnAppend`].
     fn speculate(&mut self, id: LogId) -> Applied {
         let core = &self.core;
         let mut machine = match self.writes.speculation.take() {
@@ -105,26 +108,29 @@ impl<C: ReplicatedLog> Driver<C> {
         applied.expect("the last entry is the proposal that was just appended")
     }
 
-    /// Applies a committed entry, and answers whoever waited for its index.
+    /// Applies a committed entry and responds to the write that was waiting at its index.
     pub(super) fn apply(&mut self, entry: &Entry) {
-        if self.unsound.is_stalled {
+        if self.defect_state.is_stalled {
             return;
         }
         self.parts.pass(Site::BeforeApply);
         let applied = self.perform(entry);
         self.trace_applied(entry);
         self.parts.pass(Site::AfterApply);
-        let any = applied.is_some() && self.carries(SeededDefect::WaiterByIndexOnly);
-        match (self.writes.waiters.committed(entry.id, any), applied) {
+        let ignore_term = applied.is_some() && self.has_defect(SeededDefect::WaiterByIndexOnly);
+        match (
+            self.writes.waiters.committed(entry.id, ignore_term),
+            applied,
+        ) {
             (Some(CommitOutcome::Committed(reply_to, own)), Some(applied)) => {
                 self.trace_reply(clients::ACKNOWLEDGEMENT, own);
                 if matches!(reply_to, ReplyTo::Peer { .. }) {
-                    self.applied_forwarded(entry);
+                    self.on_forwarded_write_applied(entry);
                 }
                 self.complete(reply_to, Ok(applied));
             }
             (Some(CommitOutcome::Superseded(reply_to, _)), _)
-                if self.carries(SeededDefect::DroppedResponder) =>
+                if self.has_defect(SeededDefect::DroppedResponder) =>
             {
                 std::mem::forget(reply_to);
             }
@@ -134,36 +140,39 @@ impl<C: ReplicatedLog> Driver<C> {
                     return self.complete_lost(reply_to, own);
                 }
                 self.trace_reply(clients::DENIAL, own);
-                let message = format!("{} was committed in the place of {own}", entry.id);
+                let message = format!(
+                    "entry {} was committed instead of this write's entry {own}",
+                    entry.id
+                );
                 let known = self.term_and_leader();
-                let proof = known.error(ErrorCode::Superseded, Stage::PostAppend, message);
-                self.complete(reply_to, Err(proof));
+                let error = known.error(ErrorCode::Superseded, Stage::PostAppend, message);
+                self.complete(reply_to, Err(error));
             }
             (Some(CommitOutcome::Committed(..)), None) => {
-                unreachable!("nobody waits for an entry that carries no proposal")
+                unreachable!("only entries with a proposal have waiters")
             }
             (None, _) => {}
         }
     }
 
-    /// This node stopped to lead.
+    /// Starts the timeout for pending writes after this node loses leadership.
     pub(super) fn lose_leadership(&mut self) {
         self.writes.speculation = None;
         self.writes.waiters.leadership_lost(self.now);
     }
 
-    /// Gives up on writes whose fate did not show within two election time-outs.
+    /// Fails the writes that are still unresolved two election timeouts after leadership was lost.
     pub(super) fn expire_writes(&mut self) {
-        let patience = 2 * self.parts.election_timeout();
-        for (reply_to, own) in self.writes.waiters.take_expired(self.now, patience) {
+        let timeout = 2 * self.parts.election_timeout();
+        for (reply_to, own) in self.writes.waiters.take_expired(self.now, timeout) {
             self.complete_lost(reply_to, own);
         }
     }
 
     fn complete_lost(&mut self, reply_to: ReplyTo, own: LogId) {
         self.settle_reply(own);
-        let message = "the node lost its leadership with the entry in its log";
-        let (code, stage) = if self.carries(SeededDefect::DefiniteErrorLies) {
+        let message = "the node lost leadership after appending the write, which may still commit";
+        let (code, stage) = if self.has_defect(SeededDefect::DefiniteErrorLies) {
             (ErrorCode::NotLeader, Stage::PreAppend)
         } else {
             (ErrorCode::LeadershipLost, Stage::PostAppend)
@@ -176,11 +185,11 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     pub(super) fn abandon_writes(&mut self) {
-        let message = "the node is stopping";
+        let message = "the node is shutting down";
         let known = self.term_and_leader();
         for (reply_to, own) in self.writes.waiters.take_all() {
             let error = known.error(ErrorCode::ShuttingDown, Stage::PostAppend, message);
-            let lies = self.carries(SeededDefect::ShutdownErrorLies);
+            let lies = self.has_defect(SeededDefect::ShutdownErrorLies);
             let definite = error.definite || lies;
             if definite {
                 self.trace_reply(clients::DENIAL, own);
@@ -191,9 +200,9 @@ impl<C: ReplicatedLog> Driver<C> {
         self.abandon_forwards();
     }
 
-    /// The write was appended nowhere, so it can be asked for again.
-    pub(super) fn refuse(&mut self, reply_to: ReplyTo, code: ErrorCode, why: &str) {
-        self.complete(reply_to, Err(self.refusal(code, why)));
+    /// Fails a write with a definite error. It was never appended, so the client can safely retry.
+    pub(super) fn reject(&mut self, reply_to: ReplyTo, code: ErrorCode, reason: &str) {
+        self.complete(reply_to, Err(self.definite_error(code, reason)));
     }
 
     pub(super) fn complete(&mut self, reply_to: ReplyTo, result: Result<Applied, ErrorInfo>) {
@@ -202,7 +211,7 @@ impl<C: ReplicatedLog> Driver<C> {
                 let _ = reply.send(result);
                 self.parts.pass(Site::AfterReply);
             }
-            ReplyTo::Peer { node, ticket } => self.answer_forward(node, ticket, &result),
+            ReplyTo::Peer { node, ticket } => self.respond_to_peer(node, ticket, &result),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Proposals as they stand in the log, and what they come to.
+//! The commands stored in log entries, and their results.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -6,30 +6,30 @@ use serde_json::Value;
 use crate::protocol::{Guard, MicroOp, is_false};
 use crate::raft::{LogId, Opaque};
 
-/// A session's name: the index of the entry that opened it.
+/// A session ID, which is the index of the log entry that opened the session.
 pub(crate) type SessionId = u64;
 
-/// Milliseconds on the clock of the log, which counts from the cluster's beginning and stands
-/// still while nobody leads.
+/// A time on the log clock, in milliseconds. The clock starts with the cluster and stops while
+/// there is no leader.
 pub(crate) type LogTime = u64;
 
-/// Names a request within its session.
+/// The identity of a request within a session, used to detect retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RequestId {
     pub(crate) session: SessionId,
     pub(crate) seq: u64,
-    /// The client has the answers to all below.
+    /// The client has received the responses to all sequence numbers below this one.
     pub(crate) acked_below: u64,
 }
 
-/// What an entry asks for, as it stands in the log: JSON, so that a person can read a log.
+/// The payload of a command entry. It is stored as JSON so that logs are human-readable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Proposal {
     pub(crate) command: Command,
-    /// Which request of a session it is, where it is one.
+    /// The session and sequence number, if the request belongs to a session.
     #[serde(rename = "turn", default, skip_serializing_if = "Option::is_none")]
     pub(crate) request_id: Option<RequestId>,
-    /// How late it is, where that matters: the leader says it when it appends the entry.
+    /// The log time, which the leader sets when it appends a session-related entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) at: Option<LogTime>,
 }
@@ -46,57 +46,57 @@ impl From<Command> for Proposal {
 
 impl Proposal {
     pub(crate) fn encode(&self) -> Opaque {
-        let bytes = serde_json::to_vec(self).expect("JSON values can be written as JSON");
+        let bytes = serde_json::to_vec(self).expect("the proposal serializes to JSON");
         Opaque::from(bytes)
     }
 
-    /// The proposal; none where the bytes are none of this version.
+    /// Deserializes a proposal. Returns `None` if this version cannot parse `bytes`.
     pub(crate) fn decode(bytes: &Opaque) -> Option<Self> {
         serde_json::from_slice(bytes.as_bytes()).ok()
     }
 
-    /// True where the leader has to say how late it is.
+    /// Returns true if the leader must timestamp this proposal.
     pub(crate) fn needs_time(&self) -> bool {
         self.request_id.is_some() || self.command.is_about_sessions()
     }
 }
 
-/// One change.
+/// An operation on the state machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Command {
-    /// Set the key.
+    /// Set `key` to `value`.
     Put {
         key: String,
         value: Value,
-        /// Tell what it held before.
+        /// Whether to return the previous value.
         #[serde(default, skip_serializing_if = "is_false")]
         prev: bool,
     },
-    /// Remove the key.
+    /// Delete `key`.
     Delete {
         key: String,
-        /// Tell what it held before.
+        /// Whether to return the previous value.
         #[serde(default, skip_serializing_if = "is_false")]
         prev: bool,
     },
-    /// Set the key if it holds what is expected.
+    /// Set `key` to `value` if it matches `expect`.
     Cas {
         key: String,
         expect: Expect,
         value: Value,
     },
-    /// Put an element at the end of the list in the key.
+    /// Append `element` to the list at `key`.
     Append {
         key: String,
         element: Value,
-        /// Tell the whole list.
+        /// Whether to return the entire list.
         #[serde(default, skip_serializing_if = "is_false")]
         list: bool,
     },
-    /// Add to the number in the key.
+    /// Add `delta` to the integer at `key`.
     Add { key: String, delta: i64 },
-    /// Several operations as one.
+    /// Atomically run `then` if all `guards` hold, and `otherwise` if not.
     Transaction {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         guards: Vec<Guard>,
@@ -104,30 +104,30 @@ pub(crate) enum Command {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         otherwise: Vec<MicroOp>,
     },
-    /// Open a session, named by the entry's index.
+    /// Open a session. Its ID is the index of this entry.
     OpenSession { ttl_ms: u64 },
-    /// The client of the session lives.
+    /// Reset the session's idle time.
     KeepSession { session: SessionId },
-    /// The client needs the session no more.
+    /// Close the session.
     CloseSession { session: SessionId },
-    /// End the sessions that have been silent for too long.
+    /// Remove all sessions that have been idle for their TTL.
     ExpireSessions,
 }
 
-/// What a compare-and-set expects.
+/// The precondition of a compare-and-set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Expect {
     /// The key is absent.
     Absent,
-    /// It holds this value.
+    /// The key has this value.
     Value(Value),
-    /// It was changed so often since it came to be.
+    /// The key has this version. An absent key has version 0.
     Version(u64),
 }
 
 impl Command {
-    /// The key that it is about; none where it is about several, or about none.
+    /// Returns the key of a single-key command, or `None` for transactions and session commands.
     pub(crate) fn key(&self) -> Option<&str> {
         match self {
             Self::Put { key, .. }
@@ -143,7 +143,7 @@ impl Command {
         }
     }
 
-    /// True where neither what it does nor what it answers depends on what the key holds.
+    /// Returns true if neither the command's effect nor its result depends on the current value.
     pub(crate) fn is_blind(&self) -> bool {
         matches!(self, Self::Put { prev: false, .. })
     }
@@ -164,62 +164,66 @@ impl Command {
     }
 }
 
-/// A proposal that was applied.
+/// The result of applying a proposal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Applied {
-    /// The entry: of a repeated one the first that carried it.
+    /// The proposal's log entry. For a retry, this is the entry of the first attempt.
     pub(crate) id: LogId,
-    /// What it came to.
+    /// The command's result.
     pub(crate) outcome: Outcome,
-    /// True where it was applied before, and this is the answer of then.
+    /// Whether the request was a retry, answered from the session's cache.
     #[serde(default)]
     pub(crate) is_repeat: bool,
 }
 
-/// What a command came to.
+/// The result of a command.
+///
+/// Sessions cache outcomes and include them in their hash. The `reason` of a failed key operation
+/// is therefore replicated state, and must be the same in every version of the node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
     /// The key was set.
     Put {
-        /// How often it was changed since it came to be.
+        /// The number of changes since the key was created.
         version: u64,
-        /// What it held, where that was asked for.
+        /// The previous value, if it was requested.
         prev: Option<Value>,
     },
-    /// The key is absent now.
+    /// The key was deleted or was already absent.
     Delete {
-        /// Whether it was there.
+        /// Whether the key existed.
         deleted: bool,
-        /// What it held, where that was asked for.
+        /// The previous value, if it was requested.
         prev: Option<Value>,
     },
-    /// Whether the key held what was expected, and what it held.
+    /// The result of a compare-and-set. `current` is the value before the operation.
     Cas {
         succeeded: bool,
         current: Option<Value>,
     },
-    /// How long the list is now.
+    /// An element was appended, and the list now has `length` elements.
     Append {
         length: u64,
-        /// All of it, where that was asked for.
+        /// The entire list, if it was requested.
         list: Option<Value>,
     },
-    /// The number in the key now.
+    /// The key's value after the addition.
     Add { value: i64 },
-    /// Whether the guards held, and what was then done.
+    /// Whether all guards held, and the operations that ran, with the results of their reads.
     Transaction { succeeded: bool, ops: Vec<MicroOp> },
-    /// The session is there, or was until now.
+    /// The session was opened, kept alive or closed.
     Session { id: SessionId },
-    /// So many sessions have ended.
+    /// The number of sessions that expired.
     Expired { count: u64 },
-    /// There is no such session, or no more; nothing was done.
+    /// The session is unknown, closed or expired. Nothing was changed.
     NoSession,
-    /// The client has said that it has the answer, so it was forgotten; nothing was done.
+    /// The client already acknowledged this sequence number, so its cached result was discarded.
+    /// Nothing was changed.
     SeqTooOld { acked_below: u64 },
-    /// The command could not be applied to this state, on no node, and changed nothing.
+    /// The command is invalid in the current state. Every node rejects it and changes nothing.
     Refused { reason: String },
-    /// The same, because what it would lead to is too large.
+    /// The command would exceed a size limit. Every node rejects it and changes nothing.
     TooLarge { reason: String },
 }
 
@@ -238,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proposal_survives_the_log_and_other_bytes_are_none() {
+    fn proposals_round_trip_and_invalid_bytes_fail() {
         let commands = [
             Command::Cas {
                 key: "k".to_owned(),

@@ -1,4 +1,4 @@
-//! The keys, each with a value and how it came to it.
+//! The key-value store, with a version and modification indexes for each key.
 
 use std::collections::BTreeMap;
 
@@ -9,50 +9,52 @@ use super::command::{Command, Expect, Outcome};
 use super::digest::{self, Sum};
 use crate::raft::Index;
 
-/// How long a list may grow, as JSON. It travels between nodes in one piece, and so must not grow
-/// without end, whatever the size of a request is.
+/// The maximum size of a list, as JSON. A list is sent between nodes in one piece, and the request
+/// size limit does not bound its growth.
 const LIST_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// So many numbers that a key held before are kept of it.
+/// The maximum number of previous values kept per key.
 const PAST_MAX: usize = 1000;
 
-/// Why an operation cannot be done on what a key holds.
+/// The reason that an operation cannot be applied to a key's current value.
+///
+/// Do not reword these errors: their text is part of the session hash (see [`Outcome`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OperationError {
-    /// It is another kind of value, or the outcome would be none.
+    /// The value has the wrong type, or the result would overflow.
     Invalid(&'static str),
-    /// The list would be longer than lists may be.
+    /// The list would exceed [`LIST_BYTES_MAX`].
     TooLarge,
 }
 
 impl OperationError {
-    /// What the command comes to; `place` tells which of several operations it was.
-    pub(super) fn outcome(self, place: &str) -> Outcome {
+    /// Converts the error to an outcome. `prefix` identifies the operation within a transaction.
+    pub(super) fn outcome(self, prefix: &str) -> Outcome {
         match self {
-            Self::Invalid(reason) => Outcome::refused(format!("{place}{reason}")),
+            Self::Invalid(reason) => Outcome::refused(format!("{prefix}{reason}")),
             Self::TooLarge => Outcome::TooLarge {
-                reason: format!("{place}a list has at most {LIST_BYTES_MAX} bytes, as JSON"),
+                reason: format!("{prefix}a list has at most {LIST_BYTES_MAX} bytes, as JSON"),
             },
         }
     }
 }
 
-/// What a key holds.
+/// A key's value and metadata.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Versioned {
     pub(crate) value: Value,
-    /// Index at which the key came to be, after it was absent.
+    /// The log index at which the key was most recently created.
     pub(crate) create_index: Index,
-    /// Index of the last change.
+    /// The log index of the last change.
     pub(crate) mod_index: Index,
-    /// How often it was changed since it came to be.
+    /// The number of changes since the key was created, including the creation.
     pub(crate) version: u64,
-    /// All that it held before, where that is whole numbers and few enough; else nothing.
+    /// All previous values. Empty if any was not an integer or there were more than [`PAST_MAX`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     past: Vec<i64>,
-    /// The hash of the value: see [`digest`].
+    /// The hash of `value`: see [`digest`].
     #[serde(skip)]
     digest: u64,
-    /// Of a list: how long it is as JSON.
+    /// The size of `value` as JSON if it is a list, and 0 otherwise.
     #[serde(skip)]
     list_bytes: usize,
 }
@@ -75,8 +77,8 @@ impl Expect {
 }
 
 impl Versioned {
-    /// All that the key has held since it came to be, this value last; nothing where that is not
-    /// kept.
+    /// Returns every value of the key since its creation, ending with the current one, or `None` if
+    /// the history was not kept.
     pub(crate) fn changes(&self) -> Option<Vec<Value>> {
         let past = self.past.iter().copied().map(Value::from);
         self.has_past()
@@ -87,8 +89,8 @@ impl Versioned {
         self.past.len() as u64 + 1 == self.version
     }
 
-    /// What the next value has before it.
-    fn followed(&self) -> Vec<i64> {
+    /// Returns the `past` of the key's next value.
+    fn next_past(&self) -> Vec<i64> {
         let is_kept = self.has_past() && self.past.len() < PAST_MAX;
         match self.value.as_i64().filter(|_| is_kept) {
             Some(value) => [&self.past[..], &[value]].concat(),
@@ -102,15 +104,17 @@ impl Versioned {
     }
 }
 
-/// What one command comes to on one key alone, which held a value that was changed so often, and
-/// what it holds then, where that changed: for replicas of registers, which have no log.
-pub(crate) fn apply_alone(
+/// Evaluates `command` against a single key, for leaderless replicas, which have no shared log.
+///
+/// `current` is the key's value and version. Returns the change and the outcome. The change is
+/// `None` if the key is unchanged, and `Some(None)` if it was deleted.
+pub(crate) fn apply_to_register(
     key: &str,
-    held: Option<(Value, u64)>,
+    current: Option<(Value, u64)>,
     command: Command,
 ) -> (Option<Option<Value>>, Outcome) {
-    let version = held.as_ref().map_or(0, |&(_, version)| version);
-    let held = held.map(|(value, version)| Versioned {
+    let version = current.as_ref().map_or(0, |&(_, version)| version);
+    let current = current.map(|(value, version)| Versioned {
         digest: digest::value(&value),
         list_bytes: list_bytes(&value),
         value,
@@ -119,7 +123,7 @@ pub(crate) fn apply_alone(
         version,
         past: Vec::new(),
     });
-    let keys = held.map(|held| (key.to_owned(), held)).into_iter();
+    let keys = current.map(|current| (key.to_owned(), current)).into_iter();
     let mut kv = Kv::from_keys(keys.collect());
     let before = kv.get(key).map(|found| found.mod_index);
     let outcome = kv.apply(version + 1, command);
@@ -129,7 +133,7 @@ pub(crate) fn apply_alone(
     (change, outcome)
 }
 
-/// All keys, and the hash of them.
+/// All keys, with their combined hash.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Kv {
     keys: BTreeMap<String, Versioned>,
@@ -137,7 +141,7 @@ pub(crate) struct Kv {
 }
 
 impl Kv {
-    /// The keys that a snapshot holds.
+    /// Builds a store from the keys of a snapshot, recomputing hashes and list sizes.
     pub(super) fn from_keys(mut keys: BTreeMap<String, Versioned>) -> Self {
         let mut hash = Sum::default();
         for (key, found) in &mut keys {
@@ -152,7 +156,7 @@ impl Kv {
         &self.keys
     }
 
-    /// The hash of all keys with all that is kept of them.
+    /// Returns the hash of all keys, values, versions and indexes.
     pub(super) fn hash(&self) -> u64 {
         self.hash.0
     }
@@ -161,7 +165,7 @@ impl Kv {
         self.keys.get(key)
     }
 
-    /// Applies the command that stands at `index`.
+    /// Applies the command of the log entry at `index`.
     pub(super) fn apply(&mut self, index: Index, command: Command) -> Outcome {
         match command {
             Command::Put { key, value, prev } => {
@@ -172,7 +176,7 @@ impl Kv {
                 }
             }
             Command::Delete { key, prev } => {
-                let old = self.put_back(&key, None);
+                let old = self.replace(&key, None);
                 Outcome::Delete {
                     deleted: old.is_some(),
                     prev: old.filter(|_| prev).map(|old| old.value),
@@ -192,11 +196,11 @@ impl Kv {
                     length,
                     list: list.then(|| self.keys[&key].value.clone()),
                 },
-                Err(unfit) => unfit.outcome(""),
+                Err(error) => error.outcome(""),
             },
             Command::Add { key, delta } => match self.add(index, &key, delta) {
                 Ok(value) => Outcome::Add { value },
-                Err(unfit) => unfit.outcome(""),
+                Err(error) => error.outcome(""),
             },
             Command::Transaction {
                 guards,
@@ -207,13 +211,13 @@ impl Kv {
             | Command::KeepSession { .. }
             | Command::CloseSession { .. }
             | Command::ExpireSessions => {
-                unreachable!("the machine gives sessions what is theirs")
+                unreachable!("`Machine` routes session commands to `Sessions`")
             }
         }
     }
 
-    /// Makes a key hold exactly this, and returns what it held.
-    pub(super) fn put_back(&mut self, key: &str, new: Option<Versioned>) -> Option<Versioned> {
+    /// Replaces or removes the record for `key` without updating its metadata. Returns the old one.
+    pub(super) fn replace(&mut self, key: &str, new: Option<Versioned>) -> Option<Versioned> {
         if let Some(new) = &new {
             self.hash += new.hash(key);
         }
@@ -236,12 +240,12 @@ impl Kv {
             create_index: found.map_or(index, |found| found.create_index),
             mod_index: index,
             version: found.map_or(0, |found| found.version) + 1,
-            past: found.map_or(Vec::new(), Versioned::followed),
+            past: found.map_or(Vec::new(), Versioned::next_past),
         };
-        self.put_back(key, Some(new))
+        self.replace(key, Some(new))
     }
 
-    /// Returns how long the list is then.
+    /// Appends `element` to the list at `key` and returns the new length.
     pub(super) fn append(
         &mut self,
         index: Index,
@@ -272,7 +276,7 @@ impl Kv {
         Ok(length)
     }
 
-    /// Returns the number that the key then holds; absent counts as 0.
+    /// Adds `delta` to the integer at `key` and returns the sum. An absent key counts as 0.
     pub(super) fn add(
         &mut self,
         index: Index,
@@ -323,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_counts_a_version_and_remembers_its_index() {
+    fn writes_update_version_and_mod_index() {
         let mut kv = Kv::default();
         kv.apply(4, put("x", json!(1)));
         kv.apply(7, put("x", json!(2)));
@@ -334,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_knows_all_numbers_that_it_held_since_it_came_to_be() {
+    fn keeps_integer_history_since_key_creation() {
         let mut kv = Kv::default();
         let changes = |kv: &Kv| kv.get("x").unwrap().changes();
         kv.apply(1, put("x", json!(9)));
@@ -343,7 +347,7 @@ mod tests {
         kv.apply(4, cas("x", Expect::Value(json!(1)), json!(2)));
         kv.apply(5, cas("x", Expect::Value(json!(1)), json!(3)));
         assert_eq!(changes(&kv), Some(vec![json!(1), json!(2)]));
-        // As long as there are few, and what is no number may only be the last.
+        // The history is kept only while it is short and all previous values are integers.
         let mut full = kv.clone();
         (6..1005).for_each(|index| drop(full.apply(index, put("x", json!(index)))));
         assert_eq!(changes(&full).unwrap().len(), PAST_MAX + 1);
@@ -356,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_comes_again_begins_anew() {
+    fn recreated_key_restarts_at_version_one() {
         let mut kv = Kv::default();
         kv.apply(1, put("x", json!(1)));
         let prev = Some(json!(1));
@@ -383,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cas_tells_what_it_found_and_changes_nothing_when_it_fails() {
+    fn failed_cas_returns_current_value_unchanged() {
         let mut kv = Kv::default();
         let mut cas = |index, expect, value| {
             let Outcome::Cas { succeeded, current } =
@@ -402,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_begins_empty_and_nothing_else_can_be_appended_to() {
+    fn append_creates_lists_and_rejects_other_types() {
         let mut kv = Kv::default();
         let append = |key: &str, list| Command::Append {
             key: key.to_owned(),
@@ -427,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_grows_to_its_limit_and_not_beyond() {
+    fn append_enforces_the_list_size_limit() {
         let mut kv = Kv::default();
         let append = |bytes: usize| Command::Append {
             key: "l".to_owned(),
@@ -442,7 +446,7 @@ mod tests {
         let refused = kv.apply(16, append(1024 * 1024));
         assert!(matches!(refused, Outcome::TooLarge { .. }), "{refused:?}");
         assert_eq!(kv, before);
-        // Whatever is left: two quotation marks and a comma go with it.
+        // Fill the remaining space. An element also needs two quotation marks and a comma.
         let left = LIST_BYTES_MAX - before.get("l").unwrap().value.to_string().len();
         let refused = kv.apply(17, append(left - 2));
         assert!(matches!(refused, Outcome::TooLarge { .. }), "{refused:?}");
@@ -452,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_begins_at_zero_and_never_runs_over() {
+    fn add_starts_at_zero_and_rejects_overflow() {
         let mut kv = Kv::default();
         let add = |key: &str, delta| Command::Add {
             key: key.to_owned(),
@@ -470,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_is_that_of_the_keys_whatever_led_to_them() {
+    fn incremental_hash_equals_recomputed_hash() {
         let mut kv = Kv::default();
         for index in 1..50 {
             let key = format!("k{}", index % 5);
@@ -486,8 +490,8 @@ mod tests {
                     },
                 ),
             };
-            let afresh = Kv::from_keys(kv.keys().clone());
-            assert_eq!(kv, afresh, "after {index}");
+            let rebuilt = Kv::from_keys(kv.keys().clone());
+            assert_eq!(kv, rebuilt, "after {index}");
         }
         for key in 0..5 {
             kv.apply(99, delete(&format!("k{key}")));

@@ -1,20 +1,20 @@
-//! Sessions: a client that numbers its requests may repeat one, and it is applied once.
+//! Client sessions, which make retried writes apply at most once (Raft thesis, section 6.3).
 //!
-//! A client opens a session, numbers its requests in it, and tells with each below which number
-//! it has all its answers. The machine keeps the answers from there on; a request whose number has
-//! an answer is not applied again, but answered with it (Raft thesis, section 6.3).
+//! A client opens a session and gives each request a sequence number. Each request also carries
+//! `acked_below`, below which the client has received all responses. The machine caches the results
+//! from that number on, and answers a retry from the cache instead of applying it again.
 //!
 //! ```text
 //!   seq     1   2   3   4   5   6
 //!           └───┘   └───────┘   └── next
-//!        acknowledged   kept answers: a repeat gets the same one
+//!        acknowledged   cached: a retry gets the same result
 //!        SEQ_TOO_OLD
 //! ```
 //!
-//! Time is that of the log: leaders stamp what concerns sessions, and the machine takes the
-//! highest stamp for now. A session that was silent for longer than its time to live ends when an
-//! entry says so, at the same place in every log; and when there are too many, opening one ends
-//! the one that was silent longest.
+//! Sessions use the log time, which is the highest timestamp that a leader has put on an applied
+//! entry. A session that has been idle for its TTL is removed by an `ExpireSessions` entry, so it
+//! expires at the same index on every node. If the table is full, opening a session evicts the
+//! least recently active one.
 
 use std::collections::BTreeMap;
 
@@ -23,13 +23,13 @@ use serde::{Deserialize, Serialize};
 use super::command::{Applied, LogTime, Outcome, RequestId, SessionId};
 use super::digest::{self, Sum};
 
-/// How many sessions there are at most. All nodes must agree on it.
+/// The maximum number of sessions. It must be the same on all nodes.
 const SESSIONS_MAX: usize = 4096;
 
-/// How many answers a session keeps at most. All nodes must agree on it.
+/// The maximum number of cached results per session. It must be the same on all nodes.
 const ANSWERS_MAX: usize = 256;
 
-/// What is kept of one session.
+/// The state of one session. `answers` holds the cached results by sequence number.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Session {
     ttl_ms: u64,
@@ -43,19 +43,19 @@ impl Session {
         digest::chain_numbers(id, [self.ttl_ms, self.last_active, self.acked_below])
     }
 
-    fn is_over(&self, now: LogTime) -> bool {
+    fn is_expired(&self, now: LogTime) -> bool {
         self.last_active.saturating_add(self.ttl_ms) <= now
     }
 }
 
-/// The hash of an answer that is kept.
+/// Returns the hash of a cached result.
 fn answer_hash(id: SessionId, seq: u64, answer: &Applied) -> u64 {
-    let place = [seq, answer.id.term, answer.id.index];
-    let outcome = serde_json::to_vec(&answer.outcome).expect("JSON values can be written as JSON");
-    digest::chain(digest::chain_numbers(id, place), &outcome)
+    let position = [seq, answer.id.term, answer.id.index];
+    let outcome = serde_json::to_vec(&answer.outcome).expect("the outcome serializes to JSON");
+    digest::chain(digest::chain_numbers(id, position), &outcome)
 }
 
-/// The hash of the time. The beginning has none, so that a log without sessions hashes to zero.
+/// Returns the hash of the log time. Time 0 hashes to zero, and so does a log without sessions.
 fn time_hash(time: LogTime) -> u64 {
     match time {
         0 => 0,
@@ -63,7 +63,7 @@ fn time_hash(time: LogTime) -> u64 {
     }
 }
 
-/// All sessions, as a snapshot holds them.
+/// The session table and the log time, as stored in snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Sessions {
     now: LogTime,
@@ -72,19 +72,19 @@ pub(super) struct Sessions {
     hash: Sum,
 }
 
-/// Whether a request was applied before.
+/// The result of checking whether a request is a retry.
 #[derive(Debug, PartialEq)]
 pub(super) enum DuplicateCheck {
-    /// It is new: apply it, and keep its answer.
+    /// The request is new. The caller must apply it and cache its result.
     New,
-    /// It was applied, and came to this.
+    /// The request was already applied, with this result.
     Repeat(Applied),
-    /// It must not be applied.
+    /// The request must not be applied, and fails with this outcome.
     Refused(Outcome),
 }
 
 impl Sessions {
-    /// After reading them back: the hash is not in the snapshot.
+    /// Recomputes the hash, which is not serialized with the table.
     pub(super) fn rehash(&mut self) {
         self.hash = Sum::default();
         self.hash += time_hash(self.now);
@@ -96,7 +96,7 @@ impl Sessions {
         }
     }
 
-    pub(super) fn forget_answers(&mut self) {
+    pub(super) fn clear_cached_results(&mut self) {
         let sessions = self.table.values_mut();
         sessions.for_each(|session| session.answers.clear());
         self.rehash();
@@ -110,7 +110,7 @@ impl Sessions {
         self.now
     }
 
-    /// A leader says how late it is.
+    /// Advances the log time to `at`, unless it is already later.
     pub(super) fn advance(&mut self, at: LogTime) {
         if at > self.now {
             self.hash -= time_hash(self.now);
@@ -154,20 +154,23 @@ impl Sessions {
         }
     }
 
-    /// True where some session has been silent for too long.
-    pub(super) fn is_any_over(&self, now: LogTime) -> bool {
-        self.table.values().any(|session| session.is_over(now))
+    /// Returns true if any session has been idle for its TTL at time `now`.
+    pub(super) fn has_expired(&self, now: LogTime) -> bool {
+        self.table.values().any(|session| session.is_expired(now))
     }
 
-    /// Ends all that have been silent for too long.
+    /// Removes all sessions that have been idle for their TTL.
     pub(super) fn expire(&mut self) -> Outcome {
-        let over = self.table.iter().filter(|(_, one)| one.is_over(self.now));
-        let over: Vec<SessionId> = over.map(|(&id, _)| id).collect();
-        for &id in &over {
+        let expired = self
+            .table
+            .iter()
+            .filter(|(_, session)| session.is_expired(self.now));
+        let expired: Vec<SessionId> = expired.map(|(&id, _)| id).collect();
+        for &id in &expired {
             self.remove(id);
         }
         Outcome::Expired {
-            count: over.len() as u64,
+            count: expired.len() as u64,
         }
     }
 
@@ -184,23 +187,23 @@ impl Sessions {
         }
         if session.answers.len() >= ANSWERS_MAX {
             let reason = format!(
-                "the session keeps {ANSWERS_MAX} answers already: tell with acked_below which ones \
-                 you have"
+                "the session already has {ANSWERS_MAX} unacknowledged responses; raise \
+                 acked_below to release those that you have received"
             );
             return DuplicateCheck::Refused(Outcome::Refused { reason });
         }
         DuplicateCheck::New
     }
 
-    /// Keeps the answer to a new request.
-    pub(super) fn record_answer(&mut self, request_id: RequestId, answer: Applied) {
+    /// Caches the result of a new request.
+    pub(super) fn cache_result(&mut self, request_id: RequestId, answer: Applied) {
         if let Some(session) = self.table.get_mut(&request_id.session) {
             self.hash += answer_hash(request_id.session, request_id.seq, &answer);
             session.answers.insert(request_id.seq, answer);
         }
     }
 
-    /// The client of the session lives, and has all answers below a number.
+    /// Marks the session as active and discards its cached results below `acked_below`.
     fn touch(&mut self, id: SessionId, acked_below: u64) -> Option<&Session> {
         let session = self.table.get_mut(&id)?;
         self.hash -= session.hash(id);
@@ -249,65 +252,68 @@ mod tests {
         }
     }
 
-    /// Applies a request as the machine does.
-    fn take(sessions: &mut Sessions, request_id: RequestId, index: u64) -> DuplicateCheck {
+    /// Handles a request as `Machine` does, and verifies the incremental hash.
+    fn submit(sessions: &mut Sessions, request_id: RequestId, index: u64) -> DuplicateCheck {
         let check = sessions.check(request_id);
         if check == DuplicateCheck::New {
-            sessions.record_answer(request_id, answer(index));
+            sessions.cache_result(request_id, answer(index));
         }
-        let mut afresh = sessions.clone();
-        afresh.rehash();
-        assert_eq!(afresh, *sessions, "the hash is that of the table");
+        let mut rehashed = sessions.clone();
+        rehashed.rehash();
+        assert_eq!(
+            rehashed, *sessions,
+            "the incremental hash matches the table"
+        );
         check
     }
 
     #[test]
-    fn a_repeat_gets_the_first_answer_until_the_client_has_it() {
+    fn retry_gets_cached_result_until_acknowledged() {
         let mut sessions = Sessions::default();
         sessions.advance(5);
         sessions.open(7, 100);
         assert_eq!(
-            take(&mut sessions, request_id(7, 1, 0), 8),
+            submit(&mut sessions, request_id(7, 1, 0), 8),
             DuplicateCheck::New
         );
         assert_eq!(
-            take(&mut sessions, request_id(7, 2, 0), 9),
+            submit(&mut sessions, request_id(7, 2, 0), 9),
             DuplicateCheck::New
         );
         assert_eq!(
-            take(&mut sessions, request_id(7, 1, 0), 10),
+            submit(&mut sessions, request_id(7, 1, 0), 10),
             DuplicateCheck::Repeat(answer(8))
         );
         assert_eq!(
-            take(&mut sessions, request_id(7, 3, 2), 11),
+            submit(&mut sessions, request_id(7, 3, 2), 11),
             DuplicateCheck::New
         );
         let old = Outcome::SeqTooOld { acked_below: 2 };
         assert_eq!(
-            take(&mut sessions, request_id(7, 1, 0), 12),
+            submit(&mut sessions, request_id(7, 1, 0), 12),
             DuplicateCheck::Refused(old)
         );
         assert_eq!(
-            take(&mut sessions, request_id(7, 2, 0), 13),
+            submit(&mut sessions, request_id(7, 2, 0), 13),
             DuplicateCheck::Repeat(answer(9))
         );
-        let unknown = take(&mut sessions, request_id(8, 1, 0), 14);
+        let unknown = submit(&mut sessions, request_id(8, 1, 0), 14);
         assert_eq!(unknown, DuplicateCheck::Refused(Outcome::NoSession));
     }
 
     #[test]
-    fn silence_ends_a_session_only_when_an_entry_says_so() {
+    fn idle_sessions_expire_only_through_an_entry() {
         let mut sessions = Sessions::default();
         sessions.advance(1000);
         sessions.open(7, 100);
         sessions.open(8, 500);
         sessions.advance(1100);
-        assert!(sessions.is_any_over(1100) && !sessions.is_any_over(1099));
+        assert!(sessions.has_expired(1100) && !sessions.has_expired(1099));
         assert_eq!(sessions.keep_alive(7), Outcome::Session { id: 7 });
         assert_eq!(sessions.expire(), Outcome::Expired { count: 0 });
         sessions.advance(1200);
         sessions.advance(1150);
-        assert_eq!(sessions.now(), 1200, "time does not go back");
+        assert_eq!(sessions.now(), 1200, "the log time is monotonic");
         assert_eq!(sessions.expire(), Outcome::Expired { count: 1 });
         assert_eq!(sessions.keep_alive(7), Outcome::NoSession);
         assert_eq!(sessions.close(8), Outcome::Session { id: 8 });
@@ -315,12 +321,12 @@ mod tests {
     }
 
     #[test]
-    fn the_table_and_each_window_have_an_end() {
+    fn session_count_and_cached_results_are_bounded() {
         let mut sessions = Sessions::default();
         sessions.open(1, 100);
         for seq in 1..=ANSWERS_MAX as u64 {
             assert_eq!(sessions.check(request_id(1, seq, 0)), DuplicateCheck::New);
-            sessions.record_answer(request_id(1, seq, 0), answer(seq));
+            sessions.cache_result(request_id(1, seq, 0), answer(seq));
         }
         let full = sessions.check(request_id(1, 999, 0));
         assert!(matches!(
@@ -328,7 +334,7 @@ mod tests {
             DuplicateCheck::Refused(Outcome::Refused { .. })
         ));
         assert_eq!(
-            take(&mut sessions, request_id(1, 999, 3), 999),
+            submit(&mut sessions, request_id(1, 999, 3), 999),
             DuplicateCheck::New
         );
 

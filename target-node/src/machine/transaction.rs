@@ -1,4 +1,4 @@
-//! Transactions on the keys: guards first, then all operations or none.
+//! Atomic multi-key transactions with guards.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use crate::protocol::{Compare, Guard, GuardTarget, MicroOp};
 use crate::raft::Index;
 
 impl Kv {
-    /// What the transaction at `index` comes to. An operation that cannot be done undoes those
-    /// before it: the transaction is refused as a whole.
+    /// Runs the transaction of the log entry at `index`. If an operation fails, the earlier ones
+    /// are rolled back and the entire transaction is rejected.
     pub(super) fn transact(
         &mut self,
         index: Index,
@@ -19,16 +19,17 @@ impl Kv {
     ) -> Outcome {
         let succeeded = guards.iter().all(|guard| self.holds(guard));
         let mut ops = if succeeded { then } else { otherwise };
-        // What each key held before the transaction first changed it.
+        // The undo log: each key's record before the transaction first changed it.
         let mut before = BTreeMap::new();
-        for (place, op) in ops.iter_mut().enumerate() {
+        for (position, op) in ops.iter_mut().enumerate() {
             if !matches!(op, MicroOp::Read { .. }) && !before.contains_key(op.key()) {
                 before.insert(op.key().to_owned(), self.get(op.key()).cloned());
             }
-            if let Err(unfit) = self.perform(index, op) {
-                let place = format!("operation {place}, on {:?}: ", op.key());
+            if let Err(error) = self.perform(index, op) {
+                // Do not reword: this text is part of the session hash (see `Outcome`).
+                let prefix = format!("operation {position}, on {:?}: ", op.key());
                 self.undo(before);
-                return unfit.outcome(&place);
+                return error.outcome(&prefix);
             }
         }
         Outcome::Transaction { succeeded, ops }
@@ -36,7 +37,7 @@ impl Kv {
 
     fn undo(&mut self, before: BTreeMap<String, Option<Versioned>>) {
         for (key, found) in before {
-            self.put_back(&key, found);
+            self.replace(&key, found);
         }
     }
 
@@ -55,7 +56,7 @@ impl Kv {
                 self.add(index, key, *delta)?;
             }
             MicroOp::Delete { key } => {
-                self.put_back(key, None);
+                self.replace(key, None);
             }
         }
         Ok(())
@@ -64,25 +65,25 @@ impl Kv {
     fn holds(&self, guard: &Guard) -> bool {
         let found = self.get(&guard.key);
         let number = |of: fn(&Versioned) -> u64| found.map_or(0, of);
-        let (found, asked) = match &guard.target {
+        let (found, expected) = match &guard.target {
             GuardTarget::Value(value) => {
                 let is_same = found.is_some_and(|found| found.value == *value);
                 return match guard.compare {
                     Compare::Equal => is_same,
                     Compare::NotEqual => !is_same,
-                    // No guard that orders values can be read from JSON.
+                    // Deserialization rejects guards that compare values by order.
                     Compare::Less | Compare::Greater => false,
                 };
             }
-            GuardTarget::Version(asked) => (number(|found| found.version), *asked),
-            GuardTarget::ModIndex(asked) => (number(|found| found.mod_index), *asked),
-            GuardTarget::CreateIndex(asked) => (number(|found| found.create_index), *asked),
+            GuardTarget::Version(expected) => (number(|found| found.version), *expected),
+            GuardTarget::ModIndex(expected) => (number(|found| found.mod_index), *expected),
+            GuardTarget::CreateIndex(expected) => (number(|found| found.create_index), *expected),
         };
         match guard.compare {
-            Compare::Equal => found == asked,
-            Compare::NotEqual => found != asked,
-            Compare::Less => found < asked,
-            Compare::Greater => found > asked,
+            Compare::Equal => found == expected,
+            Compare::NotEqual => found != expected,
+            Compare::Less => found < expected,
+            Compare::Greater => found > expected,
         }
     }
 }
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn each_operation_sees_those_before_it_and_all_have_one_index() {
+    fn operations_see_earlier_writes_and_share_an_index() {
         let mut kv = Kv::default();
         let all = json!([
             ["w", "x", 1],
@@ -126,17 +127,17 @@ mod tests {
         else {
             panic!()
         };
-        let told = serde_json::to_value(ops).unwrap();
+        let results = serde_json::to_value(ops).unwrap();
         assert!(succeeded);
-        assert_eq!(told[2], json!(["r", "x", 3]));
-        assert_eq!(told[5], json!(["r", "l", ["a", "b"]]));
-        assert_eq!(told[7], json!(["r", "x", null]));
+        assert_eq!(results[2], json!(["r", "x", 3]));
+        assert_eq!(results[5], json!(["r", "l", ["a", "b"]]));
+        assert_eq!(results[7], json!(["r", "x", null]));
         let list = kv.get("l").unwrap();
         assert_eq!((list.mod_index, list.version), (7, 2));
     }
 
     #[test]
-    fn the_guards_decide_which_half_is_done() {
+    fn guards_select_the_branch() {
         let mut kv = Kv::default();
         transact(&mut kv, 3, json!([]), json!([["w", "x", 1]]), json!([]));
         let cases = [
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_that_cannot_be_done_undoes_all() {
+    fn failed_operation_rolls_back_the_transaction() {
         let mut kv = Kv::default();
         transact(
             &mut kv,
@@ -213,7 +214,7 @@ mod tests {
         let Outcome::Refused { reason } = outcome else {
             panic!("{outcome:?}")
         };
-        assert!(reason.contains("operation 4, on \"x\""), "{reason}");
+        insta::assert_snapshot!(reason);
         assert_eq!(kv, before);
     }
 }

@@ -1,4 +1,4 @@
-//! The core of the mode of replication that was asked for, and a task that drives it.
+//! Builds the core for the selected replication mode and starts its driver.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -16,14 +16,15 @@ use crate::primary_backup::{Acknowledge, PrimaryBackup};
 use crate::quorum::Quorum;
 use crate::raft::{Config, NodeId, Raft, Recovered};
 
-/// A core with all that the disk holds, and the state machine that its newest snapshot makes.
+/// A recovered core. The log-based modes also have a state machine, restored from the latest
+/// snapshot.
 pub(super) enum Core {
     Raft(Box<Raft>, Box<Machine>),
     PrimaryBackup(Box<PrimaryBackup>, Box<Machine>),
     Quorum(Box<Quorum>),
 }
 
-/// Makes a core of the mode that was asked for; `founders` vote at first, where that is Raft.
+/// Builds the core for the selected mode. `founders` are the initial voters, which only Raft uses.
 pub(super) fn core(
     settings: &Settings,
     founders: &BTreeSet<NodeId>,
@@ -50,7 +51,7 @@ pub(super) fn core(
 }
 
 impl Core {
-    /// Starts a task that drives it.
+    /// Spawns the driver task for this core.
     pub(super) fn start(
         self,
         parts: Parts,
@@ -86,9 +87,9 @@ fn raft(
     Ok(raft.with_snapshot_chunks(chunks))
 }
 
-/// A node that was never in any term begins as if it had waited for half an election time-out
-/// already: most likely its whole cluster is as new, and nobody leads it. etcd does the like
-/// (`--initial-election-tick-advance`); how long anybody waits is no matter of safety.
+/// Advances a node in term 0 by half an election timeout, because its cluster is probably new and
+/// has no leader. etcd does the same (`--initial-election-tick-advance`). Safety does not depend on
+/// election timing.
 fn hurry_first_election(raft: &mut Raft, election_ticks: u32) {
     if raft.term() == 0 {
         for _ in 0..election_ticks / 2 {
@@ -97,7 +98,8 @@ fn hurry_first_election(raft: &mut Raft, election_ticks: u32) {
     }
 }
 
-/// The generator of election time-outs: another stream for each node of a seed.
+/// Returns the random number generator for election timeouts. Each node uses its own stream of
+/// `seed`.
 fn jitter(seed: u64, node: u64) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(node);

@@ -1,5 +1,5 @@
-//! From a data directory to a core, in a thread of its own: so the node answers meanwhile that it
-//! is starting.
+//! Recovers the core from the data directory. Recovery runs on its own thread, so the server can
+//! respond with `STARTING` in the meantime.
 
 use std::thread;
 
@@ -11,14 +11,14 @@ use crate::failpoint::Site;
 use crate::raft::{LogId, Recovered};
 use crate::storage::{Identity, Storage};
 
-/// What a data directory holds, ready to be driven.
+/// The open storage and the core recovered from it.
 pub(super) struct Restored {
     pub(super) storage: Storage,
     pub(super) core: Core,
 }
 
-/// Reads the data directory back. Nobody waits for the thread of a node that is told to stop: what
-/// it does to the disk may be cut short at any point, as by a crash.
+/// Recovers from the data directory. A shutdown does not wait for the recovery thread: recovery is
+/// crash-safe, so it may be interrupted at any point.
 pub(super) async fn recover(run: NodeRun) -> Result<Restored, NodeError> {
     let (report, restored) = oneshot::channel();
     let thread = thread::Builder::new().name("recovery".to_owned());
@@ -33,15 +33,16 @@ impl NodeRun {
     fn restore(&self) -> Result<Restored, NodeError> {
         let failpoints = &self.settings.failpoints;
         failpoints.pass(Site::BeforeRecover);
-        // Flags that make no sense leave no data directory behind that has taken their side.
-        let told = &self.settings.membership.founders;
-        mode::core(&self.settings, told, Recovered::default(), self.boot)?;
+        // Validate the configuration first, so that invalid flags are not stored in a new data
+        // directory.
+        let configured = &self.settings.membership.founders;
+        mode::core(&self.settings, configured, Recovered::default(), self.boot)?;
         let (storage, recovered) = self.open()?;
         let founders = storage.founders();
-        if founders != told {
-            self.console.say(format_args!(
-                "keeps to the voters of its first start, {founders:?}, and to what the log says of \
-                 them; {told:?}, as told now, has no effect"
+        if founders != configured {
+            self.console.log(format_args!(
+                "using the initial voters from the data directory, {founders:?}, and the \
+                 membership changes in the log; ignoring the voters from the flags, {configured:?}"
             ));
         }
         let core = mode::core(&self.settings, founders, recovered, self.boot)?;
@@ -49,7 +50,7 @@ impl NodeRun {
         Ok(Restored { storage, core })
     }
 
-    /// Opens the data directory, and tells what is in it.
+    /// Opens the data directory and logs the recovered state and any repairs.
     fn open(&self) -> Result<(Storage, Recovered), NodeError> {
         let Self {
             settings, console, ..
@@ -69,21 +70,21 @@ impl NodeRun {
         )?;
         if repair.torn_bytes > 0 {
             let bytes = repair.torn_bytes;
-            console.say(format_args!(
-                "dropped {bytes} bytes of a write that a crash cut short"
+            console.log(format_args!(
+                "discarded {bytes} bytes of a torn write at the end of the log"
             ));
         }
         if let Some(last) = repair.unreadable {
-            console.say(format_args!(
-                "cannot read the snapshot at {last}, and set it aside: begins with an older state \
-                 and all entries since"
+            console.log(format_args!(
+                "set aside the unreadable snapshot at {last}; recovering from an older state and \
+                 the log"
             ));
         }
         let state = recovered.hard_state;
         let (last, base) = (recovered.last(), recovered.base);
         let snapshot = recovered.snapshot.as_ref();
         let snapshot = snapshot.map_or(LogId::ZERO, |snapshot| snapshot.last);
-        console.say(format_args!(
+        console.log(format_args!(
             "recovered term {}, vote {:?}, snapshot at {snapshot}, log from {base} to {last}",
             state.term, state.vote
         ));

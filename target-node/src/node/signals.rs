@@ -1,26 +1,26 @@
-//! The signals that end a node in order.
+//! The signals that trigger a graceful shutdown.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::NodeError;
 
-/// What a node hears of SIGTERM and SIGINT.
+/// The SIGTERM and SIGINT streams.
 pub(super) struct Signals {
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Signals {
-    /// From now on they are heard, and end nothing by themselves.
-    pub(super) fn hear() -> Result<Self, NodeError> {
-        let handler = |kind| signal(kind).map_err(NodeError::io("hear signals"));
+    /// Installs the handlers, which replace the default action of terminating the process.
+    pub(super) fn install() -> Result<Self, NodeError> {
+        let handler = |kind| signal(kind).map_err(NodeError::io("install signal handlers"));
         Ok(Self {
             terminate: handler(SignalKind::terminate())?,
             interrupt: handler(SignalKind::interrupt())?,
         })
     }
 
-    /// The name of the next one.
+    /// Waits for the next signal and returns its name.
     pub(super) async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",

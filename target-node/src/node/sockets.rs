@@ -1,4 +1,4 @@
-//! Where a node listens: for its peers, its clients and its administrators.
+//! Binds the node's peer, client and admin sockets.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use super::NodeError;
 use crate::args::Settings;
 use crate::server::Socket;
 
-/// Where a node listens.
+/// The node's listening sockets.
 pub(super) struct Sockets {
     pub(super) peers: TcpListener,
     pub(super) clients: Socket,
@@ -21,15 +21,15 @@ impl Sockets {
         let peers = &membership.addresses[&membership.id];
         let peers = TcpListener::bind(peers)
             .await
-            .map_err(busy("peers", peers))?;
+            .map_err(listen_error("peers", peers))?;
         let clients = &settings.args.listen_client;
         let clients = Socket::bind(clients)
             .await
-            .map_err(busy("clients", clients))?;
+            .map_err(listen_error("clients", clients))?;
         let admin = match &settings.args.listen_admin {
             Some(admin) => {
                 let socket = Socket::bind(admin).await;
-                Some(socket.map_err(busy("administrators", admin))?)
+                Some(socket.map_err(listen_error("admin requests", admin))?)
             }
             None => None,
         };
@@ -41,11 +41,11 @@ impl Sockets {
     }
 }
 
-/// Says that an address cannot be had.
-fn busy(whom: &'static str, address: &str) -> impl FnOnce(io::Error) -> NodeError {
+/// Returns a function that wraps an error from binding `address`.
+fn listen_error(purpose: &'static str, address: &str) -> impl FnOnce(io::Error) -> NodeError {
     let address = address.to_owned();
     move |source| NodeError::Listen {
-        whom,
+        purpose,
         address,
         source,
     }

@@ -1,32 +1,34 @@
-//! A parcel as bytes on a connection.
+//! The wire format of peer messages.
 //!
 //! ```text
 //! 0        4        8             12         16      20          28        36        44
 //! │ u32 len│ u32 crc│ crc of `len` │ version 5 │ group │ cluster   │ from    │ to      │ body
 //! ```
 //!
-//! `len` counts everything behind `crc`, and `crc` covers it. Whoever believed a length with one
-//! wrong bit would take minutes of heartbeats for the rest of a frame; so it is checked before
-//! anything is waited for. Numbers are little-endian; the
-//! cluster is told as a hash of its name, and by its full name in the first parcel. A node has one
-//! group of Raft; the number is there so that one with several would be told apart, and refused.
+//! `len` is the number of bytes after `crc`, and `crc` covers those bytes. The length has its own
+//! checksum, which is verified before waiting for the rest of the frame. Otherwise one flipped bit
+//! could make the receiver buffer minutes of heartbeats as a single frame.
+//!
+//! Integers are little-endian. `cluster` is a hash of the cluster name; the first message on a
+//! connection carries the full name. A node runs only one Raft group, and `group` lets it detect
+//! and reject a peer that runs several.
 
 use thiserror::Error;
 
-use super::Parcel;
+use super::PeerMessage;
 use crate::raft::NodeId;
 
 const PREFIX: usize = 8;
-/// The check of the length.
+/// The size of the length's checksum, in bytes.
 const CHECK: usize = 4;
 const HEAD: usize = 32;
 const VERSION: u32 = 5;
 const GROUP: u32 = 0;
 
-/// The longest frame that is taken: far more than an append carries.
+/// The maximum frame length in bytes, far above the size of an append message.
 const LENGTH_MAX: usize = 64 * 1024 * 1024;
 
-/// Who speaks to whom, in which cluster.
+/// The cluster hash, sender and recipient of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     pub(super) cluster: u64,
@@ -34,33 +36,32 @@ pub(super) struct Route {
     pub(super) to: NodeId,
 }
 
-/// Why bytes are no frame. The connection is of no use any more: nobody knows where the next one
-/// begins.
+/// An invalid frame. The connection must be closed, because the start of the next frame is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {0} bytes is too long")]
+    #[error("invalid frame length: {0} bytes")]
     Length(usize),
-    #[error("the checksum of a frame's length does not match")]
+    #[error("frame length checksum mismatch")]
     LengthChecksum,
-    #[error("the checksum of a frame does not match")]
+    #[error("frame checksum mismatch")]
     Checksum,
-    #[error("a frame of version {0}; this node speaks version {VERSION}")]
+    #[error("unsupported frame version {0}, expected {VERSION}")]
     Version(u32),
-    #[error("a frame for group {0} of several; this node has one, of number {GROUP}")]
+    #[error("unknown Raft group {0}, expected {GROUP}")]
     Group(u32),
-    #[error("a parcel cannot be read: {0}")]
-    Parcel(#[from] postcard::Error),
+    #[error("cannot decode the message: {0}")]
+    Decode(#[from] postcard::Error),
 }
 
-/// The cluster's name as a number.
+/// Returns a 64-bit hash of the cluster name.
 pub(super) fn cluster_hash(name: &str) -> u64 {
     let low = crc32fast::hash(name.as_bytes());
     let high = crc32fast::hash(&[name.as_bytes(), &[0]].concat());
     u64::from(high) << 32 | u64::from(low)
 }
 
-/// Writes a frame behind what is in `bytes`.
-pub(super) fn encode(route: Route, parcel: &Parcel, bytes: &mut Vec<u8>) {
+/// Appends the frame for `message` to `bytes`.
+pub(super) fn encode(route: Route, message: &PeerMessage, bytes: &mut Vec<u8>) {
     let start = bytes.len();
     bytes.extend_from_slice(&[0; PREFIX + CHECK]);
     bytes.extend_from_slice(&VERSION.to_le_bytes());
@@ -68,13 +69,13 @@ pub(super) fn encode(route: Route, parcel: &Parcel, bytes: &mut Vec<u8>) {
     for number in [route.cluster, route.from, route.to] {
         bytes.extend_from_slice(&number.to_le_bytes());
     }
-    let body = postcard::to_stdvec(parcel).expect("parcels hold nothing that cannot be written");
+    let body = postcard::to_stdvec(message).expect("peer messages are serializable");
     bytes.extend_from_slice(&body);
-    let length = u32::try_from(bytes.len() - start - PREFIX).expect("appends are limited");
+    let length = u32::try_from(bytes.len() - start - PREFIX).expect("messages are below 4 GiB");
     seal(length, &mut bytes[start..]);
 }
 
-/// Writes the length of a frame and the checksums into it.
+/// Fills in the length and both checksums of `frame`.
 fn seal(length: u32, frame: &mut [u8]) {
     let length = length.to_le_bytes();
     frame[..4].copy_from_slice(&length);
@@ -83,33 +84,34 @@ fn seal(length: u32, frame: &mut [u8]) {
     frame[4..PREFIX].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// The first frame in `bytes` and its length; none where it is not complete yet.
-pub(super) fn decode(bytes: &[u8]) -> Result<Option<(Route, Parcel, usize)>, FrameError> {
+/// Decodes the first frame in `bytes`. Returns its route, message and size, or `None` if the frame
+/// is incomplete.
+pub(super) fn decode(bytes: &[u8]) -> Result<Option<(Route, PeerMessage, usize)>, FrameError> {
     let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX>() else {
         return Ok(None);
     };
     let Some(check) = rest.get(..CHECK) else {
         return Ok(None);
     };
-    if crc32fast::hash(&prefix[..4]) != word(check) {
+    if crc32fast::hash(&prefix[..4]) != read_u32(check) {
         return Err(FrameError::LengthChecksum);
     }
-    let length = word(&prefix[..4]) as usize;
+    let length = read_u32(&prefix[..4]) as usize;
     if !(CHECK + HEAD..=LENGTH_MAX).contains(&length) {
         return Err(FrameError::Length(length));
     }
     let Some(content) = rest.get(..length) else {
         return Ok(None);
     };
-    if crc32fast::hash(content) != word(&prefix[4..]) {
+    if crc32fast::hash(content) != read_u32(&prefix[4..]) {
         return Err(FrameError::Checksum);
     }
     let (head, body) = content[CHECK..].split_at(HEAD);
-    let version = word(&head[..4]);
+    let version = read_u32(&head[..4]);
     if version != VERSION {
         return Err(FrameError::Version(version));
     }
-    let group = word(&head[4..8]);
+    let group = read_u32(&head[4..8]);
     if group != GROUP {
         return Err(FrameError::Group(group));
     }
@@ -117,7 +119,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Option<(Route, Parcel, usize)>, Fra
         u64::from_le_bytes(
             head[at..at + 8]
                 .try_into()
-                .expect("the head has three numbers"),
+                .expect("the header has three u64 fields"),
         )
     };
     let route = Route {
@@ -128,7 +130,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Option<(Route, Parcel, usize)>, Fra
     Ok(Some((route, postcard::from_bytes(body)?, PREFIX + length)))
 }
 
-fn word(bytes: &[u8]) -> u32 {
+fn read_u32(bytes: &[u8]) -> u32 {
     u32::from_le_bytes(bytes.try_into().expect("four bytes"))
 }
 
@@ -149,7 +151,7 @@ mod tests {
         let mut bytes = Vec::new();
         encode(
             ROUTE,
-            &Parcel::Hello {
+            &PeerMessage::Hello {
                 cluster: "demo".to_owned(),
                 client: "c:1".to_owned(),
                 founders: [1, 2].into(),
@@ -157,18 +159,22 @@ mod tests {
             &mut bytes,
         );
         let command = Opaque::from(&b"{}"[..]);
-        encode(ROUTE, &Parcel::Propose { ticket: 3, command }, &mut bytes);
+        encode(
+            ROUTE,
+            &PeerMessage::Propose { ticket: 3, command },
+            &mut bytes,
+        );
         bytes
     }
 
-    /// One of each kind of talk.
-    fn parcels() -> Vec<Parcel> {
+    /// Returns sample messages of several types.
+    fn messages() -> Vec<PeerMessage> {
         let entry = Entry {
             id: LogId::new(2, 7),
             payload: Payload::Command(Opaque::from(&b"{}"[..])),
         };
-        let said = |body| {
-            Parcel::Raft(Message {
+        let raft = |body| {
+            PeerMessage::Raft(Message {
                 from: 1,
                 to: 2,
                 term: 2,
@@ -176,30 +182,30 @@ mod tests {
             })
         };
         vec![
-            Parcel::Hello {
+            PeerMessage::Hello {
                 cluster: "demo".to_owned(),
                 client: "c:1".to_owned(),
                 founders: [1, 2].into(),
             },
-            Parcel::Propose {
+            PeerMessage::Propose {
                 ticket: 3,
                 command: Opaque::from(&b"{}"[..]),
             },
-            Parcel::Proposed {
+            PeerMessage::Proposed {
                 ticket: 3,
                 result: Opaque::from(&b"{}"[..]),
             },
-            said(Body::Append {
+            raft(Body::Append {
                 prev: LogId::new(1, 6),
                 entries: vec![entry],
                 commit: 6,
             }),
-            said(Body::Vote {
+            raft(Body::Vote {
                 last: LogId::new(1, 6),
                 is_transfer: false,
                 committed: LogId::ZERO,
             }),
-            said(Body::Snapshot {
+            raft(Body::Snapshot {
                 last: LogId::new(1, 6),
                 members: Members::of([1, 2].into()),
                 total: 2,
@@ -210,30 +216,34 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_read_back_one_after_the_other() {
+    fn consecutive_frames_round_trip() {
         let bytes = frames();
-        let (route, parcel, used) = decode(&bytes).unwrap().unwrap();
+        let (route, message, used) = decode(&bytes).unwrap().unwrap();
         assert_eq!(
-            (route, parcel),
+            (route, message),
             (
                 ROUTE,
-                Parcel::Hello {
+                PeerMessage::Hello {
                     cluster: "demo".to_owned(),
                     client: "c:1".to_owned(),
                     founders: [1, 2].into(),
                 }
             )
         );
-        let (_, parcel, rest) = decode(&bytes[used..]).unwrap().unwrap();
-        assert!(matches!(parcel, Parcel::Propose { ticket: 3, .. }));
+        let (_, message, rest) = decode(&bytes[used..]).unwrap().unwrap();
+        assert!(matches!(message, PeerMessage::Propose { ticket: 3, .. }));
         assert_eq!(used + rest, bytes.len());
     }
 
     #[test]
-    fn a_frame_for_another_group_is_refused() {
+    fn rejects_frames_for_another_group() {
         let mut bytes = Vec::new();
         let command = Opaque::from(&b"{}"[..]);
-        encode(ROUTE, &Parcel::Propose { ticket: 3, command }, &mut bytes);
+        encode(
+            ROUTE,
+            &PeerMessage::Propose { ticket: 3, command },
+            &mut bytes,
+        );
         bytes[PREFIX + CHECK + 4] = 7;
         let length = u32::try_from(bytes.len() - PREFIX).unwrap();
         seal(length, &mut bytes);
@@ -241,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_frame_is_waited_for() {
+    fn incomplete_frame_decodes_to_none() {
         let bytes = frames();
         let (_, _, used) = decode(&bytes).unwrap().unwrap();
         for length in 0..used {
@@ -250,51 +260,51 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_byte_never_gives_a_parcel() {
+    fn corrupted_frame_never_decodes() {
         let (_, _, used) = decode(&frames()).unwrap().unwrap();
-        for place in 0..used {
+        for offset in 0..used {
             let mut bytes = frames();
-            bytes[place] ^= 0x10;
-            assert!(!matches!(decode(&bytes), Ok(Some(_))), "byte {place}");
+            bytes[offset] ^= 0x10;
+            assert!(!matches!(decode(&bytes), Ok(Some(_))), "byte {offset}");
         }
     }
 
     #[test]
-    fn a_wrong_length_is_refused_before_anything_is_waited_for() {
+    fn corrupted_length_is_rejected_immediately() {
         for bit in 0..32 {
             let mut bytes = frames();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            let begun = decode(&bytes[..PREFIX + CHECK]);
-            assert_eq!(begun, Err(FrameError::LengthChecksum), "bit {bit}");
+            let result = decode(&bytes[..PREFIX + CHECK]);
+            assert_eq!(result, Err(FrameError::LengthChecksum), "bit {bit}");
         }
     }
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_panic(bytes in proptest::collection::vec(any::<u8>(), 0..99)) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..99)) {
             let _ = decode(&bytes);
         }
 
-        /// The checksum holds, as a peer of another version would have it: what is in the frame is
-        /// read or refused.
+        /// A frame with valid checksums and arbitrary contents, such as one from another version,
+        /// is either decoded or rejected.
         #[test]
-        fn no_content_makes_the_parser_panic(
-            template in 0..parcels().len(),
+        fn arbitrary_frame_contents_do_not_panic(
+            template in 0..messages().len(),
             edits in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..6),
             extra in proptest::collection::vec(any::<u8>(), 0..20),
         ) {
             let mut bytes = Vec::new();
-            encode(ROUTE, &parcels()[template], &mut bytes);
+            encode(ROUTE, &messages()[template], &mut bytes);
             bytes.extend_from_slice(&extra);
-            for (place, byte) in edits {
-                let place = PREFIX + place.index(bytes.len() - PREFIX);
-                bytes[place] = byte;
+            for (offset, byte) in edits {
+                let offset = PREFIX + offset.index(bytes.len() - PREFIX);
+                bytes[offset] = byte;
             }
             let length = u32::try_from(bytes.len() - PREFIX).unwrap();
             seal(length, &mut bytes);
-            if let Ok(Some((_, parcel, used))) = decode(&bytes) {
+            if let Ok(Some((_, message, used))) = decode(&bytes) {
                 prop_assert_eq!(used, bytes.len());
-                let _ = (parcel.label(), parcel.promise(), parcel.speaker());
+                let _ = (message.label(), message.promise(), message.sender());
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Dials a peer, keeps the connection, and sends; what cannot be sent now is dropped.
+//! Outgoing peer connections. Each link reconnects automatically, and drops messages while it is
+//! down or congested.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,26 +14,26 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::frame::{self, Route};
-use super::{Parcel, PeerContext, PeerEvent};
+use super::{PeerContext, PeerEvent, PeerMessage};
 use crate::raft::NodeId;
 
-/// How many parcels wait for one peer at most.
+/// The maximum number of queued messages per peer.
 const QUEUE_MAX: usize = 4096;
 
-/// How much is written at once.
+/// The size at which a link stops adding queued messages to a single write.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// A SYN that got no answer in this time was dropped; the kernel would repeat it after a second.
+/// The time after which a SYN is assumed lost. The kernel would wait a full second to resend it.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How long sent bytes may stay without an acknowledgement. The kernel would double its pauses
-/// for minutes; so a link would stay dead long after a partition has healed.
+/// The `TCP_USER_TIMEOUT`: how long sent data may remain unacknowledged. Without it, the kernel's
+/// exponential backoff would keep a link stalled long after a partition has healed.
 const USER_TIMEOUT_MS: u32 = 1000;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
 
-/// The links to all peers.
+/// The outgoing links to all peers.
 #[derive(Debug)]
 pub(crate) struct Links {
     links: BTreeMap<NodeId, Link>,
@@ -40,12 +41,12 @@ pub(crate) struct Links {
 
 #[derive(Debug)]
 struct Link {
-    queue: mpsc::Sender<Parcel>,
+    queue: mpsc::Sender<PeerMessage>,
     is_up: Arc<AtomicBool>,
 }
 
 impl Links {
-    /// Starts a task for each peer.
+    /// Spawns a connection task for each peer.
     pub(crate) fn dial(context: &PeerContext) -> Self {
         let membership = &context.membership;
         let peers = membership
@@ -53,16 +54,16 @@ impl Links {
             .iter()
             .filter(|&(&peer, _)| peer != membership.id);
         let links = peers.map(|(&peer, address)| {
-            let (queue, parcels) = mpsc::channel(QUEUE_MAX);
+            let (queue, messages) = mpsc::channel(QUEUE_MAX);
             let is_up = Arc::new(AtomicBool::new(false));
-            let dialler = Dialler {
+            let dialer = Dialer {
                 context: context.clone(),
                 peer,
                 address: address.clone(),
-                parcels,
+                messages,
                 is_up: Arc::clone(&is_up),
             };
-            tokio::spawn(dialler.run());
+            tokio::spawn(dialer.run());
             (peer, Link { queue, is_up })
         });
         Self {
@@ -70,33 +71,34 @@ impl Links {
         }
     }
 
-    /// Puts a parcel on the way, unless the link is down or congested. False: it provably was not
-    /// sent. True: it may arrive.
-    pub(crate) fn send(&self, to: NodeId, parcel: Parcel) -> bool {
+    /// Queues a message for peer `to`. Returns true if it may arrive, and false if it was
+    /// definitely not sent because the link is down or congested.
+    pub(crate) fn send(&self, to: NodeId, message: PeerMessage) -> bool {
         let Some(link) = self.links.get(&to) else {
             return false;
         };
-        link.is_up.load(Ordering::Acquire) && link.queue.try_send(parcel).is_ok()
+        link.is_up.load(Ordering::Acquire) && link.queue.try_send(message).is_ok()
     }
 }
 
-/// One link's task.
-struct Dialler {
+/// The task that maintains the connection to one peer.
+struct Dialer {
     context: PeerContext,
     peer: NodeId,
     address: String,
-    parcels: mpsc::Receiver<Parcel>,
+    messages: mpsc::Receiver<PeerMessage>,
     is_up: Arc<AtomicBool>,
 }
 
-impl Dialler {
+impl Dialer {
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
-        while !self.parcels.is_closed() {
+        while !self.messages.is_closed() {
             if let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, self.connect()).await {
                 let begin = Instant::now();
-                self.use_up(stream).await;
-                // Who refuses this node closes at once, and again at the next attempt.
+                self.serve_connection(stream).await;
+                // Keep backing off if the connection was short-lived: a peer that rejects this node
+                // closes every connection immediately.
                 if begin.elapsed() >= BACKOFF_MAX {
                     backoff = BACKOFF_MIN;
                 }
@@ -113,17 +115,17 @@ impl Dialler {
         Ok(stream)
     }
 
-    /// Sends over a connection until it breaks.
-    async fn use_up(&mut self, stream: TcpStream) {
+    /// Sends messages over `stream` until it breaks, then notifies the driver.
+    async fn serve_connection(&mut self, stream: TcpStream) {
         let (peer, address, console) = (self.peer, &self.address, self.context.console);
-        console.say(format_args!("link to n{peer} ({address}) is up"));
+        console.log(format_args!("link to n{peer} ({address}) is up"));
         self.is_up.store(true, Ordering::Release);
-        let end = self.pump(stream).await;
+        let result = self.pump(stream).await;
         self.is_up.store(false, Ordering::Release);
-        // What still waits is old by the time the link is up again.
-        while self.parcels.try_recv().is_ok() {}
-        if let Err(error) = end {
-            console.say(format_args!("link to n{peer} is down: {error}"));
+        // Discard the queued messages, which would be stale after reconnecting.
+        while self.messages.try_recv().is_ok() {}
+        if let Err(error) = result {
+            console.log(format_args!("link to n{peer} is down: {error}"));
         }
         let _ = self.context.events.send(PeerEvent::Lost { to: peer }).await;
     }
@@ -139,7 +141,7 @@ impl Dialler {
         let mut bytes = Vec::new();
         frame::encode(
             route,
-            &Parcel::Hello {
+            &PeerMessage::Hello {
                 cluster: membership.realm(),
                 client: membership.client.clone(),
                 founders: membership.founders.clone(),
@@ -148,24 +150,26 @@ impl Dialler {
         );
         stream.write_all(&bytes).await?;
         let (mut incoming, mut outgoing) = stream.split();
-        let mut nothing = [0; 1];
+        let mut probe = [0; 1];
         loop {
-            let parcel = tokio::select! {
-                // The peer never speaks on this connection; if it can be read, it was closed.
-                closed = incoming.read(&mut nothing) => {
+            let message = tokio::select! {
+                // The peer never writes to this connection, so readability means that it closed.
+                closed = incoming.read(&mut probe) => {
                     closed?;
-                    let why = "the peer closed the connection; its log says why if it refused";
-                    return Err(io::Error::other(why));
+                    let reason = "closed by the peer; see its log if it rejected this node";
+                    return Err(io::Error::other(reason));
                 }
-                parcel = self.parcels.recv() => parcel,
+                message = self.messages.recv() => message,
             };
-            let Some(parcel) = parcel else { return Ok(()) };
+            let Some(message) = message else {
+                return Ok(());
+            };
             bytes.clear();
-            frame::encode(route, &parcel, &mut bytes);
+            frame::encode(route, &message, &mut bytes);
             while bytes.len() < CHUNK_BYTES
-                && let Ok(parcel) = self.parcels.try_recv()
+                && let Ok(message) = self.messages.try_recv()
             {
-                frame::encode(route, &parcel, &mut bytes);
+                frame::encode(route, &message, &mut bytes);
             }
             outgoing.write_all(&bytes).await?;
         }

@@ -1,4 +1,4 @@
-//! Accepts connections of peers, and of nobody else.
+//! Accepts incoming connections and verifies that they come from known peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,46 +12,46 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use super::frame::{self, FrameError, Route};
-use super::{Parcel, PeerContext, PeerEvent};
+use super::{PeerContext, PeerEvent, PeerMessage};
 use crate::raft::NodeId;
 
-/// How long a stranger may take to say who it is.
+/// The time that a new connection has to send its `Hello`.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// After a failed accept, which is for want of file descriptors.
+/// The delay after a failed accept, which typically means that file descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The connection that each peer speaks on. A peer has one: when it dials anew, the old one is
-/// dead, even if this side has not noticed because a partition swallowed the goodbye.
+/// The current incoming connection of each peer. A new connection replaces the old one, which is
+/// dead even if a partition hid its close from this node.
 type InboundConnections = Arc<Mutex<BTreeMap<NodeId, AbortHandle>>>;
 
-/// Why a connection is dropped.
+/// The reason for closing an incoming connection.
 #[derive(Debug, Error)]
 enum ConnectionError {
     #[error("{0}")]
     Frame(#[from] FrameError),
-    #[error("it did not say who it is")]
-    Silent,
-    #[error("it speaks for cluster {0:?}")]
+    #[error("the peer did not send a hello message")]
+    NoHello,
+    #[error("the peer belongs to cluster {0:?}")]
     Cluster(String),
-    #[error("node {0} is not a member")]
-    Stranger(NodeId),
+    #[error("node {0} is not a known peer")]
+    UnknownNode(NodeId),
     #[error(
-        "it was founded by the voters {theirs:?}, and this node by {ours:?}: two clusters of one \
-         name; give all nodes the same --peer and --initial-voters, or the new ones --join, and \
-         those that were started wrongly an empty data directory"
+        "the peer's initial voters {theirs:?} differ from this node's {ours:?}, so these are two \
+         clusters with the same name; give all nodes the same --peer and --initial-voters, or \
+         start new nodes with --join, and empty the data directories of misconfigured nodes"
     )]
     Founders {
         theirs: BTreeSet<NodeId>,
         ours: BTreeSet<NodeId>,
     },
-    #[error("it wants node {0}")]
+    #[error("the peer is trying to reach node {0}")]
     Misdirected(NodeId),
-    #[error("it changed who it is")]
-    Changed,
+    #[error("the peer's identity changed during the connection")]
+    IdentityChanged,
 }
 
-/// Accepts for ever.
+/// Accepts peer connections until the task is dropped.
 pub(crate) async fn listen(listener: TcpListener, context: PeerContext) {
     let connections = InboundConnections::default();
     loop {
@@ -60,7 +60,7 @@ pub(crate) async fn listen(listener: TcpListener, context: PeerContext) {
                 let connection = Connection {
                     stream,
                     bytes: Vec::new(),
-                    taken: 0,
+                    consumed: 0,
                     context: context.clone(),
                 };
                 tokio::spawn(connection.receive(address, Arc::clone(&connections)));
@@ -68,7 +68,7 @@ pub(crate) async fn listen(listener: TcpListener, context: PeerContext) {
             Err(error) => {
                 context
                     .console
-                    .say(format_args!("cannot accept a peer: {error}"));
+                    .log(format_args!("cannot accept a peer connection: {error}"));
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -76,7 +76,7 @@ pub(crate) async fn listen(listener: TcpListener, context: PeerContext) {
 }
 
 fn replace(connections: &InboundConnections, peer: NodeId, this: AbortHandle) {
-    let mut connections = connections.lock().expect("no holder of this lock panics");
+    let mut connections = connections.lock().expect("the lock is not poisoned");
     if let Some(old) = connections.insert(peer, this) {
         old.abort();
     }
@@ -85,51 +85,51 @@ fn replace(connections: &InboundConnections, peer: NodeId, this: AbortHandle) {
 struct Connection {
     stream: TcpStream,
     bytes: Vec<u8>,
-    /// How much of `bytes` was taken already.
-    taken: usize,
+    /// The length of the prefix of `bytes` that has been decoded.
+    consumed: usize,
     context: PeerContext,
 }
 
 impl Connection {
     async fn receive(mut self, address: SocketAddr, connections: InboundConnections) {
         let console = self.context.console;
-        let greeting = timeout(HELLO_TIMEOUT, self.greet())
+        let hello = timeout(HELLO_TIMEOUT, self.handshake())
             .await
-            .unwrap_or(Err(ConnectionError::Silent));
-        let end = match greeting {
+            .unwrap_or(Err(ConnectionError::NoHello));
+        let result = match hello {
             Ok(peer) => {
-                let this = tokio::spawn(async move { self.pass_on(peer).await });
+                let this = tokio::spawn(async move { self.relay(peer).await });
                 replace(&connections, peer, this.abort_handle());
                 this.await.unwrap_or(Ok(()))
             }
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         };
-        if let Err(refusal) = end {
-            console.say(format_args!(
-                "refused a connection from {address}: {refusal}"
+        if let Err(error) = result {
+            console.log(format_args!(
+                "rejected a connection from {address}: {error}"
             ));
         }
     }
 
-    /// Learns who speaks; refuses strangers and other clusters.
-    async fn greet(&mut self) -> Result<NodeId, ConnectionError> {
-        let Some((route, parcel)) = self.next().await? else {
-            return Err(ConnectionError::Silent);
+    /// Reads the `Hello` and returns the peer's ID. Rejects unknown nodes and other clusters.
+    async fn handshake(&mut self) -> Result<NodeId, ConnectionError> {
+        let Some((route, message)) = self.next().await? else {
+            return Err(ConnectionError::NoHello);
         };
-        let Parcel::Hello {
+        let PeerMessage::Hello {
             cluster,
             client,
             founders: theirs,
-        } = parcel
+        } = message
         else {
-            return Err(ConnectionError::Silent);
+            return Err(ConnectionError::NoHello);
         };
         let membership = &self.context.membership;
         if cluster != membership.realm() {
             return Err(ConnectionError::Cluster(cluster));
         }
         if route.from == membership.id || !membership.addresses.contains_key(&route.from) {
-            return Err(ConnectionError::Stranger(route.from));
+            return Err(ConnectionError::UnknownNode(route.from));
         }
         if route.to != membership.id {
             return Err(ConnectionError::Misdirected(route.to));
@@ -143,8 +143,9 @@ impl Connection {
         Ok(route.from)
     }
 
-    /// Passes on what the peer says until it closes. What the node is too busy for is dropped.
-    async fn pass_on(&mut self, peer: NodeId) -> Result<(), ConnectionError> {
+    /// Passes the peer's messages to the driver until the connection closes. Messages are dropped
+    /// if the driver's queue is full.
+    async fn relay(&mut self, peer: NodeId) -> Result<(), ConnectionError> {
         let membership = &self.context.membership;
         let cluster = frame::cluster_hash(&membership.realm());
         let expected = Route {
@@ -152,30 +153,30 @@ impl Connection {
             from: peer,
             to: membership.id,
         };
-        while let Some((route, parcel)) = self.next().await? {
+        while let Some((route, message)) = self.next().await? {
             if route != expected {
-                return Err(ConnectionError::Changed);
+                return Err(ConnectionError::IdentityChanged);
             }
-            if parcel.speaker().is_some_and(|speaker| speaker != peer) {
-                return Err(ConnectionError::Changed);
+            if message.sender().is_some_and(|sender| sender != peer) {
+                return Err(ConnectionError::IdentityChanged);
             }
-            let _ = self
-                .context
-                .events
-                .try_send(PeerEvent::Arrived { from: peer, parcel });
+            let _ = self.context.events.try_send(PeerEvent::Arrived {
+                from: peer,
+                message,
+            });
         }
         Ok(())
     }
 
-    /// The next frame; none once the connection is closed or broken.
-    async fn next(&mut self) -> Result<Option<(Route, Parcel)>, ConnectionError> {
+    /// Reads the next frame. Returns `None` if the connection is closed or broken.
+    async fn next(&mut self) -> Result<Option<(Route, PeerMessage)>, ConnectionError> {
         loop {
-            if let Some((route, parcel, used)) = frame::decode(&self.bytes[self.taken..])? {
-                self.taken += used;
-                return Ok(Some((route, parcel)));
+            if let Some((route, message, used)) = frame::decode(&self.bytes[self.consumed..])? {
+                self.consumed += used;
+                return Ok(Some((route, message)));
             }
-            self.bytes.drain(..self.taken);
-            self.taken = 0;
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
             match self.stream.read_buf(&mut self.bytes).await {
                 Ok(0) | Err(_) => return Ok(None),
                 Ok(_) => {}

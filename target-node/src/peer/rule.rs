@@ -1,32 +1,32 @@
-//! Rules for single messages between nodes: to lose some, to hold some back, to double some.
+//! Message rules, which drop, hold or duplicate selected peer messages.
 //!
-//! A cut of the network hits everything; an election that stops at one step needs a cut that
-//! loses votes and nothing else. As long as there is no rule, none is looked for.
+//! A network partition affects all traffic. Rules are more precise: for example, they can stall an
+//! election by dropping only votes. The driver skips this module while no rule is installed.
 
 use thiserror::Error;
 
-use super::Parcel;
+use super::PeerMessage;
 use crate::protocol::{NetAction, NetRule, NetRuleState, NetSide};
 use crate::raft::{Body, NodeId};
 
-/// How many messages one rule holds; what comes after that is lost.
+/// The maximum number of messages that one rule holds. Further messages are dropped.
 const HELD_MAX: usize = 10_000;
 
-/// Why there is no such rule.
+/// An invalid request to add or remove a rule.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub(crate) enum RuleError {
-    #[error("no message is called {name:?}; there are: {known}")]
+    #[error("unknown message type {name:?}; expected one of: {known}")]
     NoType { name: String, known: String },
-    #[error("there is no rule {0}")]
+    #[error("no rule has ID {0}")]
     NoRule(u64),
 }
 
-/// A message on its way.
+/// A peer message with its sender and recipient.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct AddressedParcel {
+pub(crate) struct AddressedMessage {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    pub(crate) parcel: Parcel,
+    pub(crate) message: PeerMessage,
 }
 
 #[derive(Debug)]
@@ -34,10 +34,10 @@ struct ActiveRule {
     id: u64,
     rule: NetRule,
     matched: u64,
-    held: Vec<AddressedParcel>,
+    held: Vec<AddressedMessage>,
 }
 
-/// All rules of a node, in the order they were made.
+/// A node's message rules, in order of creation.
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     entries: Vec<ActiveRule>,
@@ -49,20 +49,20 @@ impl Rules {
         self.entries.is_empty()
     }
 
-    /// What becomes of a message: the first rule that fits decides.
+    /// Applies the first matching rule to a message, and returns the messages to deliver.
     pub(crate) fn pass(
         &mut self,
         side: NetSide,
-        addressed: AddressedParcel,
-    ) -> Vec<AddressedParcel> {
-        let fits = |entry: &&mut ActiveRule| entry.fits(side, &addressed);
-        let Some(entry) = self.entries.iter_mut().find(fits) else {
+        addressed: AddressedMessage,
+    ) -> Vec<AddressedMessage> {
+        let matches = |entry: &&mut ActiveRule| entry.matches(side, &addressed);
+        let Some(entry) = self.entries.iter_mut().find(matches) else {
             return vec![addressed];
         };
         entry.matched += 1;
         match entry.rule.action {
             NetAction::Drop => Vec::new(),
-            NetAction::Duplicate if addressed.parcel.may_come_twice() => {
+            NetAction::Duplicate if addressed.message.may_be_duplicated() => {
                 vec![addressed.clone(), addressed]
             }
             NetAction::Duplicate => vec![addressed],
@@ -75,9 +75,9 @@ impl Rules {
         }
     }
 
-    /// Makes a rule; it is the last to be asked.
+    /// Adds a rule after all existing ones.
     pub(crate) fn add(&mut self, rule: NetRule) -> Result<(), RuleError> {
-        let known = || Body::KINDS.iter().chain(Parcel::KINDS).copied();
+        let known = || Body::KINDS.iter().chain(PeerMessage::KINDS).copied();
         for name in &rule.types {
             if !known().any(|kind| kind == name) {
                 let (name, known) = (name.clone(), known().collect::<Vec<_>>().join(", "));
@@ -94,11 +94,12 @@ impl Rules {
         Ok(())
     }
 
-    /// Removes a rule, or all of them; returns what they held, by the side where they held it.
+    /// Removes rule `id`, or all rules if it is `None`. Returns the messages that they were
+    /// holding, each with the side on which it was held.
     pub(crate) fn remove(
         &mut self,
         id: Option<u64>,
-    ) -> Result<Vec<(NetSide, AddressedParcel)>, RuleError> {
+    ) -> Result<Vec<(NetSide, AddressedMessage)>, RuleError> {
         let is_named = |entry: &ActiveRule| id.is_none_or(|id| entry.id == id);
         if let Some(id) = id.filter(|_| !self.entries.iter().any(is_named)) {
             return Err(RuleError::NoRule(id));
@@ -126,7 +127,7 @@ impl Rules {
 }
 
 impl ActiveRule {
-    fn fits(&self, side: NetSide, addressed: &AddressedParcel) -> bool {
+    fn matches(&self, side: NetSide, addressed: &AddressedMessage) -> bool {
         let NetRule {
             on,
             from,
@@ -137,11 +138,10 @@ impl ActiveRule {
             limit,
             ..
         } = &self.rule;
-        let (kind, term) = addressed.parcel.label();
+        let (kind, term) = addressed.message.label();
         let is_term_in_bounds = match term {
             Some(term) => {
-                term_min.is_none_or(|least| term >= least)
-                    && term_max.is_none_or(|most| term <= most)
+                term_min.is_none_or(|min| term >= min) && term_max.is_none_or(|max| term <= max)
             }
             None => term_min.is_none() && term_max.is_none(),
         };
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
     use crate::raft::{LogId, Message};
 
-    fn vote(to: NodeId, term: u64) -> AddressedParcel {
+    fn vote(to: NodeId, term: u64) -> AddressedMessage {
         let last = LogId::ZERO;
         let message = Message {
             from: 1,
@@ -171,10 +171,10 @@ mod tests {
                 committed: LogId::ZERO,
             },
         };
-        AddressedParcel {
+        AddressedMessage {
             from: 1,
             to,
-            parcel: Parcel::Raft(message),
+            message: PeerMessage::Raft(message),
         }
     }
 
@@ -187,26 +187,27 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_takes_what_it_names_and_counts_it() {
+    fn rule_matches_its_filters_and_counts_matches() {
         let mut rules = Rules::default();
-        let wanted = NetRule {
+        let limited = NetRule {
             to: vec![2],
             term_min: Some(3),
             limit: Some(2),
             ..rule(NetAction::Drop)
         };
-        rules.add(wanted).unwrap();
+        rules.add(limited).unwrap();
         assert_eq!(rules.pass(NetSide::Send, vote(3, 5)).len(), 1);
         assert_eq!(rules.pass(NetSide::Send, vote(2, 2)).len(), 1);
         assert_eq!(rules.pass(NetSide::Receive, vote(2, 5)).len(), 1);
         assert_eq!(rules.pass(NetSide::Send, vote(2, 3)).len(), 0);
         assert_eq!(rules.pass(NetSide::Send, vote(2, 4)).len(), 0);
-        assert_eq!(rules.pass(NetSide::Send, vote(2, 4)).len(), 1, "the limit");
+        let after_limit = rules.pass(NetSide::Send, vote(2, 4));
+        assert_eq!(after_limit.len(), 1);
         assert_eq!(rules.list()[0].matched, 2);
     }
 
     #[test]
-    fn what_is_held_goes_on_when_its_rule_is_removed() {
+    fn removing_a_rule_releases_held_messages() {
         let mut rules = Rules::default();
         rules.add(rule(NetAction::Hold)).unwrap();
         rules.add(rule(NetAction::Duplicate)).unwrap();
@@ -221,15 +222,15 @@ mod tests {
     }
 
     #[test]
-    fn a_type_that_no_message_has_is_refused_with_those_that_there_are() {
-        let wrong = NetRule {
+    fn unknown_type_error_lists_known_types() {
+        let invalid = NetRule {
             types: vec!["gossip".to_owned()],
             ..NetRule::default()
         };
-        let refused = Rules::default().add(wrong).unwrap_err().to_string();
-        assert!(
-            refused.contains("gossip") && refused.contains("append_response"),
-            "{refused}"
-        );
+        let Err(RuleError::NoType { name, known }) = Rules::default().add(invalid) else {
+            panic!("expected an unknown-type error")
+        };
+        assert_eq!(name, "gossip");
+        assert!(known.split(", ").any(|kind| kind == "append_response"));
     }
 }

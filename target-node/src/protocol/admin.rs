@@ -1,6 +1,6 @@
-//! What an administrator, or a harness, tells a node, on a port of its own.
+//! The admin API, which the node serves on a separate address.
 //!
-//! | method, path | body | answer |
+//! | method, path | request | response |
 //! |---|---|---|
 //! | `GET /v1/health` | – | [`Health`] |
 //! | `GET /v1/status`, `/v1/hash`, `/v1/log` | – | as on the client port |
@@ -18,10 +18,10 @@
 //! | `GET`, `POST`, `DELETE /v1/admin/failpoints` | [`FailpointRequest`] | [`Failpoints`] |
 //! | `DELETE /v1/admin/failpoints/{site}` | – | [`Failpoints`] |
 //! | `POST /v1/admin/trace` | [`TraceRequest`] | [`Status`] |
-//! | `GET /v1/admin/trace?since=N` | – | NDJSON: a [`Record`](crate::trace::Record) a line |
+//! | `GET /v1/admin/trace?since=N` | – | NDJSON, one [`Record`](crate::trace::Record) per line |
 //!
-//! What a node cannot do in its mode of replication is refused with `UNSUPPORTED`. The status
-//! in an answer is that right after the order; what it leads to on other nodes comes later.
+//! A command that the replication mode does not support fails with `UNSUPPORTED`. A returned status
+//! shows this node immediately after the command; effects on other nodes come later.
 //!
 //! [`Status`]: super::Status
 
@@ -31,220 +31,223 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeId;
 
-/// The node answers, and its driver too.
+/// The response to a health check. It shows that both the HTTP server and the driver are running.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// True where a leader is known.
+    /// Whether the node knows a leader.
     pub has_leader: bool,
-    /// The highest index applied.
+    /// The highest applied index.
     pub applied: u64,
 }
 
-/// Hand the leadership over.
+/// A request to transfer leadership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TransferRequest {
-    /// To this node.
+    /// The node that should become the leader.
     pub to: NodeId,
 }
 
-/// Change one member.
+/// A request to add, promote or remove one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MemberRequest {
-    /// The member; `--peer` has told all nodes where to reach it.
+    /// The member's ID. Every node must have a `--peer` for it.
     pub id: NodeId,
 }
 
-/// Change the whole configuration.
+/// A request to replace the entire cluster configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeRequest {
-    /// Who votes then.
+    /// The voters of the new configuration.
     pub voters: Vec<NodeId>,
-    /// Who only learns then.
+    /// The learners of the new configuration.
     #[serde(default)]
     pub learners: Vec<NodeId>,
 }
 
-/// Begin an election.
+/// A request to start an election.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CampaignRequest {
-    /// Whether to ask first if it could be won; left out: as the node was told with `--pre-vote`.
+    /// Whether to run a pre-vote first. Defaults to the node's `--pre-vote` setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre: Option<bool>,
 }
 
-/// Make a node the primary, in the modes that have one.
+/// A request to promote a node to primary, in a primary-backup mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PromoteRequest {
-    /// The new epoch: above every one so far. Left out: the next that can be the node's own.
+    /// The new epoch, which must exceed all earlier ones. Defaults to the next epoch assigned to
+    /// this node.
     #[serde(default)]
     pub epoch: Option<u64>,
 }
 
-/// A node is the primary from now on; it says so to the others once its disk has it.
+/// The response to a promotion. The new primary notifies the other nodes once the epoch is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PromoteResponse {
-    /// Its epoch.
+    /// The new epoch.
     pub epoch: u64,
 }
 
-/// Drop the entries that the newest snapshot stands for.
+/// A request to discard the log entries that the latest snapshot covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CompactRequest {
-    /// How many of them to keep.
+    /// The number of covered entries to keep.
     #[serde(default)]
     pub keep: u64,
 }
 
-/// How fast the node's clock runs: its ticks, and the time that its leases are measured in.
+/// The rate of the node's clock, which drives its ticks and leases.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClockRate {
-    /// 1 is right, 2 twice as fast; from 0.01 to 100.
+    /// The speed relative to real time, from 0.01 to 100. A rate of 2 is twice as fast.
     pub rate: f64,
 }
 
-/// Begin a trace, or end it.
+/// A request to start or stop tracing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TraceRequest {
-    /// Whether there is to be one. Its last 10,000 lines are kept in memory.
+    /// Whether tracing is on. The last 10,000 lines are kept in memory.
     pub on: bool,
-    /// A file to put every line at the end of.
+    /// A file to which every trace line is appended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<PathBuf>,
 }
 
-/// What to do with some messages between nodes.
+/// A rule that drops, holds or duplicates the peer messages that match all of its filters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NetRule {
-    /// What to do with them.
+    /// The action for matching messages.
     pub action: NetAction,
-    /// Where this node meets them.
+    /// Whether the rule applies to outgoing or incoming messages.
     #[serde(default)]
     pub on: NetSide,
-    /// From whom; empty: anybody.
+    /// The senders to match. Empty matches all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<NodeId>,
-    /// To whom; empty: anybody.
+    /// The recipients to match. Empty matches all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<NodeId>,
-    /// Of which types; empty: all.
+    /// The message types to match. Empty matches all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub types: Vec<String>,
-    /// Only of this term or a later one.
+    /// The lowest term to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term_min: Option<u64>,
-    /// Only of this term or an earlier one.
+    /// The highest term to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term_max: Option<u64>,
-    /// For how many messages; left out: for all.
+    /// The maximum number of messages to match. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
 }
 
-/// What to do with a message.
+/// The action of a [`NetRule`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NetAction {
-    /// It is lost.
+    /// Drop the message.
     #[default]
     Drop,
-    /// It waits until the rule is removed, and then goes on.
+    /// Hold the message, and deliver it when the rule is removed.
     Hold,
-    /// It comes twice; but for writes that are forwarded, and their answers.
+    /// Deliver the message twice. Forwarded writes and their responses are never duplicated.
     Duplicate,
 }
 
-/// Where a node meets a message.
+/// The direction of the messages that a [`NetRule`] applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NetSide {
-    /// When it sends it.
+    /// Messages that this node sends.
     #[default]
     Send,
-    /// When it comes.
+    /// Messages that this node receives.
     Receive,
 }
 
-/// A rule, and what it has done.
+/// An installed message rule and its counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetRuleState {
-    /// Its name.
+    /// The ID with which the rule can be removed.
     pub id: u64,
-    /// The rule.
+    /// The rule as it was requested.
     pub rule: NetRule,
-    /// How many messages it was applied to.
+    /// The number of messages that have matched.
     pub matched: u64,
-    /// How many of them it holds.
+    /// The number of messages that the rule is holding.
     pub held: u64,
 }
 
-/// Do something the next time that the node comes by a place in its code.
+/// A request to set a failpoint, which runs an action when the node reaches a named site in its
+/// code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FailpointRequest {
-    /// The place: one of [`Failpoints::sites`].
+    /// The name of the site, one of [`Failpoints::sites`].
     pub site: String,
-    /// What to do there.
+    /// The action to run at the site.
     pub action: FailpointAction,
-    /// How often to come by before.
+    /// The number of hits to ignore before the action first runs.
     #[serde(default)]
     pub skip: u64,
-    /// How often to do it; left out: always.
+    /// The maximum number of times to run the action. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
 }
 
-/// What to do at a place in the code: `"crash"`, `{"sleep": {"ms": 100}}`, `{"error": "EIO"}`.
+/// The action of a failpoint: `"crash"`, `{"sleep": {"ms": 100}}` or `{"error": "EIO"}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FailpointAction {
-    /// The process kills itself with SIGKILL.
+    /// Kill the process with SIGKILL.
     Crash,
-    /// The thread stands still. That of the driver serves clients and administrators too.
+    /// Block the current thread. Blocking the driver's thread also blocks the client and admin
+    /// APIs.
     Sleep {
-        /// For so many milliseconds.
+        /// The duration in milliseconds.
         ms: u64,
     },
-    /// The system call fails; only at places that stand for one.
+    /// Fail the system call. Valid only at sites that represent a system call.
     Error(SystemError),
 }
 
-/// An error of the operating system.
+/// An operating system error that a failpoint can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SystemError {
-    /// An error of the device.
+    /// An I/O error.
     #[serde(rename = "EIO")]
     Io,
-    /// The disk is full.
+    /// No space is left on the device.
     #[serde(rename = "ENOSPC")]
     NoSpace,
 }
 
-/// A place in the code where something was to be done.
+/// An active failpoint and its counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailpointState {
-    /// What was asked for.
+    /// The request that set the failpoint.
     #[serde(flatten)]
     pub request: FailpointRequest,
-    /// How often the node came by since.
+    /// The number of times that the node has reached the site since the failpoint was set.
     pub hits: u64,
-    /// How often it did it.
+    /// The number of times that the action has run.
     pub fired: u64,
 }
 
-/// All places.
+/// The active failpoints and the available sites.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failpoints {
-    /// Those where something is to be done.
+    /// The failpoints that are currently set.
     pub set: Vec<FailpointState>,
-    /// The names of all.
+    /// The names of all sites.
     pub sites: Vec<String>,
 }

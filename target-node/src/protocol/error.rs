@@ -1,104 +1,105 @@
-//! What went wrong, and what that proves.
+//! The API's error responses.
 
 use serde::{Deserialize, Serialize};
 
 use super::NodeId;
 
-/// The body of every answer that is not 200.
+/// The body of every response other than 200.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
-    /// What went wrong.
+    /// The error's details.
     pub error: ErrorInfo,
 }
 
-/// What went wrong, and what that proves.
+/// An API error, including whether the request may still have taken effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorInfo {
-    /// Which error.
+    /// The machine-readable error code.
     pub code: ErrorCode,
-    /// True only where the request was not applied and never will be.
+    /// If true, the request was not applied and never will be. If false, its outcome is unknown.
     pub definite: bool,
-    /// How far the request had come.
+    /// The stage that the request had reached.
     pub stage: Stage,
-    /// One sentence for a person.
+    /// A human-readable description.
     pub message: String,
-    /// Where to ask instead, if known.
+    /// The current leader, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<LeaderHint>,
     /// The node's current term.
     pub term: u64,
 }
 
-/// Where to ask instead.
+/// The leader to which a client can send its request instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderHint {
-    /// The leader.
+    /// The leader's ID.
     pub id: NodeId,
-    /// Where clients reach it: `http://HOST:PORT`, where this node has been told.
+    /// The leader's client URL, `http://HOST:PORT`, if this node knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
 }
 
-/// How far a request had come when it failed.
+/// The stage that a request had reached when it failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// It never entered a log.
+    /// The request was never appended to a log.
     PreAppend,
-    /// It entered a log; what became of it is another question.
+    /// The request was appended to a log. This does not imply that it was committed.
     PostAppend,
-    /// It was applied, and came to nothing.
+    /// The request was committed, and the state machine rejected it.
     Applied,
-    /// It left this node, and no answer came.
+    /// The request was submitted, and no result came back.
     Unknown,
 }
 
-/// Which error: the closed list of what a node may answer.
+/// The complete list of error codes. A definite error guarantees that the request was not applied
+/// and never will be; after an indefinite error, the outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ErrorCode {
-    /// The request makes no sense: not JSON, an unknown field, a wrong type. Definite.
+    /// The request is invalid, such as malformed JSON, an unknown field or a wrong type. Definite.
     Invalid,
-    /// This node is no member of its cluster, or not any more. Definite.
+    /// This node has not joined the cluster, or was removed from it. Definite.
     NotMember,
-    /// The node is a learner, which has no vote: it cannot lead. Definite.
+    /// The node is a non-voting learner and cannot become the leader. Definite.
     Learner,
-    /// The leadership was being handed over, and did not come back in time to this node. Definite.
+    /// A leadership transfer prevented this node from handling the request in time. Definite.
     TransferInProgress,
-    /// The request is larger than this node takes, or a list would be with it. Definite.
+    /// The request, or the list that it would produce, exceeds a size limit. Definite.
     TooLarge,
-    /// This node does not lead, and does not forward; with `--client-routing redirect` the answer
-    /// is a 307 with the leader's address. Definite.
+    /// This node is not the leader and does not forward requests. With `--client-routing redirect`,
+    /// the response is a 307 redirect to the leader. Definite.
     NotLeader,
-    /// This node knows no leader. Definite.
+    /// This node does not know a leader. Definite.
     NoLeader,
-    /// Too many requests are waiting. Definite.
+    /// Too many requests are pending. Definite.
     Overloaded,
-    /// The node still reads back what is on its disk. Definite.
+    /// The node is still recovering from its data directory. Definite.
     Starting,
-    /// Fewer replicas answered than a quorum has, and nothing was stored. Definite.
+    /// Too few replicas responded to form a quorum, and nothing was stored. Definite.
     NoQuorum,
-    /// The mode of replication has no such operation. Definite.
+    /// The replication mode does not support this operation. Definite.
     Unsupported,
-    /// The change of the members before this one is not over. Definite.
+    /// The previous membership change has not finished. Definite.
     ConfchangePending,
-    /// The members cannot be changed yet: the leader is new, or a learner has not caught up.
+    /// The membership cannot change yet, because the leader is new or a learner has not caught up.
     /// Definite.
     ConfchangeNotReady,
-    /// Another entry was committed at the request's index: it can never be applied. Definite.
+    /// A different entry was committed at the request's log index. Definite.
     Superseded,
-    /// There is no such session, or no more. Definite for the first attempt only.
+    /// The session is unknown, closed or expired. Definite only for a first attempt.
     SessionUnknown,
-    /// The client said that it has the answer to this number. Definite for the first attempt only.
+    /// The client already acknowledged this sequence number. Definite only for a first attempt.
     SeqTooOld,
-    /// No result in time. Indefinite for writes.
+    /// The request timed out. Indefinite for writes.
     Timeout,
-    /// The node lost its leadership with the request in its log. Indefinite.
+    /// The node lost leadership after appending the request. Indefinite.
     LeadershipLost,
-    /// The node is stopping with the request in flight. Indefinite.
+    /// The node is shutting down with the request in flight. Indefinite.
     ShuttingDown,
-    /// The request was forwarded and no answer came. Indefinite.
+    /// The request was forwarded to the leader, and no usable response arrived. Indefinite.
     ForwardFailed,
-    /// A failure of the node itself. Indefinite.
+    /// An internal error in the node. Indefinite.
     Internal,
 }

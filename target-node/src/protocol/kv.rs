@@ -1,232 +1,231 @@
-//! Reads and writes of one key.
+//! Requests and responses for key-value operations.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Meta, SessionTurn, is_false};
 
-/// How a read is made.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
-    /// The leader confirms its leadership after the request came in (ReadIndex), and the node
-    /// that was asked answers from its own state once it has applied that far.
+    /// The leader confirms its leadership after the request arrives (ReadIndex). The receiving node
+    /// responds from its own state once it has applied the read index.
     #[default]
     Linearizable,
-    /// The leader answers from its lease, if it has one, and confirms its leadership if not.
-    /// Linearizable as long as clocks keep the stated bound.
+    /// The leader relies on its lease, or falls back to ReadIndex if it has none. Linearizable if
+    /// clock drift stays within the lease's bound.
     Lease,
-    /// The read waits for an entry of its own in the log.
+    /// The read waits for its own log entry to commit.
     Log,
-    /// Whatever this node has applied: may be old, and is not linearizable.
+    /// The node responds from its applied state, which may be stale. Not linearizable.
     Local,
 }
 
-/// Read one key.
+/// A request to read one key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GetRequest {
-    /// The key.
+    /// The key to read.
     pub key: String,
-    /// How fresh the answer must be; left out: as the node was told with `--read-mode`.
+    /// The consistency level. Defaults to the node's `--read-mode`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Consistency>,
 }
 
-/// What a key holds.
+/// The value and metadata of a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GetResponse {
-    /// Whether the key holds something.
+    /// Whether the key exists.
     pub found: bool,
-    /// The value, where the key holds one.
+    /// The value, if the key exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// Log index at which the key came to be; 0 where it is absent.
+    /// The log index at which the key was created, or 0 if it is absent.
     pub create_index: u64,
-    /// Log index of the last change of the key; 0 where it is absent.
+    /// The log index of the key's last change, or 0 if it is absent.
     pub mod_index: u64,
-    /// How often the key was changed since it came to be; 0 where it is absent.
+    /// The number of changes since the key was created, or 0 if it is absent.
     pub version: u64,
-    /// Who answered, and from where in the log.
+    /// The responding node and the log position of the read.
     pub meta: Meta,
 }
 
-/// Read all that one key has held since it came to be.
+/// A request to read every value that a key has had since it was created.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangesRequest {
-    /// The key.
+    /// The key to read.
     pub key: String,
-    /// How fresh the answer must be; left out: as the node was told with `--read-mode`.
+    /// The consistency level. Defaults to the node's `--read-mode`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Consistency>,
 }
 
-/// All that a key has held since it came to be.
+/// The value history of a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChangesResponse {
-    /// Each value, in order, the present one last: empty where the key is absent. Left out where a
-    /// node does not know all: it keeps a thousand, and only whole numbers.
+    /// The values in order, ending with the current one; empty if the key is absent. `None` if the
+    /// history is incomplete: the node keeps at most 1,000 previous values, and only integers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub values: Option<Vec<Value>>,
-    /// Who answered, and from where in the log.
+    /// The responding node and the log position of the read.
     pub meta: Meta,
 }
 
-/// Set a key whatever it holds.
+/// A request to set a key unconditionally.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PutRequest {
-    /// The key.
+    /// The key to set.
     pub key: String,
-    /// Its new value: any JSON but `null`.
+    /// The new value, which may be any JSON value except `null`.
     pub value: Value,
-    /// Whether the answer should tell what it held before.
+    /// Whether to return the previous value.
     #[serde(default, skip_serializing_if = "is_false")]
     pub prev: bool,
-    /// Its place in a session, where it has one.
+    /// The session and sequence number that make retries safe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionTurn>,
 }
 
-/// A key was set.
+/// The response to a [`PutRequest`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PutResponse {
-    /// How often the key was changed since it came to be, this time included.
+    /// The number of changes since the key was created, including this one.
     pub version: u64,
-    /// What it held before, where that was asked for and it held something.
+    /// The previous value, if it was requested and the key existed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prev: Option<Value>,
-    /// Who answered, and where in the log the write stands.
+    /// The responding node and the log position of the write.
     pub meta: Meta,
 }
 
-/// Remove a key.
+/// A request to delete a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteRequest {
-    /// The key.
+    /// The key to delete.
     pub key: String,
-    /// Whether the answer should tell what it held before.
+    /// Whether to return the previous value.
     #[serde(default, skip_serializing_if = "is_false")]
     pub prev: bool,
-    /// Its place in a session, where it has one.
+    /// The session and sequence number that make retries safe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionTurn>,
 }
 
-/// A key is absent now.
+/// The response to a [`DeleteRequest`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DeleteResponse {
-    /// True where it was there.
+    /// Whether the key existed.
     pub deleted: bool,
-    /// What it held before, where that was asked for and it held something.
+    /// The previous value, if it was requested and the key existed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prev: Option<Value>,
-    /// Who answered, and where in the log the write stands.
+    /// The responding node and the log position of the write.
     pub meta: Meta,
 }
 
-/// Set a key if it holds what is expected.
+/// A compare-and-set request: sets a key if it has the expected value or version.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CasRequest {
-    /// The key.
+    /// The key to set.
     pub key: String,
-    /// What it must hold; `null` or left out: it must be absent.
+    /// The expected value. If neither this nor `expect_version` is given, the key must be absent.
     #[serde(default)]
     pub expect: Option<Value>,
-    /// Instead of that: how often it must have been changed since it came to be; 0: it must be
-    /// absent.
+    /// The expected version, as an alternative to `expect`. Version 0 means that the key is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect_version: Option<u64>,
-    /// Its new value: any JSON but `null`.
+    /// The new value, which may be any JSON value except `null`.
     pub value: Value,
-    /// Its place in a session, where it has one.
+    /// The session and sequence number that make retries safe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionTurn>,
 }
 
-/// The outcome of a compare-and-set; finding another value is an outcome too.
+/// The response to a [`CasRequest`]. A failed comparison is a normal response, not an error.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CasResponse {
-    /// True where the key held what was expected and was set.
+    /// Whether the comparison succeeded and the key was set.
     pub succeeded: bool,
-    /// What the key held before.
+    /// The key's value before the operation, if it existed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<Value>,
-    /// Who answered, and where in the log the decision stands.
+    /// The responding node and the log position of the operation.
     pub meta: Meta,
 }
 
-/// Put an element at the end of the list in a key, which begins empty.
+/// A request to append an element to a list. An absent key counts as an empty list.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AppendRequest {
-    /// The key.
+    /// The key of the list.
     pub key: String,
-    /// The element: any JSON but `null`.
+    /// The element, which may be any JSON value except `null`.
     pub element: Value,
-    /// Whether the answer should have the whole list.
+    /// Whether to return the entire list.
     #[serde(default, skip_serializing_if = "is_false")]
     pub list: bool,
-    /// Its place in a session, where it has one.
+    /// The session and sequence number that make retries safe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionTurn>,
 }
 
-/// An element was put at the end of a list.
+/// The response to an [`AppendRequest`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AppendResponse {
-    /// How long the list is with it.
+    /// The length of the list after the append.
     pub length: u64,
-    /// The whole list with it, where that was asked for.
+    /// The list after the append, if it was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub list: Option<Value>,
-    /// Who answered, and where in the log the append stands.
+    /// The responding node and the log position of the write.
     pub meta: Meta,
 }
 
-/// Add to the number in a key, which begins at 0.
+/// A request to add to an integer. An absent key counts as 0.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AddRequest {
-    /// The key.
+    /// The key of the integer.
     pub key: String,
-    /// How much; less than 0 to take away.
+    /// The amount to add, which may be negative.
     pub delta: i64,
-    /// Its place in a session, where it has one.
+    /// The session and sequence number that make retries safe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionTurn>,
 }
 
-/// A number was added.
+/// The response to an [`AddRequest`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AddResponse {
-    /// The number in the key now.
+    /// The key's value after the addition.
     pub value: i64,
-    /// Who answered, and where in the log the addition stands.
+    /// The responding node and the log position of the write.
     pub meta: Meta,
 }
 
-/// Read all keys that begin alike, at one moment.
+/// A request to read all keys with a given prefix atomically.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DumpRequest {
-    /// How they begin; empty: all.
+    /// The key prefix. An empty prefix matches all keys.
     #[serde(default)]
     pub prefix: String,
-    /// How fresh the answer must be; left out: as the node was told with `--read-mode`.
+    /// The consistency level. Defaults to the node's `--read-mode`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Consistency>,
 }
 
-/// The keys, and the moment.
+/// The response to a [`DumpRequest`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DumpResponse {
-    /// The keys, in order.
+    /// The matching keys, in key order.
     pub keys: Vec<DumpedKey>,
-    /// Who answered, and from where in the log.
+    /// The responding node and the log position of the read.
     pub meta: Meta,
 }
 
@@ -235,12 +234,12 @@ pub struct DumpResponse {
 pub struct DumpedKey {
     /// The key.
     pub key: String,
-    /// What it holds.
+    /// The key's value.
     pub value: Value,
-    /// Log index at which it came to be.
+    /// The log index at which the key was created.
     pub create_index: u64,
-    /// Log index of its last change.
+    /// The log index of the key's last change.
     pub mod_index: u64,
-    /// How often it was changed since it came to be.
+    /// The number of changes since the key was created.
     pub version: u64,
 }

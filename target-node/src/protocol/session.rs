@@ -1,51 +1,50 @@
-//! Sessions: a client that numbers its requests may repeat one, and it is applied once.
+//! Requests and responses for client sessions, which make retried writes apply at most once.
 
 use serde::{Deserialize, Serialize};
 
 use super::Meta;
 
-/// Open a session.
+/// A request to open a session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OpenSessionRequest {
-    /// For how long the client may be silent before the session ends, in milliseconds; left out:
-    /// a minute.
+    /// The idle time after which the session expires, in milliseconds. Defaults to one minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
 }
 
-/// Say that a session is still needed, or that it is not.
+/// A request to keep a session alive or to close it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SessionRequest {
-    /// Its name.
+    /// The session ID.
     pub session: u64,
 }
 
-/// A session was opened, kept or closed.
+/// The response to opening, keeping alive or closing a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionResponse {
-    /// Its name: the log index of the entry that opened it.
+    /// The session ID, which is the index of the log entry that opened the session.
     pub session: u64,
-    /// Who answered, and where in the log that stands.
+    /// The responding node and the log position of the operation.
     pub meta: Meta,
 }
 
-/// A write's place in a session. A write that is sent again with the same number is applied once,
-/// and each time answered with what it came to.
+/// The session and sequence number of a write. A write that is retried with the same sequence
+/// number is applied once, and every attempt gets the same result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SessionTurn {
-    /// The session's name.
+    /// The session ID.
     pub id: u64,
-    /// The write's number: another for each write.
+    /// The sequence number, which must be unique for each write in the session.
     pub seq: u64,
-    /// The client has the answers to all below this number and will not ask for them again; it is
-    /// not above `seq`.
+    /// The client has received the responses to all sequence numbers below this one and will not
+    /// retry them. Must not exceed `seq`.
     #[serde(default)]
     pub acked_below: u64,
-    /// True where this write was sent before. Then `SESSION_UNKNOWN` and `SEQ_TOO_OLD` prove
-    /// nothing: it may have been applied while the session was known.
+    /// Whether this write was sent before. If so, `SESSION_UNKNOWN` and `SEQ_TOO_OLD` are
+    /// indefinite, because an earlier attempt may have been applied.
     #[serde(default)]
     pub retry: bool,
 }

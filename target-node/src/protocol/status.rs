@@ -1,4 +1,4 @@
-//! What a node tells about itself.
+//! The responses of the status, hash and log endpoints.
 
 use std::fmt;
 
@@ -7,40 +7,41 @@ use serde_json::Value;
 
 use super::NodeId;
 
-/// What a node plays.
+/// The role of a node in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Takes entries from a leader.
+    /// Receives entries from a leader.
     Follower,
-    /// Asks whether it could win an election.
+    /// Runs a pre-vote to find out whether it could win an election.
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes in an election.
     Candidate,
-    /// Takes requests and replicates them: the leader of Raft, or the primary of another mode.
+    /// Accepts and replicates writes, as a Raft leader or as a primary.
     Leader,
-    /// One among equals, where nobody leads.
+    /// Serves as one of the equal replicas in leaderless mode.
     Replica,
 }
 
-/// The switches of a node, as its flags spell them.
+/// The node's main settings, spelled as on the command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Modes {
-    /// Whether it asks first if it would win an election.
+    /// Whether the node runs a pre-vote before an election.
     pub pre_vote: bool,
-    /// Whether a leader steps down without a majority, and voters stay with a leader they hear.
+    /// Whether a leader steps down without a majority, and voters deny votes while they are in
+    /// contact with a leader.
     pub check_quorum: bool,
-    /// How its election time-outs are drawn: `etcd`, `sofa` or `none`.
+    /// How election timeouts are randomized: `etcd`, `sofa` or `none`.
     pub election_jitter: String,
-    /// What it does with a write when another node leads: `forward`, `redirect` or `reject`.
+    /// How a follower handles writes: `forward`, `redirect` or `reject`.
     pub client_routing: String,
-    /// How it makes reads that do not say how: `linearizable`, `lease`, `log` or `local`.
+    /// The default read mode: `linearizable`, `lease`, `log`, `in-turn` or `local`.
     #[serde(default)]
     pub read_mode: String,
-    /// How the nodes keep copies: `raft`, `sync`, `semisync`, `async` or `quorum`.
+    /// The replication mode: `raft`, `sync`, `semisync`, `async` or `quorum`.
     #[serde(default)]
     pub replication: String,
-    /// What that mode was told, in words; empty where there is nothing to tell.
+    /// A human-readable summary of the replication mode's parameters. Empty if it has none.
     #[serde(default)]
     pub replication_flags: String,
 }
@@ -48,118 +49,118 @@ pub struct Modes {
 /// A node's view of itself and its cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Status {
-    /// This node.
+    /// The node's ID.
     pub id: NodeId,
-    /// The cluster it belongs to.
+    /// The cluster name.
     pub cluster: String,
-    /// A number that is new with every start of the process.
+    /// A number that identifies this process incarnation and changes on every restart.
     pub boot: u64,
-    /// Its process id, by which a harness knows a restarted node from its predecessor.
+    /// The process ID, with which a harness can detect a restart.
     pub pid: u32,
-    /// What it plays.
+    /// The node's current role.
     pub role: Role,
-    /// Its current term.
+    /// The node's current term.
     pub term: u64,
-    /// For whom it voted in this term.
+    /// The candidate that the node voted for in this term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vote: Option<NodeId>,
-    /// The leader as it knows it.
+    /// The current leader, if the node knows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<NodeId>,
-    /// Highest index known to be committed.
+    /// The highest index known to be committed.
     pub commit: u64,
-    /// Highest index applied to the state machine.
+    /// The highest index applied to the state machine.
     pub applied: u64,
-    /// Hashes of its state machine, after the entry at `applied`.
+    /// The hashes of the state machine at index `applied`.
     #[serde(default)]
     pub hash: StateHash,
-    /// Highest index in its log.
+    /// The highest index in the log.
     pub last: u64,
-    /// Lowest index that is still in its log; one above `last` where the log is empty.
+    /// The lowest index in the log, or `last + 1` if the log is empty.
     #[serde(default)]
     pub first: u64,
-    /// Last index in its newest snapshot, 0 where there is none.
+    /// The last index that the latest snapshot covers, or 0 if there is no snapshot.
     #[serde(default)]
     pub snapshot: u64,
-    /// How many snapshots of leaders it has taken in the place of its log since it started.
+    /// The number of snapshots installed from leaders since startup.
     #[serde(default)]
     pub installed: u64,
-    /// The voters of the configuration in effect.
+    /// The voters of the active configuration.
     pub voters: Vec<NodeId>,
-    /// Who voted before, while the change from one configuration to another is under way, and
-    /// both have to agree.
+    /// The voters of the old configuration during joint consensus, when both majorities must agree.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outgoing: Vec<NodeId>,
-    /// Who gets the log and has no vote.
+    /// The members that receive the log but do not vote.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub learners: Vec<NodeId>,
-    /// What a leader knows of the others' logs.
+    /// The replication progress of each follower. Only a leader reports it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub progress: Vec<FollowerProgress>,
-    /// Where the configuration in effect stands in the log: committed where `commit` has come to
-    /// it; 0 for the first one.
+    /// The log index of the active configuration, or 0 for the initial one. The configuration is
+    /// committed once `commit` reaches this index.
     #[serde(default)]
     pub members_index: u64,
-    /// For how long yet its lease as a leader runs, in milliseconds; absent where it holds none.
+    /// The time left on the leader's lease in milliseconds, if the node holds one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
-    /// Whether it is a semi-synchronous primary that has given up waiting for its backups.
+    /// Whether the node is a semi-synchronous primary that has stopped waiting for its backups.
     #[serde(default)]
     pub is_alone: bool,
-    /// For how long a backup has heard nothing from its primary, in milliseconds: what an operator
-    /// looks at who is to promote another. Absent where nobody is promoted.
+    /// The time since a backup last heard from its primary, in milliseconds. An operator uses it to
+    /// decide when to fail over. Absent in modes without promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_ms: Option<u64>,
-    /// What it was told to do in which way.
+    /// The node's main settings.
     #[serde(default)]
     pub modes: Modes,
-    /// How fast its clock runs: 1 is right.
-    #[serde(default = "right")]
+    /// The speed of the node's clock relative to real time.
+    #[serde(default = "default_clock_rate")]
     pub clock_rate: f64,
-    /// The seeded defects that are switched on; empty in a node that means well.
+    /// The enabled seeded defects. Empty for a correct node.
     pub defects: Vec<String>,
-    /// What its wall clock says, in nanoseconds since 1970; nothing that it does depends on it. 0
-    /// where it does not tell.
+    /// The node's wall-clock time in nanoseconds since the Unix epoch, or 0 if not reported. The
+    /// node's behavior does not depend on it.
     #[serde(default)]
     pub wall_ns: u64,
     /// Milliseconds since the process started.
     pub uptime_ms: u64,
 }
 
-/// What a leader knows of a follower's log.
+/// A leader's view of one follower's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowerProgress {
-    /// Which follower.
+    /// The follower's ID.
     pub id: NodeId,
-    /// Up to here it has the leader's log, on its disk.
+    /// The highest index that the follower is known to have stored durably.
     pub matched: u64,
-    /// The first entry that it is to be sent next.
+    /// The index of the next entry to send.
     pub next: u64,
-    /// How it is sent: `probe`, `replicate` or `snapshot`.
+    /// The replication state: `probe`, `replicate` or `snapshot`.
     pub state: String,
 }
 
-fn right() -> f64 {
+fn default_clock_rate() -> f64 {
     1.0
 }
 
-/// What a state machine has come to after one entry, as hashes: nodes that have applied the same
-/// index agree on all of them, or one of them is wrong.
+/// The hashes of a state machine at one log index. If two nodes have different hashes for the same
+/// index, their state machines have diverged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateHash {
-    /// Index of the entry.
+    /// The index of the last applied entry.
     pub index: u64,
-    /// Of all entries up to it, in order.
+    /// The hash of all entries up to `index`, in order.
     pub chain: Digest,
-    /// Of all keys, with all that is kept of them.
+    /// The hash of all keys, values, versions and indexes.
     #[serde(rename = "state_hash")]
     pub state: Digest,
-    /// Of all sessions, with the answers they keep, and the time of the log.
+    /// The hash of all sessions, their cached results and the log time.
     #[serde(rename = "sessions_hash")]
     pub sessions: Digest,
 }
 
-/// A hash: 16 hexadecimal digits in JSON, whose numbers are not exact everywhere.
+/// A 64-bit hash. It is serialized as 16 hexadecimal digits, because some JSON parsers lose
+/// precision on large integers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Digest(pub u64);
 
@@ -182,32 +183,32 @@ impl<'de> Deserialize<'de> for Digest {
         number
             .filter(|_| text.len() == 16)
             .map(Self)
-            .ok_or_else(|| de::Error::custom("a hash has 16 hexadecimal digits"))
+            .ok_or_else(|| de::Error::custom("a hash must have 16 hexadecimal digits"))
     }
 }
 
-/// One entry of a node's log, as `GET /v1/log` shows it.
+/// One log entry in the response to `GET /v1/log`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LoggedEntry {
-    /// Its position.
+    /// The entry's index.
     pub index: u64,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
-    /// `noop`, `command`, or what else there is.
+    /// The entry type: `noop`, `command` or `members`.
     pub kind: String,
-    /// The command, where it is one that can be read.
+    /// The decoded command or configuration, if the entry has a valid one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Value>,
-    /// True where the node has applied it.
+    /// Whether the node has applied the entry.
     pub applied: bool,
-    /// The hash of all entries up to it, where the node has applied it not long ago.
+    /// The hash of all entries up to this one, if the node applied it recently.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chain: Option<Digest>,
 }
 
-/// A part of a node's log.
+/// A range of a node's log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogResponse {
-    /// The entries, in order; those that a snapshot stands for are not there any more.
+    /// The entries in index order. Entries that were discarded after a snapshot are omitted.
     pub entries: Vec<LoggedEntry>,
 }

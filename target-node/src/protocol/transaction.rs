@@ -1,45 +1,45 @@
-//! Transactions: guards over several keys, and what to do where they hold or do not.
+//! Requests and responses for multi-key transactions.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Meta, SessionTurn};
 
-/// Several operations as one: all of them at one place in the log, or none.
+/// A request to run several operations atomically, as one log entry.
 ///
-/// The guards are looked at first; where all hold, `then` is done, and `else` otherwise. The
-/// operations are done in their order, each seeing those before it, also on the same key.
+/// If all guards hold, the `then` operations run; otherwise the `else` operations do. Operations
+/// run in order, and each sees the effects of the earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TransactionRequest {
-    /// What must hold for `then`; none: nothing.
+    /// The conditions for running `then`. An empty list always holds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
-    /// What to do where all guards hold. Also called `ops`.
+    /// The operations to run if all guards hold. `ops` is an alias for this key.
     #[serde(default, alias = "ops")]
     pub then: Vec<MicroOp>,
-    /// What to do otherwise.
+    /// The operations to run if a guard does not hold. The JSON key is `else`.
     #[serde(default, rename = "else", skip_serializing_if = "Vec::is_empty")]
     pub otherwise: Vec<MicroOp>,
-    /// Its place in a session, where it has one.
+    /// The session and sequence number that make retries safe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionTurn>,
 }
 
-/// What a transaction came to. Guards that do not hold are an outcome, not an error.
+/// The response to a [`TransactionRequest`]. A failed guard is a normal response, not an error.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TransactionResponse {
     /// Whether all guards held.
     pub succeeded: bool,
-    /// What was done, `then` or `else`, with what the reads found.
+    /// The operations of the branch that ran, with the values that its reads returned.
     pub ops: Vec<MicroOp>,
-    /// Who answered, and where in the log the transaction stands.
+    /// The responding node and the log position of the transaction.
     pub meta: Meta,
 }
 
-/// One operation of a transaction, as a list of three: `["r", "x", null]`, `["w", "x", 1]`,
-/// `["append", "x", 1]`, `["add", "x", 1]`, `["delete", "x", null]`. In an answer a read has the
-/// value that it found in the third place, `null` where the key was absent.
+/// One operation of a transaction, serialized as a triple: `["r", "x", null]`, `["w", "x", 1]`,
+/// `["append", "x", 1]`, `["add", "x", 1]` or `["delete", "x", null]`. In a response, the third
+/// element of a read is the value that was read, or `null` if the key was absent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(
     try_from = "(String, String, Value)",
@@ -48,41 +48,41 @@ pub struct TransactionResponse {
 pub enum MicroOp {
     /// Read a key.
     Read {
-        /// The key.
+        /// The key to read.
         key: String,
-        /// What it held, in an answer.
+        /// The value that was read. Set only in responses.
         value: Option<Value>,
     },
     /// Set a key.
     Write {
-        /// The key.
+        /// The key to set.
         key: String,
-        /// Its new value: any JSON but `null`.
+        /// The new value, which may be any JSON value except `null`.
         value: Value,
     },
-    /// Put an element at the end of a list.
+    /// Append an element to a list.
     Append {
-        /// The key.
+        /// The key of the list.
         key: String,
-        /// The element: any JSON but `null`.
+        /// The element, which may be any JSON value except `null`.
         element: Value,
     },
-    /// Add to a number.
+    /// Add to an integer.
     Add {
-        /// The key.
+        /// The key of the integer.
         key: String,
-        /// How much.
+        /// The amount to add, which may be negative.
         delta: i64,
     },
-    /// Remove a key.
+    /// Delete a key.
     Delete {
-        /// The key.
+        /// The key to delete.
         key: String,
     },
 }
 
 impl MicroOp {
-    /// The key that it is about.
+    /// Returns the key that the operation accesses.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -99,7 +99,7 @@ impl TryFrom<(String, String, Value)> for MicroOp {
     type Error = String;
 
     fn try_from((name, key, value): (String, String, Value)) -> Result<Self, String> {
-        let needed = |value: Value| match value {
+        let non_null = |value: Value| match value {
             Value::Null => Err(format!("the value of {name:?} must not be null")),
             value => Ok(value),
         };
@@ -110,22 +110,22 @@ impl TryFrom<(String, String, Value)> for MicroOp {
             },
             "w" => Self::Write {
                 key,
-                value: needed(value)?,
+                value: non_null(value)?,
             },
             "append" => Self::Append {
                 key,
-                element: needed(value)?,
+                element: non_null(value)?,
             },
             "add" => Self::Add {
                 key,
                 delta: value
                     .as_i64()
-                    .ok_or("the value of \"add\" must be a whole number of 64 bits")?,
+                    .ok_or("the value of \"add\" must be a 64-bit integer")?,
             },
             "delete" => Self::Delete { key },
             _ => {
                 return Err(format!(
-                    "{name:?} is no operation: there are r, w, append, add, delete"
+                    "unknown operation {name:?}; expected one of: r, w, append, add, delete"
                 ));
             }
         })
@@ -144,48 +144,48 @@ impl From<MicroOp> for (&'static str, String, Value) {
     }
 }
 
-/// Something about one key: `{"key": "x", "value": 1}`, `{"key": "x", "version": 0}` (it is
-/// absent), `{"key": "x", "mod_index": 7, "compare": "less"}`.
+/// A condition on one key, such as `{"key": "x", "value": 1}`, `{"key": "x", "version": 0}` (the
+/// key is absent) or `{"key": "x", "mod_index": 7, "compare": "less"}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "PlainGuard", into = "PlainGuard")]
 pub struct Guard {
-    /// The key.
+    /// The key to test.
     pub key: String,
-    /// How what is found is compared with what is asked for.
+    /// The comparison operator.
     pub compare: Compare,
-    /// What is asked for.
+    /// The property to compare, and the operand to compare it with.
     pub target: GuardTarget,
 }
 
-/// What a guard looks at.
+/// The property of a key that a guard compares, with the operand.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GuardTarget {
-    /// The value.
+    /// The key's value.
     Value(Value),
-    /// How often the key was changed since it came to be; 0 where it is absent.
+    /// The number of changes since the key was created, or 0 if it is absent.
     Version(u64),
-    /// Index of its last change; 0 where it is absent.
+    /// The log index of the key's last change, or 0 if it is absent.
     ModIndex(u64),
-    /// Index at which it came to be; 0 where it is absent.
+    /// The log index at which the key was created, or 0 if it is absent.
     CreateIndex(u64),
 }
 
-/// How what is found is compared with what is asked for.
+/// The comparison operator of a guard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Compare {
-    /// It is the same.
+    /// The key's property equals the operand.
     #[default]
     Equal,
-    /// It is another.
+    /// The key's property differs from the operand.
     NotEqual,
-    /// It is less. Not for values, which have no order.
+    /// The key's property is less than the operand. Not allowed for values, which are unordered.
     Less,
-    /// It is greater. Not for values, which have no order.
+    /// The key's property is greater than the operand. Not allowed for values, which are unordered.
     Greater,
 }
 
-/// A guard as JSON.
+/// The JSON representation of a [`Guard`].
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PlainGuard {
@@ -222,13 +222,13 @@ impl TryFrom<PlainGuard> for Guard {
             .chain(create_index.map(GuardTarget::CreateIndex));
         let (Some(target), None) = (targets.next(), targets.next()) else {
             return Err(format!(
-                "the guard of {key:?} needs one of value, version, mod_index, create_index"
+                "the guard on {key:?} needs exactly one of: value, version, mod_index, create_index"
             ));
         };
         let is_ordered = matches!(compare, Compare::Less | Compare::Greater);
         if is_ordered && matches!(target, GuardTarget::Value(_)) {
             return Err(format!(
-                "the guard of {key:?} orders values, which have no order"
+                "the guard on {key:?} cannot compare values by order; use equal or not_equal"
             ));
         }
         Ok(Self {
@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_transaction_is_read_and_written_in_the_same_words() {
+    fn transaction_round_trips_through_json() {
         let text = json!({
             "guards": [
                 {"key": "x", "compare": "equal", "value": 1},
@@ -283,19 +283,20 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_in_words() {
-        let refused = |text: Value| {
-            serde_json::from_value::<TransactionRequest>(text)
-                .unwrap_err()
-                .to_string()
-        };
-        let op = |op: Value| refused(json!({"then": [op]}));
-        assert!(op(json!(["w", "x", null])).contains("must not be null"));
-        assert!(op(json!(["add", "x", 1.5])).contains("whole number"));
-        assert!(op(json!(["swap", "x", 1])).contains("append"));
-        let guard = |guard: Value| refused(json!({"guards": [guard]}));
-        assert!(guard(json!({"key": "x"})).contains("needs one of"));
-        assert!(guard(json!({"key": "x", "value": 1, "version": 2})).contains("needs one of"));
-        assert!(guard(json!({"key": "x", "value": 1, "compare": "less"})).contains("no order"));
+    fn invalid_transactions_are_rejected() {
+        let messages = [
+            r#"{"then": [["w", "x", null]]}"#,
+            r#"{"then": [["add", "x", 1.5]]}"#,
+            r#"{"then": [["swap", "x", 1]]}"#,
+            r#"{"guards": [{"key": "x"}]}"#,
+            r#"{"guards": [{"key": "x", "value": 1, "version": 2}]}"#,
+            r#"{"guards": [{"key": "x", "value": 1, "compare": "less"}]}"#,
+        ]
+        .map(|text| {
+            let json: Value = text.parse().unwrap();
+            let error = serde_json::from_value::<TransactionRequest>(json).unwrap_err();
+            format!("{text} => {error}")
+        });
+        insta::assert_snapshot!(messages.join("\n"));
     }
 }

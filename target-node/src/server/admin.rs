@@ -1,7 +1,7 @@
-//! The port for administrators, and for a harness: see [`crate::protocol::admin`].
+//! The handlers of the admin API, which [`crate::protocol::admin`] defines.
 //!
-//! It is a port of its own so that what is done to the network of clients and peers does not keep
-//! anybody from undoing it.
+//! The API has its own address, so a fault on the client or peer network cannot block the request
+//! that would heal it.
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use serde::Deserialize;
 
 use super::gateway::{Body, Failure, Gateway, JsonResult};
-use crate::driver::{Order, Request, RuleOrder};
+use crate::driver::{AdminCommand, Request, RuleCommand};
 use crate::protocol::admin::{
     CampaignRequest, ChangeRequest, ClockRate, CompactRequest, Health, MemberRequest,
     PromoteRequest, PromoteResponse, TraceRequest, TransferRequest,
@@ -20,13 +20,13 @@ use crate::protocol::admin::{
 use crate::protocol::{ErrorCode, FailpointRequest, Failpoints, NetRule, NetRuleState, Status};
 use crate::raft::{Change, NodeId};
 
-/// What the rate of a clock may be.
+/// The allowed clock rates.
 const RATE: std::ops::RangeInclusive<f64> = 0.01..=100.0;
 
 pub(super) fn routes() -> Router<Gateway> {
     Router::new()
         .route("/v1/health", get(health))
-        .merge(orders())
+        .merge(command_routes())
         .route(
             "/v1/admin/net-rules",
             get(list_rules).post(add_rule).delete(clear_rules),
@@ -42,7 +42,7 @@ pub(super) fn routes() -> Router<Gateway> {
         .route("/v1/admin/trace", get(trace).post(set_trace))
 }
 
-fn orders() -> Router<Gateway> {
+fn command_routes() -> Router<Gateway> {
     Router::new()
         .route("/v1/cluster/transfer", post(transfer))
         .route("/v1/cluster/add-learner", change_one(Change::AddLearner))
@@ -59,39 +59,38 @@ fn orders() -> Router<Gateway> {
 }
 
 async fn health(State(gateway): State<Gateway>) -> JsonResult<Health> {
-    let status = gateway.ask(|reply| Request::Status { reply }).await?;
+    let status = gateway.call(|reply| Request::Status { reply }).await?;
     Ok(Json(Health {
         has_leader: status.leader.is_some(),
         applied: status.applied,
     }))
 }
 
-async fn order(gateway: &Gateway, order: Order) -> JsonResult<Status> {
-    gateway.ask(|reply| Request::Order { order, reply }).await
+async fn run_command(gateway: &Gateway, command: AdminCommand) -> JsonResult<Status> {
+    gateway
+        .call(|reply| Request::Admin { command, reply })
+        .await
 }
 
 async fn transfer(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let TransferRequest { to } = gateway.parse(body)?;
-    order(&gateway, Order::Transfer { to }).await
+    run_command(&gateway, AdminCommand::Transfer { to }).await
 }
 
 async fn change(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let ChangeRequest { voters, learners } = gateway.parse(body)?;
     let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
-    order(
-        &gateway,
-        Order::Change(Change::Replace { voters, learners }),
-    )
-    .await
+    let change = Change::Replace { voters, learners };
+    run_command(&gateway, AdminCommand::Change(change)).await
 }
 
 async fn campaign(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let CampaignRequest { pre } = gateway.parse_or_default(body)?;
-    order(&gateway, Order::Campaign { asks_first: pre }).await
+    run_command(&gateway, AdminCommand::Campaign { pre_vote: pre }).await
 }
 
 async fn step_down(State(gateway): State<Gateway>) -> JsonResult<Status> {
-    order(&gateway, Order::StepDown).await
+    run_command(&gateway, AdminCommand::StepDown).await
 }
 
 async fn promote_primary(
@@ -100,21 +99,21 @@ async fn promote_primary(
 ) -> JsonResult<PromoteResponse> {
     let PromoteRequest { epoch } = gateway.parse_or_default(body)?;
     let promote = |reply| Request::Promote { epoch, reply };
-    let Json(epoch) = gateway.ask(promote).await?;
+    let Json(epoch) = gateway.call(promote).await?;
     Ok(Json(PromoteResponse { epoch }))
 }
 
 async fn snapshot(State(gateway): State<Gateway>) -> JsonResult<Status> {
-    order(&gateway, Order::Snapshot).await
+    run_command(&gateway, AdminCommand::Snapshot).await
 }
 
 async fn compact(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let CompactRequest { keep } = gateway.parse_or_default(body)?;
-    order(&gateway, Order::Compact { keep }).await
+    run_command(&gateway, AdminCommand::Compact { keep }).await
 }
 
 async fn clock(State(gateway): State<Gateway>) -> JsonResult<ClockRate> {
-    let status = gateway.ask(|reply| Request::Status { reply }).await?;
+    let status = gateway.call(|reply| Request::Status { reply }).await?;
     Ok(Json(ClockRate {
         rate: status.clock_rate,
     }))
@@ -124,13 +123,13 @@ async fn set_clock(State(gateway): State<Gateway>, body: Body) -> JsonResult<Clo
     let ClockRate { rate } = gateway.parse(body)?;
     if !RATE.contains(&rate) {
         let message = format!(
-            "rate is {rate}, and may be {} to {}",
+            "rate must be between {} and {}, got {rate}",
             RATE.start(),
             RATE.end()
         );
         return Err(gateway.error(ErrorCode::Invalid, message));
     }
-    let Json(status) = order(&gateway, Order::ClockRate(rate)).await?;
+    let Json(status) = run_command(&gateway, AdminCommand::ClockRate(rate)).await?;
     Ok(Json(ClockRate {
         rate: status.clock_rate,
     }))
@@ -138,7 +137,7 @@ async fn set_clock(State(gateway): State<Gateway>, body: Body) -> JsonResult<Clo
 
 async fn set_trace(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let request: TraceRequest = gateway.parse(body)?;
-    order(&gateway, Order::Trace(request)).await
+    run_command(&gateway, AdminCommand::Trace(request)).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -157,21 +156,21 @@ async fn trace(
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }
 
-async fn rules(gateway: &Gateway, order: RuleOrder) -> JsonResult<Vec<NetRuleState>> {
-    gateway.ask(|reply| Request::Rule { order, reply }).await
+async fn rules(gateway: &Gateway, command: RuleCommand) -> JsonResult<Vec<NetRuleState>> {
+    gateway.call(|reply| Request::Rule { command, reply }).await
 }
 
 async fn list_rules(State(gateway): State<Gateway>) -> JsonResult<Vec<NetRuleState>> {
-    rules(&gateway, RuleOrder::List).await
+    rules(&gateway, RuleCommand::List).await
 }
 
 async fn add_rule(State(gateway): State<Gateway>, body: Body) -> JsonResult<Vec<NetRuleState>> {
     let rule: NetRule = gateway.parse(body)?;
-    rules(&gateway, RuleOrder::Add(rule)).await
+    rules(&gateway, RuleCommand::Add(rule)).await
 }
 
 async fn clear_rules(State(gateway): State<Gateway>) -> JsonResult<Vec<NetRuleState>> {
-    rules(&gateway, RuleOrder::Clear).await
+    rules(&gateway, RuleCommand::Clear).await
 }
 
 async fn remove_rule(
@@ -179,10 +178,10 @@ async fn remove_rule(
     Path(id): Path<String>,
 ) -> JsonResult<Vec<NetRuleState>> {
     let Ok(number) = id.parse() else {
-        let message = format!("{id:?} is no number of a rule");
+        let message = format!("invalid rule ID {id:?}: expected an integer");
         return Err(gateway.error(ErrorCode::Invalid, message));
     };
-    rules(&gateway, RuleOrder::Remove(number)).await
+    rules(&gateway, RuleCommand::Remove(number)).await
 }
 
 async fn list_failpoints(State(gateway): State<Gateway>) -> JsonResult<Failpoints> {
@@ -213,12 +212,12 @@ fn clear(gateway: &Gateway, site: Option<&str>) -> JsonResult<Failpoints> {
     Ok(Json(gateway.failpoints.list()))
 }
 
-/// The route of a change that names one node.
+/// Returns the route for a membership change that affects one node.
 fn change_one(change: fn(NodeId) -> Change) -> MethodRouter<Gateway> {
     post(
         move |State(gateway): State<Gateway>, body: Body| async move {
             let MemberRequest { id } = gateway.parse(body)?;
-            order(&gateway, Order::Change(change(id))).await
+            run_command(&gateway, AdminCommand::Change(change(id))).await
         },
     )
 }

@@ -1,4 +1,4 @@
-//! The way from a request to the driver, and from its answer to a response.
+//! Sends HTTP requests to the driver and converts its results to HTTP responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,16 +25,16 @@ use crate::protocol::{
 };
 use crate::trace::Tracer;
 
-/// How long a client waits for an answer.
+/// The time that the server waits for the driver to complete a read or write.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The largest body that is taken.
+/// The maximum size of a request body.
 pub(super) const BODY_BYTES_MAX: usize = 1024 * 1024;
 
-/// The longest key.
+/// The maximum length of a key.
 const KEY_BYTES_MAX: usize = 4096;
 
-/// The way from the server to the driver.
+/// The HTTP handlers' handle to the driver and to the node's shared state.
 #[derive(Clone, Debug)]
 pub(crate) struct Gateway {
     pub(crate) node: NodeId,
@@ -43,16 +43,16 @@ pub(crate) struct Gateway {
     pub(crate) directory: Arc<Directory>,
     pub(crate) failpoints: Failpoints,
     pub(crate) tracer: Tracer,
-    /// Whether clients are sent to the leader.
+    /// Whether a follower redirects clients to the leader.
     pub(crate) redirects: bool,
     pub(crate) defects: Defects,
 }
 
-/// An error on its way to a client.
+/// An error response: the HTTP status and the error for the body.
 #[derive(Debug)]
 pub(super) struct Failure(pub(super) StatusCode, pub(super) ErrorInfo);
 
-/// Where the leader is that a refusal names, for the layer that makes a redirection of it.
+/// A response extension that passes the leader's URL to the redirect middleware.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderUrl(pub(super) String);
 
@@ -78,16 +78,18 @@ impl Gateway {
     pub(super) fn parse<T: DeserializeOwned>(&self, body: Body) -> Result<T, Failure> {
         let bytes = body.map_err(|rejection| match rejection.status() {
             StatusCode::PAYLOAD_TOO_LARGE => {
-                let message = format!("a body has at most {BODY_BYTES_MAX} bytes");
+                let message =
+                    format!("the request body exceeds the limit of {BODY_BYTES_MAX} bytes");
                 self.error(ErrorCode::TooLarge, message)
             }
             _ => self.error(ErrorCode::Invalid, rejection.body_text()),
         })?;
-        body::parse(&bytes)
-            .map_err(|error| self.error(ErrorCode::Invalid, format!("the body: {error}")))
+        body::parse(&bytes).map_err(|error| {
+            self.error(ErrorCode::Invalid, format!("invalid request body: {error}"))
+        })
     }
 
-    /// A body that may be left out.
+    /// Parses an optional request body. An empty body yields the default value.
     pub(super) fn parse_or_default<T: DeserializeOwned + Default>(
         &self,
         body: Body,
@@ -102,11 +104,11 @@ impl Gateway {
         if key.len() <= KEY_BYTES_MAX {
             return Ok(());
         }
-        let message = format!("a key has at most {KEY_BYTES_MAX} bytes");
+        let message = format!("the key exceeds the limit of {KEY_BYTES_MAX} bytes");
         Err(self.error(ErrorCode::Invalid, message))
     }
 
-    /// `null` means that a key is absent; so nothing may be set to it.
+    /// Rejects `null` as a value, because it represents an absent key.
     pub(super) fn check_value(&self, field: &str, value: &Value) -> Result<(), Failure> {
         match value {
             Value::Null => Err(self.error(ErrorCode::Invalid, format!("{field} must not be null"))),
@@ -114,7 +116,7 @@ impl Gateway {
         }
     }
 
-    /// Has a command replicated and applied.
+    /// Replicates and applies `command`, and returns its outcome.
     pub(super) async fn write(
         &self,
         command: Command,
@@ -132,7 +134,7 @@ impl Gateway {
         }
     }
 
-    /// The defect: each operation is a transaction of its own.
+    /// Runs each operation as a separate transaction, for [`SeededDefect::TransactionSplit`].
     async fn write_one_by_one(&self, then: Vec<MicroOp>) -> Result<(Meta, Outcome), Failure> {
         let (mut ops, mut last) = (Vec::new(), None);
         for op in then {
@@ -147,7 +149,7 @@ impl Gateway {
             }
             last = Some(meta);
         }
-        let meta = last.expect("there are several operations");
+        let meta = last.expect("the transaction has several operations");
         Ok((
             meta,
             Outcome::Transaction {
@@ -162,65 +164,75 @@ impl Gateway {
         command: Command,
         session: Option<SessionTurn>,
     ) -> Result<(Meta, Outcome), Failure> {
-        let request_id = session.map(|turn| self.request_id(turn)).transpose()?;
+        let request_id = session
+            .map(|session| self.request_id(session))
+            .transpose()?;
         let proposal = Proposal {
             request_id,
             ..Proposal::from(command)
         };
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.submit(Request::Write { proposal, reply })?;
         let unknown = |code, message: &str| {
             let known = self.beacon.term_and_leader();
             self.failure(known.error(code, Stage::Unknown, message))
         };
-        let applied = match timeout(REQUEST_TIMEOUT, answer).await {
+        let applied = match timeout(REQUEST_TIMEOUT, response).await {
             Ok(Ok(result)) => result.map_err(|error| self.failure(error))?,
-            Ok(Err(_)) => return Err(unknown(ErrorCode::ShuttingDown, "the node is stopping")),
+            Ok(Err(_)) => {
+                return Err(unknown(
+                    ErrorCode::ShuttingDown,
+                    "the node is shutting down",
+                ));
+            }
             Err(_) => {
-                let message = "the write was not committed in time, and may yet be";
+                let message = "timed out waiting for the write to commit; it may still be applied";
                 return Err(unknown(ErrorCode::Timeout, message));
             }
         };
-        self.settle(applied, session)
+        self.convert_result(applied, session)
     }
 
-    fn request_id(&self, turn: SessionTurn) -> Result<RequestId, Failure> {
-        let (seq, acked_below) = (turn.seq, turn.acked_below);
+    fn request_id(&self, session: SessionTurn) -> Result<RequestId, Failure> {
+        let (seq, acked_below) = (session.seq, session.acked_below);
         if acked_below > seq {
-            let message = format!("acked_below {acked_below} is above seq {seq}");
+            let message = format!("acked_below ({acked_below}) must not exceed seq ({seq})");
             return Err(self.error(ErrorCode::Invalid, message));
         }
         Ok(RequestId {
-            session: turn.id,
+            session: session.id,
             seq,
             acked_below,
         })
     }
 
-    /// What an applied command tells its client.
-    fn settle(
+    /// Converts the state machine's result to response metadata and an outcome, or to an error.
+    fn convert_result(
         &self,
         applied: Applied,
         session: Option<SessionTurn>,
     ) -> Result<(Meta, Outcome), Failure> {
         let known = self.beacon.term_and_leader();
         let leader = known.leader;
-        let refused = |code, message: String| known.error(code, Stage::Applied, message);
-        // An earlier attempt may have been applied while the session was known.
-        let forgotten = |code, message| ErrorInfo {
-            definite: !session.is_some_and(|turn| turn.retry),
-            ..refused(code, message)
+        let rejected = |code, message: String| known.error(code, Stage::Applied, message);
+        // Session errors are indefinite for a retry: an earlier attempt may have been applied.
+        let session_error = |code, message| ErrorInfo {
+            definite: !session.is_some_and(|session| session.retry),
+            ..rejected(code, message)
         };
         let error = match applied.outcome {
-            Outcome::Refused { reason } => refused(ErrorCode::Invalid, reason),
-            Outcome::TooLarge { reason } => refused(ErrorCode::TooLarge, reason),
+            Outcome::Refused { reason } => rejected(ErrorCode::Invalid, reason),
+            Outcome::TooLarge { reason } => rejected(ErrorCode::TooLarge, reason),
             Outcome::NoSession => {
-                let message = "there is no such session: it ended, or never was; open another";
-                forgotten(ErrorCode::SessionUnknown, message.to_owned())
+                let message = "the session is unknown, closed or expired; open a new one";
+                session_error(ErrorCode::SessionUnknown, message.to_owned())
             }
             Outcome::SeqTooOld { acked_below } => {
-                let message = format!("the client has told that it has all below {acked_below}");
-                forgotten(ErrorCode::SeqTooOld, message)
+                let message = format!(
+                    "seq is below the session's acked_below ({acked_below}), so its result was \
+                     discarded"
+                );
+                session_error(ErrorCode::SeqTooOld, message)
             }
             outcome => {
                 let meta = Meta {
@@ -238,60 +250,60 @@ impl Gateway {
         Err(self.failure(error))
     }
 
-    /// Has something looked at, as fresh as asked for.
+    /// Performs a read at the given consistency level.
     pub(super) async fn read<T>(
         &self,
         consistency: Option<Consistency>,
         request: impl FnOnce(Reply<T>) -> ReadRequest,
     ) -> JsonResult<T> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let request = request(reply);
         self.submit(Request::Read {
             consistency,
             request,
         })?;
-        match timeout(REQUEST_TIMEOUT, answer).await {
-            Ok(answer) => self.answer(answer.ok()),
+        match timeout(REQUEST_TIMEOUT, response).await {
+            Ok(response) => self.response(response.ok()),
             Err(_) => {
-                let message = "no leader confirmed the read in time";
+                let message = "timed out waiting for a leader to confirm the read";
                 Err(self.read_error(ErrorCode::Timeout, message))
             }
         }
     }
 
-    /// Has the driver tell something that it knows.
-    pub(super) async fn ask<T>(&self, question: impl FnOnce(Reply<T>) -> Request) -> JsonResult<T> {
-        let (reply, answer) = oneshot::channel();
-        self.submit(question(reply))?;
-        self.answer(answer.await.ok())
+    /// Sends a request to the driver and waits for the response, without a timeout.
+    pub(super) async fn call<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> JsonResult<T> {
+        let (reply, response) = oneshot::channel();
+        self.submit(request(reply))?;
+        self.response(response.await.ok())
     }
 
-    /// What the driver has answered; nothing where it has stopped.
-    fn answer<T>(&self, answer: Option<Result<T, ErrorInfo>>) -> JsonResult<T> {
-        match answer {
+    /// Converts the driver's response to an HTTP result. `None` means that the driver has stopped.
+    fn response<T>(&self, response: Option<Result<T, ErrorInfo>>) -> JsonResult<T> {
+        match response {
             Some(result) => result.map(Json).map_err(|error| self.failure(error)),
-            None => Err(self.read_error(ErrorCode::ShuttingDown, "the node is stopping")),
+            None => Err(self.read_error(ErrorCode::ShuttingDown, "the node is shutting down")),
         }
     }
 
     pub(super) fn submit(&self, request: Request) -> Result<(), Failure> {
         if !self.beacon.has_started() {
-            let message = "the node is reading back what is on its disk; ask again";
+            let message = "the node is recovering from its data directory; retry later";
             return Err(self.error(ErrorCode::Starting, message));
         }
         self.requests
             .try_send(request)
             .map_err(|error| match error {
                 TrySendError::Full(_) => {
-                    self.error(ErrorCode::Overloaded, "too many requests wait")
+                    self.error(ErrorCode::Overloaded, "too many pending requests")
                 }
                 TrySendError::Closed(_) => {
-                    self.error(ErrorCode::ShuttingDown, "the node is stopping")
+                    self.error(ErrorCode::ShuttingDown, "the node is shutting down")
                 }
             })
     }
 
-    /// An error as this node's clients are told of it: with the way to the leader, if known.
+    /// Converts `error` to a response, adding the leader's client URL if it is known.
     pub(super) fn failure(&self, mut error: ErrorInfo) -> Failure {
         if let Some(leader) = &mut error.leader {
             let client = self.directory.client(leader.id);
@@ -309,15 +321,16 @@ impl Gateway {
         self.failure(self.beacon.term_and_leader().read_error(code, message))
     }
 
-    /// The command was applied, and came to something that such a command cannot come to.
+    /// Returns the error for an outcome of the wrong type for its command. This happens if a client
+    /// reuses a sequence number for a different request; otherwise it is a bug.
     pub(super) fn unexpected(&self, meta: &Meta, outcome: &Outcome) -> Failure {
         if meta.session_dup {
-            let message = "this number of the session stands for another request, which was \
-                           applied before; number each request anew";
+            let message = "this seq was already used for a different request in the session; \
+                           use a new seq for each request";
             let known = self.beacon.term_and_leader();
             return self.failure(known.error(ErrorCode::Invalid, Stage::Applied, message));
         }
-        let message = format!("the command came to {outcome:?}");
+        let message = format!("unexpected command outcome: {outcome:?}");
         let known = self.beacon.term_and_leader();
         self.failure(known.error(ErrorCode::Internal, Stage::Applied, message))
     }

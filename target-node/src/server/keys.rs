@@ -1,4 +1,4 @@
-//! Reads, writes and transactions.
+//! The handlers for reads, writes and transactions.
 
 use axum::extract::State;
 use axum::routing::post;
@@ -14,7 +14,7 @@ use crate::protocol::{
     TransactionResponse,
 };
 
-/// How many guards, and how many operations in each half, a transaction has at most.
+/// The maximum number of guards in a transaction, and of operations in each of its branches.
 const TRANSACTION_MAX: usize = 128;
 
 pub(super) fn routes() -> Router<Gateway> {
@@ -104,7 +104,7 @@ async fn cas(State(gateway): State<Gateway>, body: Body) -> JsonResult<CasRespon
         (Some(value), None) => Expect::Value(value),
         (None, Some(version)) => Expect::Version(version),
         (Some(_), Some(_)) => {
-            let message = "give one of expect and expect_version";
+            let message = "expect and expect_version are mutually exclusive";
             return Err(gateway.error(ErrorCode::Invalid, message));
         }
     };
@@ -180,7 +180,7 @@ fn check_transaction(gateway: &Gateway, request: &TransactionRequest) -> Result<
         ("else", request.otherwise.len()),
     ];
     if let Some((part, length)) = parts.iter().find(|&&(_, length)| length > TRANSACTION_MAX) {
-        let message = format!("{part} has {length} members, and may have {TRANSACTION_MAX}");
+        let message = format!("{part} must have at most {TRANSACTION_MAX} elements, got {length}");
         return Err(gateway.error(ErrorCode::Invalid, message));
     }
     let guarded = request.guards.iter().map(|guard| guard.key.as_str());

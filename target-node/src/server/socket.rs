@@ -1,6 +1,9 @@
-//! Where a server listens: at a TCP address, or at a socket in the file system.
+//! The HTTP server's listener, which is a TCP or Unix socket.
 
-#![allow(clippy::disallowed_types, reason = "this is where sockets are")]
+#![allow(
+    clippy::disallowed_types,
+    reason = "this module owns the server's sockets"
+)]
 
 use std::io;
 use std::path::Path;
@@ -10,10 +13,10 @@ use axum::serve::ListenerExt;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 
-/// How a path is told from an address on the command line.
+/// The prefix that marks an address as the path of a Unix socket.
 const UNIX: &str = "unix:";
 
-/// An address that is listened at.
+/// A listening socket.
 #[derive(Debug)]
 pub(crate) enum Socket {
     Tcp(TcpListener),
@@ -21,7 +24,7 @@ pub(crate) enum Socket {
 }
 
 impl Socket {
-    /// Listens at `HOST:PORT`, or at `unix:PATH`.
+    /// Binds `address`, which is `HOST:PORT` or `unix:PATH`.
     pub(crate) async fn bind(address: &str) -> io::Result<Self> {
         match address.strip_prefix(UNIX) {
             Some(path) => bind_path(Path::new(path)).await.map(Self::Unix),
@@ -29,7 +32,7 @@ impl Socket {
         }
     }
 
-    /// Serves until told to stop.
+    /// Serves `router` until `stop` becomes true.
     pub(super) async fn serve(
         self,
         router: Router,
@@ -56,8 +59,8 @@ impl Socket {
     }
 }
 
-/// A socket that a killed process left behind is nobody's, and gives way; one that somebody
-/// listens at does not.
+/// Binds a Unix socket. Replaces a stale socket file left by a killed process, but fails if another
+/// process is listening on it.
 async fn bind_path(path: &Path) -> io::Result<UnixListener> {
     match UnixListener::bind(path) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {

@@ -1,4 +1,4 @@
-//! What the node tells about itself.
+//! The handlers for the status, hash and log endpoints.
 
 use axum::Router;
 use axum::extract::rejection::QueryRejection;
@@ -18,7 +18,7 @@ pub(super) fn routes() -> Router<Gateway> {
 }
 
 async fn status(State(gateway): State<Gateway>) -> JsonResult<Status> {
-    gateway.ask(|reply| Request::Status { reply }).await
+    gateway.call(|reply| Request::Status { reply }).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -32,7 +32,7 @@ async fn hash(
     query: Result<Query<HashQuery>, QueryRejection>,
 ) -> JsonResult<StateHash> {
     let HashQuery { index } = gateway.query(query)?;
-    gateway.ask(|reply| Request::Hash { index, reply }).await
+    gateway.call(|reply| Request::Hash { index, reply }).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -53,7 +53,7 @@ async fn log(
     query: Result<Query<LogQuery>, QueryRejection>,
 ) -> JsonResult<LogResponse> {
     let LogQuery { from, to } = gateway.query(query)?;
-    gateway.ask(|reply| Request::Log { from, to, reply }).await
+    gateway.call(|reply| Request::Log { from, to, reply }).await
 }
 
 impl Gateway {

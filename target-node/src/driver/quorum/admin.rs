@@ -1,7 +1,7 @@
-//! What an administrator orders a leaderless node, and what it traces: no roles and no terms, but
-//! what its disk and its own clock do.
+//! Admin commands and trace events for leaderless replication. The mode has no roles or terms, so
+//! only its storage and clock can be controlled and traced.
 
-use super::super::{EventLoop, Order};
+use super::super::{AdminCommand, EventLoop};
 use super::{QuorumDriver, unsupported};
 use crate::failpoint::Site;
 use crate::protocol::{ErrorCode, ErrorInfo, Status};
@@ -9,34 +9,34 @@ use crate::raft::{Batch, LogId};
 use crate::trace::{Event, HardStateView, SnapshotSource};
 
 impl QuorumDriver {
-    /// Does what is ordered; tells where the node stands then.
-    pub(super) fn obey(&mut self, order: Order) -> Result<Status, ErrorInfo> {
-        match order {
-            Order::Snapshot => {
-                // What this round has changed so far has to be on its way to the disk before.
+    /// Runs an admin command and returns the node's status afterward.
+    pub(super) fn run_admin_command(&mut self, command: AdminCommand) -> Result<Status, ErrorInfo> {
+        match command {
+            AdminCommand::Snapshot => {
+                // This iteration's changes must be submitted to the log before the snapshot.
                 self.flush();
                 self.parts.pass(Site::BeforeSnapshot);
                 self.core.compact();
                 self.flush();
                 self.parts.pass(Site::AfterSnapshot);
             }
-            Order::ClockRate(rate) => self.parts.inbox.clock.set_rate(rate),
-            Order::Trace(request) => {
+            AdminCommand::ClockRate(rate) => self.parts.inbox.clock.set_rate(rate),
+            AdminCommand::Trace(request) => {
                 let set = self.parts.set_trace(&request);
-                set.map_err(|why| self.refusal(ErrorCode::Invalid, why))?;
-                self.introduce();
+                set.map_err(|reason| self.definite_error(ErrorCode::Invalid, reason))?;
+                self.trace_start();
             }
-            Order::Transfer { .. }
-            | Order::Change(_)
-            | Order::Campaign { .. }
-            | Order::StepDown
-            | Order::Compact { .. } => return Err(unsupported()),
+            AdminCommand::Transfer { .. }
+            | AdminCommand::Change(_)
+            | AdminCommand::Campaign { .. }
+            | AdminCommand::StepDown
+            | AdminCommand::Compact { .. } => return Err(unsupported()),
         }
         Ok(self.status())
     }
 
-    /// The first line of a trace; none where there is no trace.
-    pub(super) fn introduce(&self) {
+    /// Emits the initial event of a trace, if tracing is on.
+    pub(super) fn trace_start(&self) {
         let membership = &self.parts.settings.membership;
         self.parts.tracer.emit(|| Event::Start {
             cluster: membership.cluster.clone(),
@@ -48,7 +48,7 @@ impl QuorumDriver {
         });
     }
 
-    /// What is handed to the disk.
+    /// Traces the log changes in a batch that is about to be written.
     pub(super) fn trace_batch(&self, batch: &Batch) {
         let tracer = &self.parts.tracer;
         if !tracer.is_on() {
