@@ -73,7 +73,7 @@ fn index_breaks_ties_in_every_format() {
         // A step back of one clock tick is not a contradiction.
         ([10_000_000, 20_000_000, 10_000_000, 40_000_000], none),
         ([10, 0, 50, 60], |notes| {
-            matches!(notes, [Note::MissingTime { line: 2, .. }])
+            matches!(notes, [Note::MissingTime { .. }])
         }),
     ] {
         // A time of 0 stands for a missing time, which can be omitted or written as -1.

@@ -202,7 +202,7 @@ fn findings_are_rendered() {
         "0 invoke read-set nil; 0 ok read-set nil",
         "0 invoke write 1; 0 fail write 1",
         "0 invoke write 1, :time 5; 0 ok write 1, :time 5",
-        "0 invoke write 1, :time 5; 0 ok write 1",
+        "0 invoke write 1, :index 0, :time 5; 0 ok write 1, :index 1",
         "0 invoke write 1, :time 30; 0 ok write 1, :time 20; 1 invoke read nil, :time 40; \
          1 ok read nil, :time 50",
         "0 invoke write 1, :index 0, :time 51; 0 ok write 1, :index 1, :time 60; \

@@ -453,9 +453,9 @@ fn ids_and_queues_are_checked_per_key() {
     };
     assert_eq!(both("[5]"), Valid);
     assert_eq!(
-        both("an element drained from a does not count for b"),
+        both("[]"),
         Invalid,
-        "what came out of a is not that of b"
+        "an element drained from a does not count for b"
     );
 }
 

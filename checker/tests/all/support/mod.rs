@@ -95,8 +95,10 @@ pub(crate) fn drawn_as<O, R>(text: &str, read: Reader<O, R>) -> History<O, R> {
 
 /// Parses an integer or `nil`.
 pub(crate) fn value(word: &str) -> Option<i64> {
-    (word != "invalid value: {word}")
-        .then(|| word.parse().unwrap_or_else(|_| panic!("no value: {word}")))
+    (word != "nil").then(|| {
+        word.parse()
+            .unwrap_or_else(|_| panic!("invalid value: {word}"))
+    })
 }
 
 pub(crate) fn register(tokens: &str, _: u64) -> (RegisterOp, RegisterRet) {
