@@ -30,13 +30,13 @@
 //! | [`check`] | Checks a history file or a stream of events against a built-in model. |
 //! | [`history`] | Operations and their outcomes: ok, failed or indeterminate. |
 //! | [`model`] | The built-in sequential specifications, and the trait for writing your own. |
-//! | [`linearizability`] | Checks a history, or [monitors](linearizability::Monitor) a running system. |
+//! | [`linearizability`] | Checks a history for linearizability, or monitors a running system. |
 //! | [`sequential`] | Checks a history for sequential consistency. |
 //! | [`transaction`] | Checks isolation levels by analyzing dependencies between transactions. |
 //! | [`anomaly`] | Checks for specific anomalies, such as lost writes, without a search. |
 //! | [`finding`], [`verdict`] | Results as typed data, and the evidence for them. |
 //! | [`budget`] | Limits on the states, memory and time of a search. |
-//! | [`format`](mod@format) | Reads and writes the history formats of ordeal, Jepsen and porcupine. |
+//! | [`format`](mod@format) | Reads the history formats of ordeal, Jepsen and porcupine. |
 //!
 //! The README describes the algorithms and their limits, and `examples/` has complete programs.
 

@@ -11,7 +11,7 @@
 //!
 //! | Model | Operations | Results |
 //! |---|---|---|
-//! | [`CasRegister`] | read, write, compare-and-set | the value (initially nil); whether it swapped |
+//! | [`CasRegister`] | read, write, compare-and-set | the value (initially nil); swapped or not |
 //! | [`Registers`] | transactions on several registers | the value of each read (initially nil) |
 //! | [`AppendString`] | get, put, append | the whole string (initially empty) |
 //! | [`Set`] | add, remove, contains, read | membership; all elements |

@@ -57,11 +57,12 @@ impl EventFeed {
 
     /// Passes the next event to the checker, or defers it.
     pub(super) fn push(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
-        // Events without a time are ordered by index, but only the look-ahead buffer can be sorted.
+        // Events without a time are ordered by index, but only the look-ahead buffer can be
+        // sorted.
         let Stamp { index, is_timed } = stamped.stamp;
         if !is_timed && self.clock.events() >= LOOK_AHEAD && self.clock.goes_back(index) {
-            let message = "the event has no time, and its :index is lower than the previous one; sort the \
-                 file by :index";
+            let message = "the event has no time, and its :index is lower than the previous \
+                           one; sort the file by :index";
             return Err(FormatError::new(stamped.line, message).into());
         }
         self.clock

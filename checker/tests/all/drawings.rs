@@ -89,13 +89,13 @@ where
 }
 
 #[test]
-fn registers() {
+fn register_corpus() {
     check_corpus("register", &CasRegister, crate::support::register);
     check_corpus("cas-register", &CasRegister, crate::support::register);
 }
 
 #[test]
-fn strings_with_append() {
+fn string_corpus() {
     check_corpus("kv", &AppendString, |label, _| {
         match label.split(' ').collect::<Vec<_>>()[..] {
             ["get", "→", "nil"] => (AppendOp::Get, AppendRet::Value(String::new())),
@@ -108,7 +108,7 @@ fn strings_with_append() {
 }
 
 #[test]
-fn sets() {
+fn set_corpus() {
     check_corpus("set", &Set, |label, _| {
         let label = label.replace(['{', '}'], " ");
         match label.split_whitespace().collect::<Vec<_>>()[..] {
@@ -137,7 +137,7 @@ fn sequence(label: &str, _: u64) -> (SequenceOp, SequenceRet) {
 }
 
 #[test]
-fn queues_and_stacks() {
+fn queue_and_stack_corpus() {
     check_corpus("queue", &FifoQueue, sequence);
     check_corpus("stack", &Stack, sequence);
 }
@@ -151,7 +151,7 @@ fn counter(label: &str, _: u64) -> (CounterOp, CounterRet) {
 }
 
 #[test]
-fn counters_and_nondeterministic_counters() {
+fn counter_corpus() {
     check_corpus("counter", &Counter, counter);
     check_corpus("stutter", &AnyOf(crate::support::Stutter), counter);
 }
@@ -169,13 +169,13 @@ fn lock(label: &str, client: u64) -> (LockOp, LockRet) {
 }
 
 #[test]
-fn locks() {
+fn lock_corpus() {
     check_corpus("mutex", &Mutex, lock);
     check_corpus("fenced-lock", &FencedLock, lock);
 }
 
 #[test]
-fn transactions_on_registers() {
+fn register_transaction_corpus() {
     check_corpus("registers", &Registers, |label, _| {
         let (mut steps, mut seen) = (Vec::new(), Vec::new());
         let name = |name: &str| i64::from(name == "y");

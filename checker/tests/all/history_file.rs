@@ -15,7 +15,7 @@ pub(crate) fn check_with(bytes: &[u8], options: &CheckOptions) -> Result<FileRes
     check_file(file.path(), options)
 }
 
-/// Checks a file with the contents `bytes`. An empty `initial` leaves the initial value unspecified.
+/// Checks a file with the contents `bytes`. An empty `initial` means no initial value.
 pub(crate) fn check_bytes(
     bytes: &[u8],
     model: Option<ModelName>,

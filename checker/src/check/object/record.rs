@@ -36,7 +36,7 @@ pub(super) fn setup<M: FileModel>(initial: &Initial, key: &str) -> Setup<M> {
 }
 
 impl<M: FileModel> ObjectRecord<'_, M> {
-    /// Builds the hint that the initial `values`, by key, explain some of `keys_invalid` violations.
+    /// Builds the hint that the initial `values` explain some of the `keys_invalid` invalid keys.
     pub(super) fn initial_hint(
         &self,
         mut values: BTreeMap<String, Value>,

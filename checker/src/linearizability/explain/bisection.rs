@@ -38,8 +38,8 @@ pub(super) struct Bisection<'r, 'p> {
 }
 
 impl Bisection<'_, '_> {
-    fn judge_without(&mut self, numbers: &[usize]) -> Validity {
-        let (validity, states) = self.recheck.judge_without(numbers);
+    fn check_without(&mut self, numbers: &[usize]) -> Validity {
+        let (validity, states) = self.recheck.check_without(numbers);
         *self.effort += states + CHECK_COST * self.recheck.universe.len() as u64;
         validity
     }
@@ -57,7 +57,7 @@ impl Bisection<'_, '_> {
             until,
             is_forgotten,
         });
-        (self.judge_without(&[]) == Validity::Invalid).then_some(())
+        (self.check_without(&[]) == Validity::Invalid).then_some(())
     }
 
     /// Truncates the history at the earliest return at which it is a contradiction.
@@ -75,7 +75,7 @@ impl Bisection<'_, '_> {
             let middle = guesses.next().filter(|at| (low..high).contains(at));
             let middle = middle.unwrap_or((low + high) / 2);
             self.learn_until(ends[middle]);
-            match self.judge_without(&[]) {
+            match self.check_without(&[]) {
                 Validity::Invalid => high = middle,
                 Validity::Valid | Validity::Unknown => low = middle + 1,
             }
@@ -207,7 +207,7 @@ impl Bisection<'_, '_> {
         if self.recheck.budget.is_spent() || *self.effort >= EFFORT_MAX && !is_small {
             return Validity::Unknown;
         }
-        let validity = self.judge_without(numbers);
+        let validity = self.check_without(numbers);
         if validity == Validity::Invalid {
             let fewer = self.recheck.known.without(numbers);
             self.recheck.keep(fewer);

@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 
 use super::bisection::{Bisection, CHECK_COST};
 use super::budget::ExplanationBudget;
-use super::recheck::{FactPairs, Recheck, judge};
+use super::recheck::{FactPairs, Recheck, check_facts};
 use crate::finding::Validity;
 use crate::history::{OperationId, Recall, Time};
 use crate::indirect::SortIndirectly;
@@ -70,8 +70,8 @@ impl Core<'_> {
     }
 
     /// Checks another set of facts about the same history.
-    pub(super) fn judge(&self, facts: &[Fact]) -> Validity {
-        judge(self.object, facts, self.budget).0
+    pub(super) fn check_facts(&self, facts: &[Fact]) -> Validity {
+        check_facts(self.object, facts, self.budget).0
     }
 
     /// Summarizes an operation, omitting its result if the contradiction does not use it.
@@ -159,8 +159,8 @@ struct Narrowing<'o> {
 }
 
 impl<'o> Narrowing<'o> {
-    fn judge(&mut self, facts: &[Fact]) -> Validity {
-        let (validity, states) = judge(self.object, facts, self.budget);
+    fn check_facts(&mut self, facts: &[Fact]) -> Validity {
+        let (validity, states) = check_facts(self.object, facts, self.budget);
         self.effort += states + CHECK_COST * facts.len() as u64;
         validity
     }
@@ -169,7 +169,7 @@ impl<'o> Narrowing<'o> {
     /// operations forgotten. Returns `None` if `core` is not a contradiction by itself.
     fn alone(&mut self, core: &[u32]) -> Option<Core<'o>> {
         let known: Vec<Fact> = core.iter().map(|index| (*index, Recall::Known)).collect();
-        if self.judge(&known) != Validity::Invalid {
+        if self.check_facts(&known) != Validity::Invalid {
             return None;
         }
         let mut narrowed = self.forget(core, |_| true)?;
@@ -181,7 +181,7 @@ impl<'o> Narrowing<'o> {
         let mut facts = narrowed.facts.clone();
         facts.extend(others.into_iter().map(|index| (index, Recall::Forgotten)));
         facts.sort_indirectly(|(index, _)| *index);
-        narrowed.is_whole = self.judge(&facts) == Validity::Invalid;
+        narrowed.is_whole = self.check_facts(&facts) == Validity::Invalid;
         if narrowed.is_whole {
             narrowed.facts = facts;
         }

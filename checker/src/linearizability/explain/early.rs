@@ -125,7 +125,7 @@ fn without(
     let timed: Vec<Fact> = timed.collect();
     let rest = timed.iter().filter(|(_, recall)| *recall != Recall::Timed);
     let rest: Vec<Fact> = rest.copied().collect();
-    let is_invalid = |facts: &[Fact]| core.judge(facts) == Validity::Invalid;
+    let is_invalid = |facts: &[Fact]| core.check_facts(facts) == Validity::Invalid;
     if !is_invalid(&rest) || !is_invalid(&timed) {
         return None;
     }

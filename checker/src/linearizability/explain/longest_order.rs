@@ -82,7 +82,7 @@ impl LongestOrder {
         let explains = |index: &&u32| {
             let mut facts = core.facts.clone();
             facts.push((**index, Recall::Early));
-            core.judge(&facts) == Validity::Valid
+            core.check_facts(&facts) == Validity::Valid
         };
         let mut late = core.late.iter().filter(leads_on).take(LATE_MAX);
         late.find(explains).copied()

@@ -216,7 +216,7 @@ impl<'p> Recheck<'p> {
 
     /// Checks the current facts with `numbers` also forgotten. Returns the verdict and the number
     /// of configurations visited.
-    pub(super) fn judge_without(&mut self, numbers: &[usize]) -> (Validity, u64) {
+    pub(super) fn check_without(&mut self, numbers: &[usize]) -> (Validity, u64) {
         let (outcome, states) = self.run_compact(numbers);
         match outcome {
             CompactOutcome::Order(_) => (Validity::Valid, states),
@@ -224,7 +224,7 @@ impl<'p> Recheck<'p> {
             CompactOutcome::Undecided => {
                 let known = self.known.without(numbers);
                 let facts = known.facts(self.object, self.universe);
-                let (validity, more) = judge(self.object, &facts, self.budget);
+                let (validity, more) = check_facts(self.object, &facts, self.budget);
                 (validity, states + more)
             }
         }
@@ -289,12 +289,12 @@ fn is_known(object: &dyn Object, (index, recall): Fact) -> bool {
 /// Returns true if `object`, with all facts known, is proven not to be linearizable.
 pub(super) fn is_contradiction(object: &dyn Object, budget: &ExplanationBudget) -> bool {
     let known = (0..object.count()).map(|index| (index, Recall::Known));
-    judge(object, &known.collect::<Vec<Fact>>(), budget).0 == Validity::Invalid
+    check_facts(object, &known.collect::<Vec<Fact>>(), budget).0 == Validity::Invalid
 }
 
 /// Checks `facts` with the full portfolio. Returns the verdict and the number of configurations
 /// visited.
-pub(super) fn judge(
+pub(super) fn check_facts(
     object: &dyn Object,
     facts: &[Fact],
     budget: &ExplanationBudget,
