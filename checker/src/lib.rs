@@ -7,11 +7,11 @@
 //!
 //! ```
 //! use ordeal_checker::budget::Budget;
+//! use ordeal_checker::finding::Validity;
 //! use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Time};
 //! use ordeal_checker::linearizability::check;
 //! use ordeal_checker::model::{Counter, CounterOp, CounterRet};
-//! use ordeal_checker::finding::Validity;
-//! use ordeal_checker::model::{Counter, CounterOp, CounterRet};
+//!
 //! let mut history = HistoryBuilder::new();
 //! history.invoke(Process(1), Time(10), CounterOp::Add(2))?;
 //! history.complete(Process(1), Time(20), Outcome::Ok(CounterRet::Added))?;
