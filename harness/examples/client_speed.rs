@@ -1,16 +1,18 @@
-//! What a client program costs: operations a second of ten workers, and what it adds to a request.
+//! Measures the overhead of a client program: the throughput of ten workers, and the latency added
+//! to one request.
 //!
 //! ```text
 //! cargo run --release -p ordeal --example client_speed
 //! ```
 //!
-//! Each operation asks a node, by way of a client in Python or a compiled one. The node answers at
-//! once, and connections are kept, so that next to nothing is measured but the clients. The same
-//! request is made without one, too.
+//! A Python client and a compiled client each send reads to a stub node. The node responds
+//! immediately and connections are reused, so the measurement is dominated by the client. The
+//! baseline is the same request without a client program.
 
-#![allow(clippy::unwrap_used, reason = "it says where it failed")]
+#![allow(clippy::unwrap_used, reason = "a benchmark may panic")]
 
-use ordeal::target::{Client, Key, Op, Outcome, Ret, System, Target};
+use ordeal::target::{Client, Key, Outcome, Request, System, Target};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
@@ -23,8 +25,8 @@ use tokio::net::TcpListener;
 
 const WORKERS: u32 = 10;
 const OPERATIONS: u32 = 1_000;
-const WITHIN: Duration = Duration::from_secs(5);
-const ANSWER: &[u8] = b"17\n";
+const TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE: &[u8] = b"17\n";
 
 const PYTHON: &str = r#"import json, socket, sys
 
@@ -51,72 +53,74 @@ fn main() {
 }
 "#;
 
-/// The node: a line is a request, and every register holds the same.
+/// Runs the stub node, which responds to every line with the same value.
 async fn serve(node: TcpListener) {
     loop {
         let (mut connection, _) = node.accept().await.unwrap();
         tokio::spawn(async move {
-            let mut heard = Vec::new();
-            while let Ok(1..) = connection.read_buf(&mut heard).await {
-                if heard.ends_with(b"\n") {
-                    heard.clear();
-                    connection.write_all(ANSWER).await.unwrap();
+            let mut received = Vec::new();
+            while let Ok(1..) = connection.read_buf(&mut received).await {
+                if received.ends_with(b"\n") {
+                    received.clear();
+                    connection.write_all(RESPONSE).await.unwrap();
                 }
             }
         });
     }
 }
 
-/// A target with that client, whose nodes nobody starts.
-fn describe(folder: &Path, command: &str, port: u16) -> System {
+/// Creates a target whose client runs `command`. Its nodes are never started.
+fn create_target(directory: &Path, command: &str, port: u16) -> System {
     let text = format!(
         "name = 'quick'\nworkloads = ['register']\nport = {port}\ncommand = ['true']\n\
          [client]\ncommand = [{command}, '{{node}}']\n"
     );
-    fs::write(folder.join("target.toml"), text).unwrap();
-    let target = System::read(folder, &BTreeMap::new()).unwrap();
-    let run = folder.join("run");
+    fs::write(directory.join("target.toml"), text).unwrap();
+    let target = System::read(directory, &BTreeMap::new()).unwrap();
+    let run = directory.join("run");
     target.begin(&run, &[[127, 0, 0, 1].into()]).unwrap();
     target
 }
 
 async fn read(client: &mut dyn Client) {
-    let outcome = client.invoke(&Op::Read { key: Key(1) }).await.outcome;
-    assert_eq!(outcome, Outcome::Ok(Ret::Value(Some(17))));
+    let request = Request::of("read", Key(1), Value::Null);
+    let reply = client.invoke_request(&request).await;
+    assert_eq!(reply.outcome, Outcome::Ok(json!(17)));
 }
 
-fn median(mut took: Vec<Duration>) -> Duration {
-    took.sort_unstable();
-    took[took.len() / 2]
+fn median(mut latencies: Vec<Duration>) -> Duration {
+    latencies.sort_unstable();
+    latencies[latencies.len() / 2]
 }
 
-/// How long a request takes without a client.
+/// Returns the median latency of a request without a client program.
 fn measure_directly(node: SocketAddr) -> Duration {
     let mut connection = TcpStream::connect(node).unwrap();
-    let took = (0..OPERATIONS).map(|id| {
+    let latencies = (0..OPERATIONS).map(|id| {
         let request = format!("{{\"id\":{id},\"f\":\"read\",\"key\":1,\"value\":null}}\n");
-        let mut answer = [0; ANSWER.len()];
-        let begun = Instant::now();
+        let mut response = [0; RESPONSE.len()];
+        let start = Instant::now();
         connection.write_all(request.as_bytes()).unwrap();
-        connection.read_exact(&mut answer).unwrap();
-        begun.elapsed()
+        connection.read_exact(&mut response).unwrap();
+        start.elapsed()
     });
-    median(took.collect())
+    median(latencies.collect())
 }
 
-/// Operations a second of all workers, and how long one takes alone.
+/// Returns the throughput of all workers in operations per second, and the median latency of a
+/// single worker.
 async fn measure(target: &System, node: SocketAddr) -> (f64, Duration) {
     let mut clients = Vec::new();
     for _ in 0..WORKERS {
-        clients.push(target.connect(node, WITHIN).await.unwrap());
+        clients.push(target.connect(node, TIMEOUT).await.unwrap());
     }
-    let mut took = Vec::new();
+    let mut latencies = Vec::new();
     for _ in 0..OPERATIONS {
-        let begun = Instant::now();
+        let start = Instant::now();
         read(&mut *clients[0]).await;
-        took.push(begun.elapsed());
+        latencies.push(start.elapsed());
     }
-    let begun = Instant::now();
+    let start = Instant::now();
     let workers = clients.into_iter().map(|mut client| {
         tokio::spawn(async move {
             for _ in 0..OPERATIONS {
@@ -128,13 +132,13 @@ async fn measure(target: &System, node: SocketAddr) -> (f64, Duration) {
     for worker in workers {
         worker.await.unwrap();
     }
-    let all = f64::from(OPERATIONS * WORKERS);
-    (all / begun.elapsed().as_secs_f64(), median(took))
+    let total = f64::from(OPERATIONS * WORKERS);
+    (total / start.elapsed().as_secs_f64(), median(latencies))
 }
 
 fn main() {
-    let place = std::env::temp_dir().join(format!("ordeal-client-speed-{}", std::process::id()));
-    let (python, compiled) = (place.join("python"), place.join("compiled"));
+    let root = std::env::temp_dir().join(format!("ordeal-client-speed-{}", std::process::id()));
+    let (python, compiled) = (root.join("python"), root.join("compiled"));
     fs::create_dir_all(&python).unwrap();
     fs::create_dir_all(&compiled).unwrap();
     fs::write(python.join("client.py"), PYTHON).unwrap();
@@ -147,18 +151,18 @@ fn main() {
     let address = node.local_addr().unwrap();
     runtime.spawn(serve(node));
     println!("client     operations/s  one request      added");
-    for (name, folder, command) in [
+    for (name, directory, command) in [
         ("python", &python, "'python3', '{dir}/client.py'"),
         ("compiled", &compiled, "'{dir}/client'"),
     ] {
-        let target = describe(folder, command, address.port());
+        let target = create_target(directory, command, address.port());
         let direct = measure_directly(address);
-        let (rate, one) = runtime.block_on(measure(&target, address));
-        let added = one.saturating_sub(direct).as_micros();
+        let (rate, latency) = runtime.block_on(measure(&target, address));
+        let added = latency.saturating_sub(direct).as_micros();
         println!(
             "{name:<9} {rate:>13.0} {:>9} µs {added:>7} µs",
-            one.as_micros()
+            latency.as_micros()
         );
     }
-    fs::remove_dir_all(place).unwrap();
+    fs::remove_dir_all(root).unwrap();
 }

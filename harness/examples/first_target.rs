@@ -1,15 +1,17 @@
-//! A target in Rust as it was written against f1a2ae0, whose public items count as released:
-//! registers in the memory of one node, which speaks HTTP.
+//! A target written against the first release (commit f1a2ae0): a single node that keeps registers
+//! in memory and serves them over HTTP. It uses deprecated APIs, so it is not a template for new
+//! targets.
 //!
-//! **It must never be adapted.** Where it does not compile any more, or does something else, so do
-//! the targets of others: mend what is public, not this file.
+//! **Do not adapt this code to API changes.** It represents third-party targets. If it stops
+//! compiling or behaves differently, fix the public API instead.
 //!
 //! ```text
 //! cargo run -p ordeal --example first_target -- \
 //!     run --target memory --nodes 1 --workload register --nemesis none --time 5s
 //! ```
 
-#![allow(missing_docs, reason = "it is a program")]
+#![allow(missing_docs, reason = "an executable has no public API")]
+#![allow(deprecated, reason = "this tests the API of the first release")]
 
 use ordeal::main_with;
 use ordeal::target::{
@@ -56,7 +58,7 @@ impl Target for Memory {
         let own = node.addresses[usize::from(node.id) - 1];
         let args = vec!["serve".to_owned(), format!("{own}:{PORT}")];
         NodeProgram {
-            program: std::env::current_exe().expect("a program that runs is a file"),
+            program: std::env::current_exe().expect("the path of the running executable is known"),
             args,
         }
     }
@@ -147,10 +149,10 @@ impl Probe for Http {
 
 type Registers = Mutex<BTreeMap<String, String>>;
 
-/// The node.
+/// Runs the node.
 fn serve(address: &str) -> ExitCode {
     let registers: Arc<Registers> = Arc::default();
-    let node = TcpListener::bind(address).expect("its address is its own");
+    let node = TcpListener::bind(address).expect("the node's address is free");
     for connection in node.incoming().flatten() {
         let registers = registers.clone();
         std::thread::spawn(move || answer(&connection, &registers));
@@ -158,7 +160,8 @@ fn serve(address: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Answers `GET /KEY`, `GET /KEY/NEW` and `GET /KEY/OLD/NEW` until the connection ends.
+/// Serves `GET /KEY` (read), `GET /KEY/NEW` (write) and `GET /KEY/OLD/NEW` (compare-and-set) until
+/// the connection closes.
 fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
     let mut lines = BufReader::new(connection).lines().map_while(Result::ok);
     loop {

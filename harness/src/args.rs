@@ -1,4 +1,4 @@
-//! The command line.
+//! The command-line interface. The doc comments on commands and flags are the text of `--help`.
 
 mod campaign;
 mod check;
@@ -20,106 +20,115 @@ use crate::names::{self, UnknownName};
 use crate::plan::{Draft, PlanError};
 use crate::target::{Targets, system};
 use clap::builder::{PossibleValue, TypedValueParser};
+use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Parser, Subcommand};
 use ordeal_checker::format::Format;
 use ordeal_workloads::WorkloadName;
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
-/// Where runs are kept unless told otherwise.
+/// The default results directory.
 pub(crate) const RESULTS: &str = "results";
+/// The old name of `--long-timeout-clients`, without the dashes.
+const OLD_FLAG: &str = "patient";
 
-/// Puts replicated systems through a trial: breaks them knowingly, records what clients saw, and
-/// gives a verdict.
+/// A Jepsen-style fault-injection tester: starts a cluster, runs a workload while injecting faults,
+/// and checks the recorded history.
 #[derive(Debug, Parser)]
 #[command(name = "ordeal", version, max_term_width = 100)]
 #[command(after_help = "\
-Names may be cut short to a beginning that no other name has.
-Exit codes: 0 all four axes valid · 1 consistency or durability violated · 3 progress violated ·
-2 undecided · 130 interrupted · 64 bad usage or plan · 70 the harness failed")]
+The name of a target, workload, nemesis or defect may be shortened to any unique prefix.
+
+Exit codes:
+  0    valid: no violations found
+  1    violation of consistency or durability, or of an invariant in the nodes' trace
+  2    undecided
+  3    violation of progress
+  64   invalid usage or plan
+  70   the harness failed
+  130  interrupted")]
 pub(crate) struct Cli {
-    /// What to do.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// What to do.
+/// The subcommands of `ordeal`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// One run: start a cluster, let clients work, inject faults, judge
+    /// Run one test: start a cluster, run a workload, inject faults and check the history
     Run(Box<RunArgs>),
-    /// A scripted run: one of `ordeal list`, or a file with a table `scenario`
+    /// Run a scripted test: a built-in scenario, or a plan file with a [scenario] table
     Scenario(Box<ScenarioArgs>),
-    /// Many runs: seeds × targets × workloads × nemeses, and one page over all of them
+    /// Run many tests (seeds × targets × workloads × nemeses) and summarize them
     Campaign(CampaignArgs),
-    /// Make one summary of the parts of a campaign that several machines have done
+    /// Merge the shards of a campaign into one summary
     Merge(MergeArgs),
-    /// How often does a run's violation come back, when its plan is run many times?
+    /// Repeat a run's plan to measure how often its violation recurs
     Replay(ReplayArgs),
-    /// The smallest plan that still brings a run's violation back
+    /// Find the smallest plan that still reproduces a run's violation
     Shrink(ShrinkArgs),
-    /// Judge a run again, on every axis; or history files: Jepsen's, porcupine's, Elle's
+    /// Check a run again, or check history files from Jepsen, porcupine or Elle
     Check(CheckArgs),
-    /// Write a run's reports again, from what it left
+    /// Regenerate a run's reports from its directory
     Report(ReportArgs),
-    /// Show all runs in a browser: filter them, compare two, open reports; on this machine alone
+    /// Browse, filter and compare runs in a web browser (served on this machine only)
     Serve(ServeArgs),
-    /// Write a history as Jepsen's EDN, for the tools that read it
+    /// Convert a history to Jepsen's EDN format
     Export(ExportArgs),
-    /// What there is: targets, workloads, nemeses, defects, models, formats
+    /// List the targets, workloads, nemeses, scenarios, defects, models and formats
     List,
-    /// A target of your own: a folder to begin with, and whether its client keeps its word
+    /// Create a target for your own system, or test its client
     #[command(subcommand)]
     Target(TargetCommand),
-    /// How many seeded defects do ordinary runs find that are told of none?
+    /// Measure how many seeded defects default runs detect
     Mutants(MutantsArgs),
-    /// What this machine can inject: each class of faults is really tried, in a scratch network
+    /// Test which classes of faults this machine can inject
     Doctor,
-    /// Removes what killed runs have left: processes, and their nodes' data; and old runs, if asked
+    /// Remove the processes and node data that killed runs left behind, and optionally old runs
     Clean(CleanArgs),
-    /// What bash, zsh or fish needs to complete such a command line
+    /// Print a completion script for bash, zsh or fish
     Completions(CompletionsArgs),
-    /// Write the man pages: one for each command
+    /// Write a man page for each command
     Man(ManArgs),
-    /// The bundled Raft node (the harness starts this very binary again, once for each node)
+    /// Run the bundled Raft node (the harness starts this command once per node)
     #[command(hide = true)]
     Node(target_node::NodeCommand),
-    /// A node of a described target: makes its files, then takes its place
+    /// Prepare and start one node of a target that is configured by a target.toml
     #[command(hide = true)]
     Launch(LaunchArgs),
 }
 
-/// What to do about a target of one's own.
+/// The subcommands of `ordeal target`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TargetCommand {
-    /// Write a description and a client to begin with; they work as they are
+    /// Create a directory with a working example: a target.toml, a client and a server
     New(NewArgs),
-    /// Start one node, do each operation once, and break connections under the client
+    /// Test a target's client: run each operation once, then break its connections
     Check(TargetCheckArgs),
 }
 
 /// Flags of `ordeal target new`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct NewArgs {
-    /// The folder to write: it must not be there yet, or be empty
+    /// Directory to create; it may exist if it is empty
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// The language of the client
+    /// Language of the client
     #[arg(long, value_enum, default_value_t = Language::Python)]
     pub(crate) client: Language,
-    /// Begin with a target that is described already: see `ordeal list`
+    /// Start from a copy of a built-in system; see `ordeal list`
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     pub(crate) like: Option<String>,
 }
 
-/// What a client to begin with is written in.
+/// The language of a starter client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Language {
     /// `client.py`
     Python,
-    /// `client.go`, to be built
+    /// `client.go`, which must be compiled
     Go,
-    /// `client.rs`, to be built
+    /// `client.rs`, which must be compiled
     Rust,
     /// `client.sh`
     Shell,
@@ -131,70 +140,76 @@ pub(crate) enum Language {
 /// Flags of `ordeal target check`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Exit codes: 0 all is as it must be · 1 the client does not keep its word · 64 the description is \
-wrong, or a program is missing · 70 the node does not serve, or the client cannot be used")]
+Exit codes:
+  0   all checks passed
+  1   the client reported a wrong result or outcome
+  64  invalid target.toml, or a missing executable
+  70  the node did not serve requests, or the client violated the protocol")]
 pub(crate) struct TargetCheckArgs {
-    /// A target.toml or its folder, or a name of `ordeal list`
+    /// Path of a target.toml or its directory, or a name from `ordeal list`
     #[arg(value_name = "NAME|PATH")]
     pub(crate) target: String,
-    /// As for a run
+    /// Set an option of the target; repeatable
     #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
     pub(crate) options: Vec<(String, String)>,
-    /// How many nodes to start; as many as the system needs if left out
+    /// Number of nodes to start [default: the target's minimum]
     #[arg(long, value_name = "N")]
     pub(crate) nodes: Option<u32>,
-    /// Keep what the check leaves in DIR/runs, like the logs of the nodes
+    /// Keep the node logs and other files of the check in DIR/runs
     #[arg(long, value_name = "DIR")]
     pub(crate) results: Option<PathBuf>,
 }
 
-/// What the harness says to a described node.
+/// Arguments of `ordeal launch`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct LaunchArgs {
-    /// All there is to know, as JSON
+    /// Launch instructions, as JSON
     pub(crate) json: String,
 }
 
-/// Flags of `ordeal run`. Whatever is left out is chosen; the plan that is printed says how.
+/// Flags of `ordeal run`. All are optional, and the run prints the values that it uses.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("shard", |flag| flag.requires("runs")))]
 #[command(mut_arg("jobs", |flag| flag.requires("runs")))]
 #[command(mut_arg("budget", |flag| flag.requires("runs")))]
 #[command(mut_arg("stop_at_first", |flag| flag.requires("runs")))]
 pub(crate) struct RunArgs {
-    /// A plan file, or the folder of an earlier run; flags win over it
+    /// Plan file, or the directory of an earlier run; flags override its settings
     #[arg(value_name = "PLAN")]
     pub(crate) plan: Option<PathBuf>,
-    /// What a plan file may say, too.
+    /// The settings that a plan file can also contain.
     #[command(flatten)]
     pub(crate) settings: Draft,
-    /// How the target is to be, where it can be chosen: see `ordeal list`; repeatable
+    /// The old name of `--long-timeout-clients`. A clap alias could not name both in a conflict.
+    #[arg(long = OLD_FLAG, value_name = "N", hide = true, allow_negative_numbers = true)]
+    #[arg(conflicts_with = "long_timeout_clients")]
+    old_long_timeout_clients: Option<u32>,
+    /// Set an option of the target (see `ordeal list`); repeatable
     #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option, display_order = 1)]
     pub(crate) options: Vec<(String, String)>,
-    /// Do so many runs, each with the seed after the last one's, and tell them as `ordeal campaign`
-    /// does
+    /// Run the plan with N consecutive seeds, and summarize the runs as a campaign
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub(crate) runs: Option<u64>,
-    /// How these are done; a run alone has no use for it.
+    /// Campaign options, which require `--runs`.
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
-    /// End with this process, which started this one
+    /// Exit when the parent process PID exits
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) with_parent: Option<u32>,
-    /// The plan's faults were drawn just now, and may be drawn again
+    /// Treat the plan's faults as just generated, so that they may be regenerated for this machine
     #[arg(long, hide = true)]
     pub(crate) drawn: bool,
-    /// Where runs are kept
+    /// Results directory
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
-    /// Keep the nodes' data directories of a valid run too; those of any other are always kept
+    /// Keep the nodes' data directories even if the run is valid; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
-    /// Print the plan as it would be stored where nothing is missing, and the first operations of
-    /// each worker; start and try nothing
+    /// Print the plan and exit without starting anything. Assumes that this machine can inject
+    /// every fault
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// With --dry-run: how many operations of each worker to print
+    /// With --dry-run: also print the first N operations of each worker
     #[arg(
         long,
         value_name = "N",
@@ -205,14 +220,13 @@ pub(crate) struct RunArgs {
     pub(crate) operations: u32,
 }
 
-/// Flags of `ordeal scenario`: those of a run, which win over what the scenario says.
+/// Flags of `ordeal scenario`: those of `ordeal run`, which override the scenario's settings.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("plan", |plan| plan
     .value_name("NAME|FILE")
     .required(true)
-    .help("A scenario by its name or a beginning of it, or a plan file with a [scenario] in it")))]
+    .help("Name or unique prefix of a built-in scenario, or a plan file with a [scenario] table")))]
 pub(crate) struct ScenarioArgs {
-    /// As for a run.
     #[command(flatten)]
     pub(crate) run: RunArgs,
 }
@@ -220,23 +234,27 @@ pub(crate) struct ScenarioArgs {
 /// Flags of `ordeal clean`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-A run that still goes on is never touched, nor what a link leads to, nor a folder that is no run or
-was given another name.
-Exit codes: 0 done · 64 the folder cannot be read · 70 something could not be removed")]
+Never removes a run in progress, the target of a symlink, a renamed run, or a directory that is \
+not a run.
+
+Exit codes:
+  0   success
+  64  the results directory cannot be read
+  70  something could not be removed")]
 pub(crate) struct CleanArgs {
-    /// Where runs are kept
+    /// Results directory
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
-    /// Remove old runs, too: all but the last ones and those that found a violation
+    /// Also remove old runs, except for the most recent ones and those that found a violation
     #[arg(long)]
     pub(crate) runs: bool,
-    /// With --runs: how many of the last runs to keep
+    /// With --runs: number of recent runs to keep
     #[arg(long, value_name = "N", default_value_t = 10, requires = "runs")]
     pub(crate) keep: usize,
-    /// With --runs: remove those that found a violation like any other
+    /// With --runs: also remove old runs that found a violation
     #[arg(long, requires = "runs")]
     pub(crate) violated: bool,
-    /// Say what would be removed, and remove nothing
+    /// Print the files that would be removed, without removing them
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
@@ -244,12 +262,15 @@ pub(crate) struct CleanArgs {
 /// Flags of `ordeal report`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Writes report.html, summary.md and junit.xml into the run's folder, and the summary to stdout. The \
-verdict stays as it is; `ordeal check RUN` judges anew.
-Exit codes: 0 written · 64 it is no run's folder, or the run has not ended · 70 it cannot be \
-written")]
+Writes report.html, summary.md and junit.xml into the run directory, and prints the summary. The \
+verdict does not change; use `ordeal check RUN` to check the run again.
+
+Exit codes:
+  0   success
+  64  RUN is not a run directory, or the run has not finished
+  70  the reports cannot be written")]
 pub(crate) struct ReportArgs {
-    /// The folder of a run, or of many, of which it is the last
+    /// Run directory, or a results directory to use its latest run
     #[arg(value_name = "RUN", required = true)]
     pub(crate) runs: Vec<PathBuf>,
 }
@@ -257,21 +278,26 @@ pub(crate) struct ReportArgs {
 /// Flags of `ordeal export`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-The export goes to stdout as Jepsen's checkers read it: one map a line, keys as [key value], the \
-whole value in completions, a refused cas and a dequeue that found nothing as :fail, a set under \
-:read. `ordeal check` reads it again; a run's own checks, as of durability, need its history.jsonl.
-Exit codes: 0 all of it is written · 64 bad usage, or a file that is no history · 70 it cannot be \
-written")]
+Writes the history to stdout in the form that Jepsen's checkers expect: one map per line, keyed \
+values as [key value], complete values in completions, a rejected cas or an empty dequeue as \
+:fail, and set reads as :read. `ordeal check` can read the output, but run-specific checks such \
+as durability need the run's history.jsonl.
+
+Exit codes:
+  0   success
+  64  invalid usage, or FILE is not a history
+  70  the output cannot be written")]
 pub(crate) struct ExportArgs {
-    /// A history, as for `ordeal check`; - reads standard input
+    /// History in any format that `ordeal check` accepts; - reads standard input
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// How the file is written: see `ordeal list` [default: told from its beginning]
+    /// Format of the file; see `ordeal list` [default: detected from its contents]
     #[arg(long, value_parser = NameParser("format", &Format::ALL))]
     pub(crate) format: Option<Format>,
 }
 
-/// What has a name: in a word, and all names with what they stand for.
+/// A parser for a value from a fixed list, which accepts unique prefixes. The fields are the kind
+/// of value, for error messages, and the name of each value.
 #[derive(Clone, Copy)]
 struct NameParser<T: 'static>(&'static str, &'static [(&'static str, T)]);
 
@@ -285,10 +311,10 @@ impl<T: Copy + Send + Sync + 'static> TypedValueParser for NameParser<T> {
         value: &OsStr,
     ) -> Result<T, clap::Error> {
         let NameParser(kind, all) = *self;
-        let find = move |word: &str| {
-            let name = names::meant(kind, word, all.iter().map(|(name, _)| *name))?;
+        let find = move |text: &str| {
+            let name = names::meant(kind, text, all.iter().map(|(name, _)| *name))?;
             let found = all.iter().find(|(known, _)| *known == name);
-            Ok::<_, UnknownName>(found.expect("a name that is known").1)
+            Ok::<_, UnknownName>(found.expect("`meant` returns a known name").1)
         };
         find.parse_ref(command, arg, value)
     }
@@ -299,21 +325,22 @@ impl<T: Copy + Send + Sync + 'static> TypedValueParser for NameParser<T> {
     }
 }
 
-/// An option of a target.
-fn option(word: &str) -> Result<(String, String), String> {
-    let (name, value) = word.split_once('=').ok_or("write it as NAME=VALUE")?;
+/// Parses the value of `--option`.
+fn option(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
-fn workload(word: &str) -> Result<WorkloadName, UnknownName> {
-    names::workload(names::meant("workload", word, names::workloads())?)
+fn workload(text: &str) -> Result<WorkloadName, UnknownName> {
+    names::workload(names::meant("workload", text, names::workloads())?)
 }
 
 impl Command {
-    /// Writes out the names that are only begun, and takes a run's folder for the plan in it.
+    /// Normalizes the arguments: expands name prefixes, replaces a run directory with its plan
+    /// file, and applies old flag names.
     ///
     /// # Errors
-    /// If a name is none, or could be several.
+    /// If a name is unknown or ambiguous.
     pub(crate) fn complete(&mut self, targets: &Targets) -> Result<(), UnknownName> {
         match self {
             Command::Run(args) => {
@@ -330,7 +357,7 @@ impl Command {
             Command::Target(TargetCommand::New(args)) => {
                 if let Some(name) = &mut args.like {
                     let known = system::ready_made_names();
-                    *name = names::meant("described target", name, known)?.to_owned();
+                    *name = names::meant("built-in system", name, known)?.to_owned();
                 }
                 Ok(())
             }
@@ -348,6 +375,9 @@ impl Command {
 impl RunArgs {
     fn complete(&mut self, targets: &Targets) -> Result<(), UnknownName> {
         let draft = &mut self.settings;
+        if let Some(count) = self.old_long_timeout_clients {
+            draft.set_from_old_flag(count);
+        }
         if let Some(name) = &mut draft.target
             && !names::is_path(name)
         {
@@ -361,10 +391,10 @@ impl RunArgs {
         if let Some(name) = &mut draft.nemesis {
             *name = names::meant("nemesis", name, names::nemeses())?.to_owned();
         }
-        // Where no flag names the target a plan may, and it is not read yet.
-        let asked = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
-        let asked = targets.iter().filter(|target| asked(target.name()));
-        let defects: Vec<&str> = asked
+        // Without `--target`, the plan file may name any target, and it has not been read yet.
+        let selected = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
+        let selected = targets.iter().filter(|target| selected(target.name()));
+        let defects: Vec<&str> = selected
             .flat_map(|target| target.defects())
             .map(|(name, _)| name)
             .collect();
@@ -374,7 +404,8 @@ impl RunArgs {
         Ok(())
     }
 
-    /// The flags as a draft of a plan, with what the files say that they name.
+    /// Returns the flags as a draft plan, with the files that `--target` and `--workload` name
+    /// loaded.
     pub(crate) fn draft(&self) -> Result<Draft, PlanError> {
         let mut draft = self.settings.clone();
         draft.options = (!self.options.is_empty()).then(|| self.options.iter().cloned().collect());
@@ -383,18 +414,29 @@ impl RunArgs {
     }
 }
 
+/// Replaces an undocumented old flag in the suggestion of `error` with the current one.
+pub(crate) fn hide_old_flag(mut error: clap::Error) -> clap::Error {
+    let old = ContextValue::String(format!("--{OLD_FLAG}"));
+    if error.get(ContextKind::SuggestedArg) == Some(&old) {
+        let new = ContextValue::String("--long-timeout-clients".to_owned());
+        error.insert(ContextKind::SuggestedArg, new);
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use clap::CommandFactory;
+    use clap::error::ErrorKind;
 
     #[test]
-    fn the_command_line_is_well_formed() {
+    fn command_line_definition_is_consistent() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn every_command_line_of_the_manual_is_one() {
+    fn documented_command_lines_parse() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let pages = root.join("docs").read_dir().unwrap();
         for page in pages
@@ -411,11 +453,46 @@ mod tests {
     }
 
     #[test]
-    fn a_negative_time_is_refused_in_words() {
+    fn negative_duration_is_an_invalid_value() {
         let error = Cli::try_parse_from(["ordeal", "run", "--time", "-5s"]).unwrap_err();
-        assert!(
-            error.to_string().contains("is not a length of time"),
-            "{error}"
-        );
+        assert_eq!(error.kind(), ErrorKind::ValueValidation);
+    }
+
+    /// Returns the draft of `ordeal run` with `flags`.
+    fn parse_run(flags: &str) -> Result<Draft, clap::Error> {
+        let args = ["ordeal", "run"].into_iter().chain(flags.split(' '));
+        let mut command = Cli::try_parse_from(args).map_err(hide_old_flag)?.command;
+        command.complete(&Targets::default()).unwrap();
+        match command {
+            Command::Run(args) => Ok(args.draft().unwrap()),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn old_flag_works_but_is_never_suggested() {
+        let draft = parse_run("--long-timeout-clients 3").unwrap();
+        assert_eq!(draft.long_timeout_clients, Some(3));
+        assert_eq!(parse_run("--patient 3").unwrap(), draft);
+        let both = parse_run("--patient 3 --long-timeout-clients 3").unwrap_err();
+        assert_eq!(both.kind(), ErrorKind::ArgumentConflict);
+        for flag in ["--patient", "--long-timeout-clients"] {
+            assert!(both.to_string().contains(flag), "{both}");
+        }
+        let typo = parse_run("--patiemt 3").unwrap_err().to_string();
+        assert!(!typo.contains("--patient"), "{typo}");
+    }
+
+    #[test]
+    fn help_of_run_and_target() {
+        let pages = ["", "run", "target new", "target check"].map(|command| {
+            let args = ["ordeal"].into_iter().chain(command.split_whitespace());
+            let cli = Cli::command().term_width(100);
+            cli.try_get_matches_from(args.chain(["-h"]))
+                .unwrap_err()
+                .to_string()
+        });
+        assert!(!pages.concat().contains(OLD_FLAG));
+        insta::assert_snapshot!(pages.join("\n"));
     }
 }

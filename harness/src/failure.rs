@@ -1,4 +1,4 @@
-//! Why a command cannot go on: a message for the user, and the exit code that goes with it.
+//! The error type of all commands: a message for the user and an exit code.
 
 use crate::console::say;
 use crate::names::UnknownName;
@@ -10,19 +10,19 @@ use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
-/// The error of every command.
+/// An error that ends a command.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Failure {
     message: String,
-    /// What the command ends with.
+    /// The process's exit code.
     pub(crate) exit: Exit,
-    /// Why a run has no verdict, where the harness is not to blame.
+    /// The explanation of a run without a verdict, if the cause is not a harness failure.
     pub(crate) meaning: Option<&'static str>,
 }
 
 impl Failure {
-    /// A failure with any exit code.
+    /// Returns a failure with the exit code `exit`.
     pub(crate) fn new(exit: Exit, message: impl Display) -> Self {
         Failure {
             message: message.to_string(),
@@ -31,27 +31,27 @@ impl Failure {
         }
     }
 
-    /// The command line is wrong, or something that it names.
+    /// Returns a usage error: the command line, or something that it names, is invalid.
     pub(crate) fn usage(message: impl Display) -> Self {
         Failure::new(Exit::Usage, message)
     }
 
-    /// The harness or its machine failed.
+    /// Returns an error for a failure of the harness or of the machine that it runs on.
     pub(crate) fn harness(message: impl Display) -> Self {
         Failure::new(Exit::Harness, message)
     }
 
-    /// A file that the user named cannot be used.
-    pub(crate) fn in_file(path: &Path, why: impl Display) -> Self {
-        Failure::usage(format!("{}: {why}", printable::path(path)))
+    /// Returns a usage error about the input file `path`.
+    pub(crate) fn in_file(path: &Path, message: impl Display) -> Self {
+        Failure::usage(format!("{}: {message}", printable::path(path)))
     }
 
-    /// For `map_err`, where that path is written.
+    /// Returns a function for `map_err` that reports a failure to write `path`.
     pub(crate) fn writing(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| Failure::harness(format!("cannot write {}: {error}", printable::path(path)))
     }
 
-    /// Writes the message to stderr, and returns the exit code.
+    /// Prints the message to stderr and returns the exit code.
     pub(crate) fn report(self) -> Exit {
         say(format_args!("ordeal: {self}"));
         self.exit
@@ -76,7 +76,7 @@ impl From<HistoryError> for Failure {
     }
 }
 
-/// A folder for results that cannot be used is bad usage, unless its disk is full.
+/// An unusable results directory is a usage error, unless its disk is full.
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
         if error.is_full() {

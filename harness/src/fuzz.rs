@@ -1,13 +1,16 @@
-//! Texts that are nearly right, for whatever reads texts: none may make it panic, hang, or take
-//! memory without bounds.
+//! A mutation fuzzer for parsers. No input may cause a panic, a hang or unbounded memory use.
 //!
-//! Each parser has a test called `…_fuzzed`, which tries the same few hundred texts every time.
-//! `ORDEAL_FUZZ_SECONDS=300 cargo test --release -p ordeal --lib fuzzed -- --nocapture` goes on
-//! with new ones for so long in each of them.
+//! Each parser has a test named `…_fuzzed`, which tries the same few hundred inputs every time. To
+//! try new inputs for five minutes in each test, run:
+//!
+//! ```text
+//! ORDEAL_FUZZ_SECONDS=300 cargo test --release -p ordeal --lib fuzzed -- --nocapture
+//! ```
 
-mod texts;
-mod words;
+mod mutator;
+mod notation;
 
+use mutator::Mutator;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::time::{ClockId, clock_gettime};
 use std::fs;
@@ -15,70 +18,68 @@ use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
-use texts::Texts;
 
-/// So many texts are tried unless `ORDEAL_FUZZ_TEXTS` or a campaign asks for more.
-const TRIES: u64 = 500;
-/// Nothing takes more of a processor's time for one text.
-const WORK_MAX: Duration = Duration::from_secs(5);
-/// Who needs longer for one text hangs, on however busy a machine.
-const PATIENCE: Duration = Duration::from_secs(300);
-/// All tests of this program together stay far below it.
+/// The number of inputs, unless `ORDEAL_FUZZ_TEXTS` or `ORDEAL_FUZZ_SECONDS` is set.
+const DEFAULT_INPUTS: u64 = 500;
+/// The CPU time limit for one input.
+const CPU_TIME_MAX: Duration = Duration::from_secs(5);
+/// The wall-clock time after which one input counts as a hang, even on a busy machine.
+const HANG_TIMEOUT: Duration = Duration::from_secs(300);
+/// The limit on the peak memory of the test process. All its tests together stay far below it.
 const MEMORY_MAX_KB: i64 = 1 << 20;
 
-/// Tries texts made of these samples; `read` says whether one was accepted, and panics where
-/// something is wrong with what came out.
+/// Calls `read` with mutations of `samples`. `read` returns true if it accepts the input, and
+/// panics if the result is wrong. `name` labels the output and seeds the mutations.
 pub(crate) fn fuzz(
     name: &'static str,
     samples: impl IntoIterator<Item = String>,
     mut read: impl FnMut(&str) -> bool + Send + 'static,
 ) {
-    let texts = Texts::new(samples);
-    let campaign = std::env::var("ORDEAL_FUZZ_SECONDS").ok();
-    let campaign = campaign.map(|seconds| Duration::from_secs(seconds.parse().unwrap()));
+    let mutator = Mutator::new(samples);
+    let duration = std::env::var("ORDEAL_FUZZ_SECONDS").ok();
+    let duration = duration.map(|seconds| Duration::from_secs(seconds.parse().unwrap()));
     let fresh = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
-    let seed = campaign.map_or(0, |_| fresh);
+    let seed = duration.map_or(0, |_| fresh);
     let started = Instant::now();
-    let texts_max = std::env::var("ORDEAL_FUZZ_TEXTS").map_or(TRIES, |all| all.parse().unwrap());
-    let is_over = move |tried| match campaign {
-        None => tried == texts_max,
+    let inputs_max =
+        std::env::var("ORDEAL_FUZZ_TEXTS").map_or(DEFAULT_INPUTS, |all| all.parse().unwrap());
+    let is_finished = move |tried| match duration {
+        None => tried == inputs_max,
         Some(time) => started.elapsed() > time,
     };
-    // Each text is told before it is tried: whatever happens then, it is known.
-    let (tell, told) = sync_channel::<String>(0);
+    // Each input is sent to this thread before it is tried, so that a panic or hang can report it.
+    let (sender, receiver) = sync_channel::<String>(0);
     let reader = thread::spawn(move || {
         let (mut tried, mut accepted) = (0, 0);
         let mut slowest = Duration::ZERO;
-        while !is_over(tried) {
-            let text = texts.draw(&mut ordeal_workloads::seed::derive(seed, name, tried));
-            tell.send(text.clone()).unwrap();
-            let before = worked();
+        while !is_finished(tried) {
+            let text = mutator.generate(&mut ordeal_workloads::seed::derive(seed, name, tried));
+            sender.send(text.clone()).unwrap();
+            let before = cpu_time();
             accepted += u64::from(read(&text));
-            let work = worked() - before;
-            assert!(work < WORK_MAX, "it took {work:?} of a processor");
+            let work = cpu_time() - before;
+            assert!(work < CPU_TIME_MAX, "the input took {work:?} of CPU time");
             slowest = slowest.max(work);
             let peak = getrusage(UsageWho::RUSAGE_SELF).unwrap().max_rss();
-            assert!(peak < MEMORY_MAX_KB, "it took {peak} KB of memory");
+            assert!(peak < MEMORY_MAX_KB, "peak memory is {peak} KB");
             tried += 1;
         }
         (tried, accepted, slowest)
     });
     let mut last = String::new();
     loop {
-        match told.recv_timeout(PATIENCE) {
+        match receiver.recv_timeout(HANG_TIMEOUT) {
             Ok(text) => last = text,
-            Err(RecvTimeoutError::Timeout) => panic!("{name}: hangs on {last:?}"),
+            Err(RecvTimeoutError::Timeout) => panic!("{name}: hung on input {last:?}"),
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
     let Ok((tried, accepted, slowest)) = reader.join() else {
-        panic!("{name}: see above what is wrong with {last:?}");
+        panic!("{name}: panicked (see above) on input {last:?}");
     };
     let took = started.elapsed();
-    eprintln!(
-        "{name}: {tried} texts in {took:.1?}, {accepted} accepted, the slowest {slowest:.1?}"
-    );
-    // Else it would be the first few characters that are tried again and again.
+    eprintln!("{name}: {tried} inputs in {took:.1?}, {accepted} accepted, slowest {slowest:.1?}");
+    // If nearly all inputs are rejected, or nearly all accepted, little of the parser is exercised.
     let share = (tried / 50)..=(tried - tried / 50);
     assert!(
         share.contains(&accepted),
@@ -86,13 +87,13 @@ pub(crate) fn fuzz(
     );
 }
 
-/// How long this thread has had a processor.
-fn worked() -> Duration {
+/// Returns the CPU time that this thread has used.
+fn cpu_time() -> Duration {
     let clock = ClockId::CLOCK_THREAD_CPUTIME_ID;
     clock_gettime(clock).unwrap().into()
 }
 
-/// The file of that name of every run that is kept with this repository.
+/// Returns the contents of the file `name` from each run in `results/findings`.
 pub(crate) fn kept(name: &str) -> Vec<String> {
     let findings = Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/findings");
     let runs = fs::read_dir(findings)

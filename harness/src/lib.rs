@@ -1,15 +1,19 @@
-//! Puts replicated systems through a trial, and gives a verdict.
+//! A Jepsen-style fault-injection tester for distributed systems. It starts a cluster, runs a
+//! workload while injecting faults, and checks the recorded history.
 //!
 //! ```text
 //!   flags, plan.toml ─▶ plan ─▶ sandbox ─▶ run ─▶ evidence ─▶ verdict ─▶ report
 //! ```
 //!
-//! [`main_with`] is the whole program; a binary of your own adds targets to it.
+//! [`main_with`] is the entire `ordeal` program. To add a target in Rust, implement
+//! [`target::Target`] and call it from your own binary.
 
+mod alias;
 mod args;
 mod campaign;
 mod clock;
 mod command;
+mod compat;
 mod console;
 mod evidence;
 mod facts;
@@ -37,14 +41,14 @@ use std::process::ExitCode;
 use target::Targets;
 use verdict::Exit;
 
-/// The program, with these targets: reads the command line, does what it says, and returns the
-/// exit code.
+/// Runs the `ordeal` command line with `targets`, and returns the exit code.
 ///
-/// Call it first thing in `main`: the sandbox has to be entered before any thread is started.
+/// Call this first in `main`, because the process must enter its sandbox before it starts any
+/// thread.
 pub fn main_with(targets: &Targets) -> ExitCode {
     let mut command = match Cli::try_parse() {
         Ok(cli) => cli.command,
-        Err(error) => return untried(&error).code().into(),
+        Err(error) => return report_clap_error(&args::hide_old_flag(error)).code().into(),
     };
     if let Err(unknown) = command.complete(targets) {
         return Failure::from(unknown).report().code().into();
@@ -52,19 +56,24 @@ pub fn main_with(targets: &Targets) -> ExitCode {
     command::execute(command, targets)
 }
 
-/// Tells what clap has to say: help that was asked for, or what is wrong with the command line.
-fn untried(error: &clap::Error) -> Exit {
-    let is_asked = matches!(
+/// Prints clap's output, which is either requested help or a usage error, and returns the exit
+/// code.
+fn report_clap_error(error: &clap::Error) -> Exit {
+    let is_requested = matches!(
         error.kind(),
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
     );
-    // It repeats what was typed, or what a shell made of a file's name.
-    let is_fit = |word: OsString| printable::is_fit(&word.to_string_lossy());
+    // clap echoes the arguments, which may contain control characters from a file name.
+    let is_fit = |arg: OsString| printable::is_fit(&arg.to_string_lossy());
     if std::env::args_os().all(is_fit) {
-        // In colours, where the terminal has them; if it cannot be printed there is nobody to tell.
+        // This uses color if the terminal supports it. A failure to print cannot be reported.
         drop(error.print());
     } else {
         console::say(error.render().to_string().trim_end());
     }
-    if is_asked { Exit::Valid } else { Exit::Usage }
+    if is_requested {
+        Exit::Valid
+    } else {
+        Exit::Usage
+    }
 }

@@ -1,4 +1,4 @@
-//! The control binary with the bundled targets.
+//! The `ordeal` executable, with the bundled targets.
 
 use std::process::ExitCode;
 

@@ -1,23 +1,27 @@
-//! The plan: one value that says everything about a run before it starts.
+//! The plan: the complete, validated configuration of one run.
 //!
 //! ```text
-//!   flags ──▶ Draft ──or──▶ Draft ──validate──▶ Plan ──▶ plan.toml ──▶ Draft …
-//!                plan.toml ──▶ ┘        │
-//!                                       └ planner: the fault schedule, drawn from the seed
+//!   flags ──────▶ Draft ─┐
+//!                        ├─ Draft::or ─▶ Draft ─ validate ─▶ Plan ─▶ plan.toml
+//!   plan file ──▶ Draft ─┘                          │
+//!                                                   └ generates the fault schedule from the seed
 //! ```
 //!
-//! The schedule stands in the plan fault by fault, so that running a stored plan injects the same
-//! faults even where a later planner would draw others.
+//! A plan lists every fault, so a stored plan injects the same faults even if a later version of
+//! the planner would generate different ones.
+//!
+//! A campaign identifies each run by a hash of its stored plan. Any change to the stored text of an
+//! existing plan therefore makes a resumed campaign repeat finished runs.
 
-mod attack;
 mod draft;
 mod error;
+mod header;
 mod layer;
 mod library;
+mod recipe;
 mod scenario;
 mod schedule;
 mod stored;
-mod words;
 mod worker;
 mod workload;
 
@@ -30,7 +34,7 @@ pub(crate) use library::{scenario, summaries};
 pub(crate) use scenario::Scenario;
 pub(crate) use worker::Worker;
 
-use self::schedule::LeftOut;
+use self::schedule::ExcludedFaults;
 use crate::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, Times};
@@ -38,7 +42,7 @@ use ordeal_nemesis::disk::{Directories, DiskWanted};
 use ordeal_nemesis::network::{TcpBackoff, Wanted};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, Node, PlannedFault, Schedule};
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -47,147 +51,143 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Version of the plan's format.
+/// The version of the plan format.
 pub(crate) const FORMAT: u32 = 1;
 
-/// Everything about a run, checked: only [`Draft::validate`] makes one.
+/// The complete configuration of a run. [`Draft::validate`] creates one, and [`Plan::stored`] reads
+/// one back.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub(crate) struct Plan {
-    /// Version of this format.
+    /// The version of the plan format.
     pub(crate) format: u32,
-    /// What is put on trial.
+    /// The name of the target.
     pub(crate) target: String,
-    /// What clients do.
+    /// The name of the workload that clients run.
     pub(crate) workload: WorkloadName,
-    /// What is done to it.
+    /// The nemesis, which determines the kinds of faults in a generated schedule.
     pub(crate) nemesis: Nemesis,
-    /// How many nodes.
+    /// The number of nodes in the initial cluster.
     pub(crate) nodes: u16,
-    /// Which network is to carry their packets.
+    /// The requested network backend.
     pub(crate) network: Wanted,
-    /// Which one did, and why: known once it was tried what this machine can do.
+    /// The network backend that was selected, and the reason. Set after probing the machine.
     pub(crate) network_used: Option<String>,
-    /// What is to make their disks ill, where faults do that.
-    #[serde(default, skip_serializing_if = "is_usual")]
+    /// The requested disk fault backend.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) disk: DiskWanted,
-    /// What did, and why: known once it was tried what this machine can do.
+    /// The disk fault backend that was selected, and the reason. Set after probing the machine.
     pub(crate) disk_used: Option<String>,
-    /// How long the main phase lasts, in which faults come and go.
+    /// The duration of the main phase, during which faults are injected and healed.
     pub(crate) time: Span,
-    /// How long clients work before the first fault may come.
+    /// The time that clients run before the main phase starts.
     pub(crate) warm_up: Span,
-    /// Operations a second, over all workers.
+    /// The total request rate of all workers, in operations per second.
     pub(crate) rate: u32,
-    /// How many workers do what the workload has.
+    /// The number of standard workers.
     pub(crate) concurrency: u32,
-    /// How many more do so, and wait longer for an answer.
-    #[serde(default, skip_serializing_if = "is_usual")]
+    /// The number of additional workers that have a longer timeout.
+    #[serde(rename = "patient", alias = "long_timeout_clients")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) patient: u32,
-    /// How many more only read, and soon give up.
-    #[serde(default, skip_serializing_if = "is_usual")]
+    /// The number of additional workers that only read and have a short timeout.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) readers: u32,
-    /// After this long a worker gives up on an answer.
+    /// The request timeout of a standard worker.
     pub(crate) op_timeout: Span,
-    /// The same for a read of all that was written, which takes longer the more that is: the set
-    /// workload's probe of recovery, and its final reads.
-    #[serde(default = "stored::untold")]
+    /// The timeout of requests that read all data and so take longer as it grows: the set
+    /// workload's recovery probe and the final reads.
+    #[serde(rename = "whole_read_timeout", alias = "full_read_timeout")]
+    #[serde(default = "stored::unset")]
     pub(crate) whole_read_timeout: Span,
-    /// Within this time after the last heal every node must serve.
+    /// The time after the last heal within which every node must serve requests again.
     pub(crate) recovery_bound: Span,
-    /// Everything random is derived from it.
+    /// The seed from which every random choice is derived.
     pub(crate) seed: u64,
-    /// The main phase ends as soon as a violation is certain.
+    /// Whether the main phase ends as soon as a violation is certain.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stop_on_violation: bool,
-    /// Defects switched on in the target.
+    /// The seeded defects that are enabled in the target.
     pub(crate) defects: Vec<String>,
-    /// When names in the nodes' directories are durable, where faults need disks of ours.
-    #[serde(default, skip_serializing_if = "is_usual")]
+    /// The rule for when directory entries become durable on simulated disks.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) directories: Directories,
-    /// How long TCP waits before it sends again.
-    #[serde(default, skip_serializing_if = "is_usual")]
+    /// The limit on TCP's retransmission backoff.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) tcp_backoff: TcpBackoff,
-    /// Whether faults may destroy more disks than a cluster of this size is to survive.
+    /// Whether faults may destroy more data than a cluster of this size can tolerate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unsurvivable: bool,
-    /// The program to run as a node instead of the bundled one.
+    /// The executable to run instead of the bundled node.
     pub(crate) node_binary: Option<PathBuf>,
-    /// Further flags for every node, as the target's own command line spells them.
+    /// Additional command-line flags for every node.
     pub(crate) node_flags: Vec<String>,
-    /// For targets that elect no leader: after so long without its primary, a majority gets
-    /// another, promoted from outside.
+    /// For targets without leader election: the time that a majority may be without a primary
+    /// before the harness promotes another node.
     pub(crate) promote_after: Option<Span>,
-    /// Classes that a choice of many was drawn without, each with the reason.
-    #[serde(default, skip_serializing_if = "LeftOut::is_empty")]
-    pub(crate) left_out: LeftOut,
-    /// Orders of an administrator were drawn between the faults: the run counts without them.
+    /// The fault classes that were excluded when the schedule was generated, each with the reason.
+    #[serde(rename = "left_out", alias = "excluded_faults")]
+    #[serde(default, skip_serializing_if = "ExcludedFaults::is_empty")]
+    pub(crate) excluded_faults: ExcludedFaults,
+    /// Whether admin commands were generated between the faults. They need not be confirmed for
+    /// the run to be valid.
+    #[serde(rename = "orders_between", alias = "admin_commands")]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) orders_between: bool,
-    /// The faults, in the order of their injection; times count from the start of the main phase.
+    /// The faults in order of injection. Their times are relative to the start of the main phase.
     #[serde(default, rename = "fault")]
     pub(crate) schedule: Schedule,
-    /// Steps, in the place of a schedule.
+    /// A script that replaces the schedule.
     pub(crate) scenario: Option<Scenario>,
-    /// What `mixed` is made of, where it is not the usual.
+    /// The workloads and weights of the `mixed` workload, or `None` for the default mix.
     pub(crate) mix: Option<Mix>,
-    /// How the target is to be, where it can be chosen.
+    /// The target options that the user set.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) options: BTreeMap<String, String>,
-    /// All that is to be known of a target that this program does not know by itself.
+    /// The description of an external target, or `None` for a target that is implemented in Rust.
     pub(crate) system: Option<Description>,
 }
 
-/// What is as usual goes without saying.
-fn is_usual<T: Default + PartialEq>(value: &T) -> bool {
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
 impl Plan {
-    /// The plan as it is stored.
-    pub(crate) fn to_toml(&self) -> String {
-        let text = toml::to_string(self).expect("a plan is made of TOML's own types");
-        match self.stand_in(self.tells_leader()) {
-            Some(words) => format!("# {words}\n{text}"),
-            None => text,
-        }
-    }
-
-    /// What its clients do.
-    pub(crate) fn load(&self) -> Box<dyn Load> {
+    /// Creates the workload that the plan's clients run.
+    pub(crate) fn load(&self) -> Box<dyn Workload> {
         match &self.mix {
             Some(mix) => mix.build(self.concurrency),
             None => self.workload.build(self.concurrency),
         }
     }
 
-    /// What is put on trial.
+    /// Returns the target under test.
     pub(crate) fn on_trial(&self, targets: &Targets) -> Arc<dyn Target> {
         match &self.system {
             None => targets
                 .get(&self.target)
-                .expect("the plan was checked")
+                .expect("a validated plan names a known target")
                 .clone(),
             Some(system) => {
                 let system = System::new(system.clone(), &self.options);
-                Arc::new(system.expect("the plan was checked"))
+                Arc::new(system.expect("a validated plan has a valid description"))
             }
         }
     }
 
-    /// The node that serves alone, where no other takes over from it.
+    /// Returns the fixed primary, if the target has no failover.
     pub(crate) fn only_primary(&self) -> Option<Node> {
         let system = self.system.as_ref();
         system.filter(|system| !system.failover).map(|_| Node(1))
     }
 
-    /// How long its nodes may need to find a new leader.
+    /// Returns the time that the target may take to elect a new leader.
     pub(crate) fn elects_within(&self) -> Duration {
         let system = self.system.as_ref();
         system.map_or_else(Times::default, Description::times).elect
     }
 
-    /// What is done to the target, in a word: a nemesis, or a scenario.
+    /// Returns the name of the scenario if there is one, and of the nemesis otherwise.
     pub(crate) fn nemesis_name(&self) -> String {
         match &self.scenario {
             Some(scenario) => scenario.name.clone(),
@@ -195,13 +195,14 @@ impl Plan {
         }
     }
 
-    /// How many nodes run: those of the cluster, and the spares that join it in some fault.
+    /// Returns the number of nodes to start: the initial cluster, plus the spares that membership
+    /// changes add to it.
     pub(crate) fn processes(&self) -> u16 {
         self.nodes + self.faults().spares(self.nodes)
     }
 
-    /// The faults that are planned; of a scenario those that it may inject, where the nodes that
-    /// are not known yet stand for themselves.
+    /// Returns the planned faults. For a scenario, returns the faults that it may inject, with
+    /// example nodes for the variables that are bound only at run time.
     pub(crate) fn faults(&self) -> Cow<'_, Schedule> {
         match &self.scenario {
             Some(scenario) => Cow::Owned(scenario.possible(self.nodes)),
@@ -209,12 +210,12 @@ impl Plan {
         }
     }
 
-    /// Whether any of them makes the nodes' clocks wrong.
+    /// Returns true if any planned fault changes a node's clock.
     pub(crate) fn sets_clocks(&self) -> bool {
         self.classes().contains_key(&FaultClass::Clock)
     }
 
-    /// How many faults of each class are planned.
+    /// Returns the number of planned faults in each class.
     pub(crate) fn classes(&self) -> BTreeMap<FaultClass, usize> {
         let mut classes = BTreeMap::new();
         for PlannedFault { fault, .. } in &self.faults().faults {

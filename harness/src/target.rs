@@ -1,16 +1,16 @@
-//! What can be put on trial: how a node is started, asked, and looked at.
+//! The interface between the harness and a system under test.
 //!
-//! Everything that knows a particular system is behind these three traits. An answer is classified
-//! here and nowhere else: `Fail` only where it is proven that the operation never took effect.
+//! All knowledge of a particular system is behind three traits: [`Target`] starts nodes, [`Client`]
+//! sends them requests, and [`Probe`] polls their status. Only a client classifies a response, and
+//! it may report `Fail` only if the operation definitely did not take effect.
 
 pub mod http;
 mod raft;
 mod reply;
 pub(crate) mod system;
 
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::{ClockOffset as Ahead, OrderFailure as Disobedience};
+#[allow(deprecated, reason = "released path")]
+pub use crate::compat::{Ahead, Completion, Disobedience, Name, Op, Ret};
 pub use raft::Raft;
 pub use reply::Reply;
 pub use system::{System, SystemError};
@@ -18,9 +18,9 @@ pub use system::{System, SystemError};
 pub use ordeal_checker::history::{Outcome, Reason};
 pub use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 pub use ordeal_nemesis::FaultClass;
-pub use ordeal_workloads::{Key, Kind, Name, Op, Request, Ret, WorkloadName};
+pub use ordeal_workloads::{Key, Kind, Request, WorkloadName};
 
-use ordeal_checker::history::EventError;
+use crate::compat;
 use ordeal_nemesis::lever::{Order, OrderKind, Standing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -31,69 +31,92 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A future behind a trait object.
+/// A boxed future, as returned by the methods of this module's traits.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A system that can be put on trial.
+/// A system under test.
+///
+/// Besides the required methods, implement [`Target::serves`] and [`Target::connect`].
 pub trait Target: Send + Sync {
-    /// Its name on the command line and in a plan.
+    /// Returns the target's name on the command line and in plans.
     fn name(&self) -> &str;
 
-    /// What it is, in one line.
+    /// Returns a one-line description for `ordeal list`.
     fn summary(&self) -> &str;
 
-    /// Whether it can serve registers, and a set.
-    fn workloads(&self) -> &[Name];
+    /// Returns which of the register and set workloads the target supports.
+    #[deprecated(note = "use `serves`")]
+    #[allow(deprecated, reason = "part of the deprecated API")]
+    fn workloads(&self) -> &[Name] {
+        &[]
+    }
 
-    /// All that it can serve. Beyond registers and a set its clients answer
-    /// [`Client::invoke_request`].
+    /// Returns the workloads that the target supports. Its clients must handle all their requests
+    /// in [`Client::invoke_request`].
+    #[allow(deprecated, reason = "the default adapts a first-generation target")]
     fn serves(&self) -> Vec<WorkloadName> {
         let names = self.workloads().iter();
         names.copied().map(WorkloadName::from).collect()
     }
 
-    /// The same of nodes that are started with these flags.
+    /// Returns the workloads that the target supports if its nodes are started with `flags`.
     fn serves_with(&self, _flags: &[String]) -> Vec<WorkloadName> {
         self.serves()
     }
 
-    /// Defects that can be switched on in it, each with what it does wrong.
+    /// Returns the name and a one-line description of each seeded defect: a deliberate bug that
+    /// `--defect` enables.
     fn defects(&self) -> Vec<(&'static str, &'static str)>;
 
-    /// What else is known of one of them.
+    /// Returns background information on the seeded defect named `defect`.
     fn defect_notes(&self, _defect: &str) -> DefectNotes {
         DefectNotes::default()
     }
 
-    /// Whether it checksums all that it stores and syncs the directories of new files. Ordinary
-    /// runs then flip bits on a minority of its disks, and lose names that were not synced.
+    /// Returns true if the system checksums everything that it stores and syncs the directory of
+    /// every new file. Default runs then also flip bits on a minority of its disks, and drop
+    /// unsynced directory entries at a power loss.
     fn distrusts_disks(&self) -> bool {
         false
     }
 
-    /// Whether a node with this one of its variations starts within any limit of its memory. Such a
-    /// flag is not drawn where that limit is to be met.
+    /// Returns true if `flag`, one of [`Target::variations`], lets a node start under any memory
+    /// limit. Runs with memory faults omit such a flag, because the faults would have no effect.
     fn saves_memory(&self, _flag: &str) -> bool {
         false
     }
 
-    /// How to start one node.
+    /// Returns the command that starts `node`.
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram;
 
-    /// Where clients reach a node.
+    /// Returns the address at which the node with IP address `node` serves clients.
     fn client_address(&self, node: Ipv4Addr) -> SocketAddr;
 
-    /// A client of one node, for one process.
+    /// Creates a client for `node` synchronously.
     ///
     /// # Errors
-    /// If no client can be made at all.
-    fn client(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Client>, ClientError>;
+    /// If the client cannot be created.
+    #[deprecated(note = "use `connect`")]
+    fn client(
+        &self,
+        _node: SocketAddr,
+        _deadline: Duration,
+    ) -> Result<Box<dyn Client>, ClientError> {
+        let name = self.name();
+        Err(ClientError::new(format!(
+            "target {name} cannot create a client synchronously; call or implement Target::connect"
+        )))
+    }
 
-    /// The same, where that takes its time, as a program has to be started: it is part of no
-    /// operation.
+    /// Creates a client through which one logical process sends requests to `node`. `deadline` is
+    /// the timeout of each request.
+    ///
+    /// Creating a client may be slow, for example if it starts a subprocess. The time is not
+    /// counted toward any operation.
     ///
     /// # Errors
-    /// If no client can be made at all. That ends the run: it says nothing about the target.
+    /// If the client cannot be created. The run then ends without a verdict.
+    #[allow(deprecated, reason = "the default adapts a first-generation target")]
     fn connect(
         &self,
         node: SocketAddr,
@@ -102,28 +125,32 @@ pub trait Target: Send + Sync {
         Box::pin(async move { self.client(node, deadline) })
     }
 
-    /// Looks at one node from the outside, on a path that no fault is on.
+    /// Creates a probe that polls the status of `node`, with `deadline` as the timeout of each
+    /// poll. The probe runs in the node's own network namespace, so network faults do not affect
+    /// it.
     ///
     /// # Errors
-    /// If no client can be made at all.
+    /// If the probe cannot be created.
     fn probe(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Probe>, ClientError>;
 
-    /// Flags that a run draws for all of its nodes: one of each list, where an empty text is none.
-    /// It must keep its promises with any of them.
+    /// Returns lists of alternative node flags. Each run picks one flag from each list and passes
+    /// it to all nodes; an empty string means no flag. The system's guarantees must hold for every
+    /// combination.
     fn variations(&self) -> Vec<Vec<String>> {
         Vec::new()
     }
 
-    /// Which orders of an administrator its nodes take when they are started with these flags.
+    /// Returns the kinds of admin commands that nodes support if they are started with `flags`.
     fn orders(&self, _flags: &[String]) -> BTreeSet<OrderKind> {
         BTreeSet::new()
     }
 
-    /// An administrator of one node, used from inside the node's own namespace, where no fault is
-    /// in the way; none where it takes no orders.
+    /// Creates a client for sending admin commands to `node`, or returns `None` if the target
+    /// supports none. The client runs in the node's own network namespace, so network faults do not
+    /// affect it.
     ///
     /// # Errors
-    /// If no client can be made at all.
+    /// If the client cannot be created.
     fn administrator(
         &self,
         _node: Ipv4Addr,
@@ -132,87 +159,91 @@ pub trait Target: Send + Sync {
         Ok(None)
     }
 
-    /// Whether its nodes say who leads. Where nobody does, the first write is tried at every node,
-    /// and another node stands for the leader in faults that are about it.
+    /// Returns true if probes report which node is the leader. If they do not, the first write is
+    /// attempted on every node, and faults that target the leader use a substitute node.
     fn tells_leader(&self) -> bool {
         true
     }
 
-    /// Why it cannot be tried on this machine, where that is known before anything is started.
+    /// Returns the reason why the target cannot run on this machine, such as a missing executable.
+    /// Called before anything is started.
     fn unavailable(&self) -> Option<String> {
         None
     }
 
-    /// Its version, for the report.
+    /// Returns the version of the system, for the report.
     fn version(&self) -> Option<String> {
         None
     }
 
-    /// A run begins, whose evidence is in this folder, and whose nodes have these addresses.
+    /// Prepares the target for a run, before any node starts. `directory` is the run directory, and
+    /// `addresses` has the IP address of each node.
     ///
     /// # Errors
-    /// If it cannot be tried.
-    fn begin(&self, _folder: &Path, _addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
+    /// If the target cannot run.
+    fn begin(&self, _directory: &Path, _addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
         Ok(())
     }
 
-    /// All that clients were to ask is over, and nobody holds one any more.
+    /// Cleans up after the last request, once all clients have been dropped.
     ///
     /// # Errors
-    /// If one has done what no client does: that ends the run, and must not become a verdict.
+    /// If a client violated the client protocol. The run then ends without a verdict, because the
+    /// system under test is not at fault.
     fn finish(&self) -> Boxed<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Who audits what the nodes write down in the folder of a run, which begins now; nobody where
-    /// they write down nothing.
-    fn auditor(&self, _folder: &Path) -> Option<Box<dyn Auditor>> {
+    /// Returns an auditor for the traces that nodes will write under the run directory `directory`,
+    /// or `None` if they write no traces. Called at the start of a run.
+    fn auditor(&self, _directory: &Path) -> Option<Box<dyn Auditor>> {
         None
     }
 
-    /// Sets the cluster up by way of this node, once its nodes run; asked again until it is done.
+    /// Initializes the cluster through `node` after the nodes have started, for example by creating
+    /// a table. The harness retries until this succeeds.
     fn set_up(&self, _node: SocketAddr, _deadline: Duration) -> Boxed<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Classes of faults that make no sense for it, each with the reason.
+    /// Returns the fault classes that the system is not designed to tolerate, each with the reason.
     fn without(&self) -> BTreeMap<FaultClass, String> {
         BTreeMap::new()
     }
 
-    /// How long it may need for what.
+    /// Returns the target's timeouts and polling intervals.
     fn times(&self) -> Times {
         Times::default()
     }
 }
 
-/// What is known of a seeded defect, for the table of `ordeal mutants`.
+/// Background information on a seeded defect, shown in the table of `ordeal mutants`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DefectNotes {
-    /// Whether common faults, or a short script, bring such a mistake to light.
+    /// Whether common faults or a short scenario are expected to expose the defect.
     pub is_tier_1: bool,
-    /// A system that had it.
+    /// A real system that had this bug.
     pub origin: Option<&'static str>,
-    /// Why a run may miss it.
+    /// The reason why a run may miss the defect.
     pub hides: Option<&'static str>,
 }
 
-/// How long a target may need for what. Who needs longer has failed.
+/// Timeouts and polling intervals for a target. A node that exceeds a timeout is treated as failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Times {
-    /// From the start of the nodes to the first acknowledged write.
+    /// The startup timeout: from starting the nodes to the first acknowledged write.
     pub start: Duration,
-    /// From the restart of a node until it answers.
+    /// The restart timeout: from restarting a node to its first response.
     pub serve: Duration,
-    /// For an answer to [`Probe::look`].
+    /// The timeout of one status poll ([`Probe::look`]).
     pub look: Duration,
-    /// Between two looks.
+    /// The interval between status polls.
     pub every: Duration,
-    /// To find a new leader.
+    /// The time that the cluster may take to elect a new leader.
     pub elect: Duration,
-    /// From the last heal until all nodes tell the same.
+    /// The time that replicas may take to converge after the last fault is healed.
     pub settle: Duration,
 }
 
@@ -229,70 +260,72 @@ impl Default for Times {
     }
 }
 
-/// What a node must know to start.
+/// The parameters for starting one node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeSpec<'a> {
-    /// Its number, from 1.
+    /// The node's number, starting at 1.
     pub id: u16,
-    /// The addresses of all nodes; node 1 first.
+    /// The IP addresses of all nodes, in order of node number.
     pub addresses: &'a [Ipv4Addr],
-    /// How many of them are members at first; the others wait to be taken in.
+    /// The number of initial cluster members. Nodes with higher numbers are spares that may join
+    /// later.
     pub members: u16,
-    /// Names the cluster, so that nodes of two runs never talk to each other.
+    /// A cluster name unique to this run, so that nodes of different runs never communicate.
     pub cluster: &'a str,
-    /// Where it keeps its data.
+    /// The node's data directory.
     pub data_dir: &'a Path,
-    /// Derived from the run's seed.
+    /// The node's random seed, derived from the run's seed.
     pub seed: u64,
-    /// Defects to switch on.
+    /// The seeded defects to enable.
     pub defects: &'a [String],
-    /// Further flags, as the target's own command line spells them.
+    /// Additional command-line flags for the node.
     pub flags: &'a [String],
-    /// The program to run instead of the bundled one.
+    /// The executable to run instead of the bundled node.
     pub binary: Option<&'a Path>,
 }
 
-/// A program with its arguments.
+/// The command that starts a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeProgram {
-    /// The program.
+    /// The path of the executable.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The command-line arguments.
     pub args: Vec<String>,
 }
 
-/// One logical process's connection to one node.
+/// The connection of one logical process to one node. Implement [`Client::invoke_request`].
 pub trait Client: Send {
-    /// Does `op` once; never retries.
-    fn invoke<'a>(&'a mut self, op: &'a Op) -> Boxed<'a, Completion>;
+    /// Performs an operation on a register or the set once, without retrying.
+    #[deprecated(note = "use `invoke_request`")]
+    #[allow(deprecated, reason = "part of the deprecated API")]
+    fn invoke<'a>(&'a mut self, _op: &'a Op) -> Boxed<'a, Completion> {
+        let reason = "this client does not implement `invoke`; call or implement `invoke_request`";
+        Box::pin(async move { Completion::fail("UNSERVED", reason) })
+    }
 
-    /// Does what is asked once, of whatever workload; never retries.
+    /// Sends a request of any workload to the node and classifies the response.
     ///
-    /// It has a name that clients do not have for a method of their own: within `invoke` this one
-    /// would win.
+    /// Must not retry: the system could apply the request twice, while the history shows it once.
+    // Not named `request`: this method would shadow an inherent `&self` method of that name inside
+    // an existing implementation of `invoke`.
     fn invoke_request<'a>(&'a mut self, request: &'a Request) -> Boxed<'a, Reply> {
-        Box::pin(async move {
-            match request.op() {
-                Some(op) => self.invoke(&op).await.into(),
-                None => Reply::fail("UNSERVED", format!("this client has no {}", request.f)),
-            }
-        })
+        compat::invoke_request(self, request)
     }
 }
 
-/// Holds what the nodes of a cluster write down against them.
+/// A checker for the traces that the nodes of a cluster write during a run.
 pub trait Auditor: Send {
-    /// Reads what they have written since, so that it need not be kept.
+    /// Processes the trace records written since the previous call, so that they need not be kept.
     fn read_on(&mut self);
 
-    /// What they have written proves already, at first sight: a run that is to stop on a violation
-    /// stops then.
+    /// Returns a description of the first violation in the records processed so far, if any. A run
+    /// with `--stop-on-violation` stops when this returns one.
     fn first_violation(&mut self) -> Option<String> {
         None
     }
 
-    /// What all of it proves, once every node has ended; nothing where they have written nothing.
-    /// It must be certain: who is found guilty here is convicted.
+    /// Returns the finding for the complete traces, or `None` if the nodes wrote none. Called after
+    /// all nodes have exited. A reported violation must be certain, because it fails the run.
     fn conclude(self: Box<Self>) -> Option<Finding>;
 
     /// Returns the result of [`conclude`](Auditor::conclude) as a typed finding. The harness calls
@@ -302,147 +335,92 @@ pub trait Auditor: Send {
     }
 }
 
-/// A look at one node.
+/// A client that polls the status of one node.
 pub trait Probe: Send {
-    /// What the node says of itself; `None` where it does not answer.
+    /// Returns the status that the node reports, or `None` if it does not respond.
     fn look(&mut self) -> Boxed<'_, Option<View>>;
 
-    /// Makes the node the one that leads, where nobody else decides that: the epoch it leads now,
-    /// or why not. Targets that elect their leaders leave it as it is.
+    /// Promotes the node to leader, for systems that rely on external failover. Returns the new
+    /// epoch, or the reason for the failure. Targets that elect their own leaders keep the default.
     fn promote(&mut self) -> Boxed<'_, Result<u64, String>> {
-        Box::pin(async { Err("this target elects its leaders".to_owned()) })
+        Box::pin(async {
+            Err("this target elects its own leaders and does not support promotion".to_owned())
+        })
     }
 }
 
-/// Whoever may give orders to one node.
+/// A client that sends admin commands to one node.
 pub trait Administrator: Send {
-    /// Gives one order, once.
+    /// Sends an admin command once, without retrying.
     fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), OrderFailure>>;
 
-    /// Where the node stands, or why it does not say.
+    /// Returns the node's view of the membership and of its log, or the reason why it is
+    /// unavailable.
     fn standing(&mut self) -> Boxed<'_, Result<Standing, String>>;
 }
 
-/// Why an order is not known to be taken.
+/// The reason why an admin command is not known to have been accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OrderFailure {
-    /// The node said no, and nothing has changed.
+    /// The node rejected the command, and nothing changed.
     Refused(String),
-    /// No answer, or none that says.
+    /// The outcome is unknown: there was no response, or an inconclusive one.
     Unclear(String),
 }
 
-/// What a node says of itself.
+/// The status that a node reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
-    /// `leader`, `follower`, … in the target's words.
+    /// The node's role in the target's own terms, such as `leader` or `follower`.
     pub role: String,
-    /// True where it believes that it leads.
+    /// Whether the node believes that it is the leader.
     pub leads: bool,
-    /// Its term, where it has such a thing.
+    /// The node's term or epoch, or 0 if the system has none.
     pub term: u64,
-    /// Its process id, where it tells: a restarted node is another process.
+    /// The node's process ID, if reported. It distinguishes incarnations across restarts.
     pub pid: Option<u32>,
-    /// Defects that it says are switched on in it.
+    /// The seeded defects that the node reports as enabled.
     pub defects: Vec<String>,
-    /// For how many milliseconds it has heard nothing from the node that leads it; none where it
-    /// leads itself, or elects its leaders.
+    /// The milliseconds since the node last received a message from its primary. `None` if the node
+    /// is the primary, or if the system elects its own leaders.
     pub silent_ms: Option<u64>,
-    /// How far its log reaches.
+    /// The index of the last entry in the node's log.
     pub last: u64,
-    /// The highest index that it has applied, where it tells.
+    /// The highest log index that the node has applied, if reported.
     pub applied: Option<u64>,
-    /// How far its wall clock is ahead of this machine's, where it tells the time.
+    /// The offset of the node's wall clock from the host's, if the node reports its time.
     pub ahead: Option<ClockOffset>,
-    /// How many snapshots it has taken from others in the place of its log since it started, where
-    /// it tells.
+    /// The number of snapshots that the node has installed from its peers since it started, if
+    /// reported.
     pub installed: Option<u64>,
 }
 
-/// How far a wall clock is ahead, by the words of whoever has it.
+/// An estimate of how far a node's wall clock is ahead of the host's, based on the time that the
+/// node reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockOffset {
-    /// In nanoseconds, seen from the middle of question and answer.
+    /// The offset in nanoseconds, relative to the midpoint between request and response.
     pub ns: i64,
-    /// By how much that may be wrong: half of the time between the two.
+    /// The maximum error of `ns` in nanoseconds: half the round-trip time.
     pub within_ns: u64,
 }
 
-/// How an operation ended, with what the target says about where.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Completion {
-    /// How it ended.
-    pub outcome: Outcome<Ret>,
-    /// The code of a failure: `TIMEOUT`, `REFUSED`, or the target's own.
-    pub code: String,
-    /// The term in which it happened.
-    pub term: Option<u64>,
-    /// The log index at which it happened.
-    pub log_index: Option<u64>,
-}
-
-impl Completion {
-    /// It happened.
-    pub fn ok(ret: Ret) -> Self {
-        Completion {
-            outcome: Outcome::Ok(ret),
-            code: String::new(),
-            term: None,
-            log_index: None,
-        }
-    }
-
-    /// It did not happen, and never will.
-    pub fn fail(code: &str, why: impl Into<String>) -> Self {
-        Completion {
-            outcome: Outcome::Fail(Reason(why.into())),
-            code: code.to_owned(),
-            term: None,
-            log_index: None,
-        }
-    }
-
-    /// Nobody knows.
-    pub fn info(code: &str, why: impl Into<String>) -> Self {
-        Completion {
-            outcome: Outcome::Info(Reason(why.into())),
-            ..Self::fail(code, "")
-        }
-    }
-
-    /// A read that failed did no harm, however it failed: it is known not to have happened.
-    pub fn harmless_if(self, read: bool) -> Self {
-        match self.outcome {
-            Outcome::Info(reason) if read => Completion {
-                outcome: Outcome::Fail(reason),
-                ..self
-            },
-            _ => self,
-        }
-    }
-
-    /// The failure as it stands in a history; of a success what else there is to know.
-    pub fn error(&self) -> Option<EventError> {
-        Reply::from(self.clone()).error()
-    }
-}
-
-/// No client can be made.
+/// A failure to create or use a client. It ends the run without a verdict.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct ClientError(Box<dyn Error + Send + Sync>);
 
 impl ClientError {
-    /// For this reason, which may be another error.
-    pub fn new(why: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        ClientError(why.into())
+    /// Creates an error from a message or from another error.
+    pub fn new(cause: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        ClientError(cause.into())
     }
 }
 
 impl From<reqwest::Error> for ClientError {
     fn from(error: reqwest::Error) -> Self {
         ClientError::new(format!(
-            "cannot make an HTTP client: {}",
+            "cannot create an HTTP client: {}",
             http::innermost(&error)
         ))
     }
@@ -454,7 +432,7 @@ impl From<std::io::Error> for ClientError {
     }
 }
 
-/// The targets that a binary offers.
+/// The targets that a binary offers. The default contains the bundled node.
 pub struct Targets(Vec<Arc<dyn Target>>);
 
 impl Default for Targets {
@@ -464,28 +442,27 @@ impl Default for Targets {
 }
 
 impl Targets {
-    /// The bundled targets and one more.
+    /// Adds `target` to the set.
     #[must_use]
     pub fn with(mut self, target: Arc<dyn Target>) -> Self {
         self.0.push(target);
         self
     }
 
-    /// The target of that name.
+    /// Returns the target named `name`.
     pub fn get(&self, name: &str) -> Option<&Arc<dyn Target>> {
         self.iter().find(|target| target.name() == name)
     }
 
-    /// All of them.
+    /// Returns an iterator over the targets, in the order in which they were added.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<dyn Target>> {
         self.0.iter()
     }
 
-    /// What they are called, and behind them the systems that are described already.
+    /// Returns the names of these targets, followed by the names of the built-in systems.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        let ready_made: Vec<&str> = system::ready_made_names().collect();
-        let own = self.iter().map(|target| target.name());
-        own.chain(ready_made)
+        let built_in: Vec<&str> = system::ready_made_names().collect();
+        self.iter().map(|target| target.name()).chain(built_in)
     }
 }
 
@@ -494,18 +471,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_read_is_a_failed_one_and_an_unknown_write_stays_unknown() {
-        let timeout = || Completion::info("TIMEOUT", "no answer within 1s");
-        assert!(matches!(
-            timeout().harmless_if(true).outcome,
-            Outcome::Fail(_)
-        ));
-        assert!(timeout().harmless_if(false).outcome.is_info());
-        assert_eq!(timeout().harmless_if(true).error().unwrap().code, "TIMEOUT");
-    }
-
-    #[test]
-    fn the_bundled_target_is_found_by_name() {
+    fn bundled_target_is_found_by_name() {
         let targets = Targets::default();
         assert!(targets.get("raft").is_some());
         assert!(targets.get("paxos").is_none());

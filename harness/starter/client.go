@@ -1,7 +1,9 @@
-// Asks one node for ordeal: a line of JSON in, a line of JSON out.
+// ordeal client for one node: reads JSON requests on stdin and writes JSON responses on stdout.
 //
-// ok: it happened, with this result. fail: it surely did not happen, as where no connection came
-// about. info: nobody knows, as where the connection broke after the request. Never ask twice.
+// ok: the operation took effect, with this result.
+// fail: it definitely did not take effect, for example because no connection was established.
+// info: the outcome is unknown, for example because the connection broke after the request was sent.
+// Never retry a request.
 //
 // Build it first: go build -o client client.go
 package main
@@ -24,7 +26,7 @@ type request struct {
 	F      string          `json:"f"`
 	Key    uint64          `json:"key"`
 	Value  json.RawMessage `json:"value"`
-	Within int64           `json:"within_ms"`
+	Within int64           `json:"timeout_ms"`
 }
 
 // Connections are our own affair: net/http asks again by itself on one that it had kept.

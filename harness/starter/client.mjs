@@ -1,14 +1,16 @@
-// Asks one node for ordeal: a line of JSON in, a line of JSON out.
+// ordeal client for one node: reads JSON requests on stdin and writes JSON responses on stdout.
 //
-// ok: it happened, with this result. fail: it surely did not happen, as where no connection came
-// about. info: nobody knows, as where the connection broke after the request. Never ask twice.
+// ok: the operation took effect, with this result.
+// fail: it definitely did not take effect, for example because no connection was established.
+// info: the outcome is unknown, for example because the connection broke after the request was sent.
+// Never retry a request.
 import http from "node:http";
 import { createInterface } from "node:readline";
 
 const node = process.argv[2];
 
 /** The status and the body, or an answer that says why there are none. */
-function ask({ f, key, value, within_ms: within }) {
+function ask({ f, key, value, timeout_ms: within }) {
   const method = f === "read" ? "GET" : "PUT";
   const headers = {};
   if (f === "cas") {

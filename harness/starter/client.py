@@ -1,7 +1,9 @@
-"""Asks one node for ordeal: a line of JSON in, a line of JSON out.
+"""ordeal client for one node: reads JSON requests on stdin and writes JSON responses on stdout.
 
-ok: it happened, with this result. fail: it surely did not happen, as where no connection came about.
-info: nobody knows, as where the connection broke after the request. Never ask twice.
+ok: the operation took effect, with this result.
+fail: it definitely did not take effect, for example because no connection was established.
+info: the outcome is unknown, for example because the connection broke after the request was sent.
+Never retry a request.
 """
 import http.client, json, re, sys
 
@@ -11,7 +13,7 @@ connection = None
 def ask(request):
     """The status and the body, or an answer that says why there are none."""
     global connection
-    within = request["within_ms"] / 1100
+    within = request["timeout_ms"] / 1100
     try:
         if connection is None or connection.sock is None:
             connection = http.client.HTTPConnection(sys.argv[1], timeout=within)

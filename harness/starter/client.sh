@@ -1,7 +1,10 @@
 #!/bin/bash
-# Asks one node for ordeal: a line of JSON in, a line of JSON out.
-# ok: it happened, with this result. fail: it surely did not happen, as where no connection came
-# about. info: nobody knows, as where the connection broke after the request. Never ask twice.
+# ordeal client for one node: reads JSON requests on stdin and writes JSON responses on stdout.
+#
+# ok: the operation took effect, with this result.
+# fail: it definitely did not take effect, for example because no connection was established.
+# info: the outcome is unknown, for example because the connection broke after the request was sent.
+# Never retry a request.
 node=$1
 set -o pipefail
 
@@ -21,8 +24,8 @@ while read -r line; do
     [[ $line =~ \"f\":\"([a-z-]+)\" ]] && f=${BASH_REMATCH[1]}
     [[ $line =~ \"id\":([0-9]+) ]] && id=${BASH_REMATCH[1]}
     [[ $line =~ \"key\":([0-9]+) ]] && key=${BASH_REMATCH[1]}
-    [[ $line =~ \"value\":([^]}]*)(,\"within_ms\"|\]|\}) ]] && value=${BASH_REMATCH[1]%%,\"within*}
-    [[ $line =~ \"within_ms\":([0-9]+) ]] && within=${BASH_REMATCH[1]}
+    [[ $line =~ \"value\":([^]}]*)(,\"timeout_ms\"|\]|\}) ]] && value=${BASH_REMATCH[1]%%,\"timeout_ms*}
+    [[ $line =~ \"timeout_ms\":([0-9]+) ]] && within=${BASH_REMATCH[1]}
     with=()
     case $f in
         write) with=(-X PUT -d "$value") ;;
@@ -48,7 +51,7 @@ while read -r line; do
         0/cas/200) answer='"ok":true' ;;
         0/cas/412) answer='"ok":false' ;;
         0/write/200) answer='"ok":null' ;;
-        *) answer="\"info\":\"curl ended with $code, status $status\"" ;;
+        *) answer="\"info\":\"curl exited with $code, status $status\"" ;;
     esac
     echo "{\"id\":$id,$answer}"
 done

@@ -1,4 +1,4 @@
-//! Which file is meant by a path, for whoever reads histories, and what is said where that is none.
+//! Finds the history file that a path argument refers to, for the commands that read histories.
 
 use crate::evidence::{is_finished, places};
 use crate::failure::Failure;
@@ -7,15 +7,15 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-/// What the history is called in the folder of a run, ours or Jepsen's: the first that is there.
+/// The names of the history in a run directory of ordeal or Jepsen, in order of preference.
 const HISTORIES: [&str; 4] = ["history.jsonl", "history.edn", "history.txt", "jepsen.log"];
-/// Each may be packed.
-const PACKINGS: [&str; 3] = ["", ".gz", ".zst"];
+/// The file name suffixes of the supported compression formats.
+const COMPRESSION_SUFFIXES: [&str; 3] = ["", ".gz", ".zst"];
 
-/// The file, or that of the folder of a run; `-` is what comes in.
+/// Returns `path` if it is a file, or the history in it if it is a run directory. `-` means stdin.
 ///
 /// # Errors
-/// If the folder has none.
+/// If the directory contains no history.
 pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     if path == Path::new("-") {
         return Ok(PathBuf::from("/dev/stdin"));
@@ -23,30 +23,31 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
-    let folders = places(path);
+    let directories = places(path);
     let names = || {
         HISTORIES
             .iter()
-            .flat_map(|name| PACKINGS.map(|end| format!("{name}{end}")))
+            .flat_map(|name| COMPRESSION_SUFFIXES.map(|suffix| format!("{name}{suffix}")))
     };
-    let inside = |folder: &PathBuf| {
-        let mut files = names().map(|name| folder.join(name));
+    let inside = |directory: &PathBuf| {
+        let mut files = names().map(|name| directory.join(name));
         files.find(|file| file.is_file())
     };
-    let found = folders.iter().find_map(inside);
-    let found = found.or_else(|| dated_folders(path).iter().find_map(inside));
+    let found = directories.iter().find_map(inside);
+    let found = found.or_else(|| dated_directories(path).iter().find_map(inside));
     found.ok_or_else(|| {
         let names = HISTORIES.join(", ");
-        let why = format!(
-            "there is no history in this folder, as {names}: name the folder of a run, or a file"
+        let message = format!(
+            "no history in this directory (expected one of: {names}); pass a run directory or a \
+             history file"
         );
-        Failure::in_file(path, why)
+        Failure::in_file(path, message)
     })
 }
 
-/// The folders in this one that are called by a date, the latest first: copies and archives lose
-/// the link to it.
-fn dated_folders(path: &Path) -> Vec<PathBuf> {
+/// Returns the subdirectories of `path` whose names start with a date, newest first. Copies and
+/// archives often lack the `latest` symlink.
+fn dated_directories(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let is_dated = |entry: &fs::DirEntry| {
         let name = entry.file_name();
@@ -59,92 +60,90 @@ fn dated_folders(path: &Path) -> Vec<PathBuf> {
     dated
 }
 
-/// What is to be said of the history of a run that has no verdict, where it is one.
+/// Returns a warning if `history` belongs to a run that has no verdict.
 pub(super) fn without_verdict(history: &Path) -> Option<&'static str> {
     let is_named = history
         .file_name()
         .is_some_and(|name| name == "history.jsonl");
     let is_run = is_named && history.with_file_name("plan.toml").exists();
     (is_run && !is_finished(&history.with_file_name(""))).then_some(
-        "its run has no verdict: it goes on still, or was ended before its time, and the end of \
-         this history may be missing",
+        "the run has no verdict because it is still in progress or was killed, so this history \
+         may be incomplete",
     )
 }
 
-/// So many bytes are read to show how a file begins, and so many characters are shown.
-const BEGINNING: (u64, usize) = (400, 40);
+/// The number of bytes that are read for the preview of a file in an unknown format.
+const PREVIEW_BYTES: u64 = 400;
+/// The number of characters that the preview shows.
+const PREVIEW_CHARS: usize = 40;
 
-/// The failure for a file in none of the formats; it says how the file begins.
+/// Returns the error for a file in an unknown format, with a preview of its contents.
 pub(super) fn unknown_format(path: &Path) -> Failure {
     let mut bytes = Vec::new();
-    // What came through a pipe is gone.
+    // A pipe cannot be read a second time.
     let file = File::open(path).ok().filter(|_| path.is_file());
-    let read = file.and_then(|file| file.take(BEGINNING.0).read_to_end(&mut bytes).ok());
+    let read = file.and_then(|file| file.take(PREVIEW_BYTES).read_to_end(&mut bytes).ok());
     let text = String::from_utf8_lossy(&bytes);
-    let shown: String = text.trim().chars().take(BEGINNING.1).collect();
-    let beginning = match read {
-        None => "it is empty, or begins like none of them".to_owned(),
-        Some(_) if shown.is_empty() => "it is empty".to_owned(),
-        Some(_) if text.contains(['\0', '\u{fffd}']) => "it is no text".to_owned(),
-        Some(_) => format!("none of them begins with `{}`", printable::line(&shown)),
+    let shown: String = text.trim().chars().take(PREVIEW_CHARS).collect();
+    let problem = match read {
+        None => "the input is empty or unrecognized".to_owned(),
+        Some(_) if shown.is_empty() => "the file is empty".to_owned(),
+        Some(_) if text.contains(['\0', '\u{fffd}']) => "the file is binary".to_owned(),
+        Some(_) => format!("the file starts with `{}`", printable::line(&shown)),
     };
-    let why =
-        format!("cannot tell the format: {beginning}; say --format jsonl, edn, json or console");
-    Failure::in_file(path, why)
+    let message = format!(
+        "cannot detect the history format: {problem}; pass --format jsonl, edn, json or \
+             console"
+    );
+    Failure::in_file(path, message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn of_a_folder_without_a_link_to_the_latest_run_it_is_that_of_the_latest_date() {
-        let folder = tempfile::tempdir().unwrap();
-        for name in ["20240101T000000.000Z", "20250101T000000.000Z", "notes"] {
-            let run = folder.path().join(name);
-            fs::create_dir(&run).unwrap();
-            fs::write(run.join("history.edn"), "").unwrap();
-        }
-        let latest = folder.path().join("20250101T000000.000Z/history.edn");
-        assert_eq!(history_in(folder.path()).unwrap(), latest);
+    fn without_directory(error: &Failure, directory: &Path) -> String {
+        error
+            .to_string()
+            .replace(directory.to_str().unwrap(), "DIR")
     }
 
     #[test]
-    fn a_folder_without_a_history_says_what_it_looked_for() {
-        let folder = tempfile::tempdir().unwrap();
-        let told = history_in(folder.path()).unwrap_err().to_string();
-        assert!(
-            told.contains("no history in this folder, as history.jsonl, "),
-            "{told}"
-        );
-        let run = folder.path().join("latest");
+    fn newest_dated_run_is_used_without_a_symlink() {
+        let directory = tempfile::tempdir().unwrap();
+        for name in ["20240101T000000.000Z", "20250101T000000.000Z", "notes"] {
+            let run = directory.path().join(name);
+            fs::create_dir(&run).unwrap();
+            fs::write(run.join("history.edn"), "").unwrap();
+        }
+        let latest = directory.path().join("20250101T000000.000Z/history.edn");
+        assert_eq!(history_in(directory.path()).unwrap(), latest);
+    }
+
+    #[test]
+    fn history_is_found_in_the_latest_run() {
+        let directory = tempfile::tempdir().unwrap();
+        let error = history_in(directory.path()).unwrap_err();
+        insta::assert_snapshot!(without_directory(&error, directory.path()));
+        let run = directory.path().join("latest");
         fs::create_dir(&run).unwrap();
         fs::write(run.join("history.edn.gz"), "").unwrap();
         assert_eq!(
-            history_in(folder.path()).unwrap(),
+            history_in(directory.path()).unwrap(),
             run.join("history.edn.gz")
         );
         assert_eq!(history_in(Path::new("-")).unwrap(), Path::new("/dev/stdin"));
     }
 
     #[test]
-    fn a_file_of_no_known_format_is_told_by_its_beginning() {
-        let folder = tempfile::tempdir().unwrap();
-        for (text, words) in [
-            (
-                &b" \n"[..],
-                "cannot tell the format: it is empty; say --format",
-            ),
-            (b"\x7fELF\0\0", "it is no text"),
-            (
-                b"process,type\n1,ok",
-                "none of them begins with `process,type 1,ok`",
-            ),
-        ] {
-            let path = folder.path().join("file");
-            fs::write(&path, text).unwrap();
-            let told = unknown_format(&path).to_string();
-            assert!(told.contains(words), "{told}");
-        }
+    fn unknown_format_error_previews_the_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let contents = [&b" \n"[..], b"\x7fELF\0\0", b"process,type\n1,ok"];
+        let errors = contents.map(|bytes| {
+            let path = directory.path().join("file");
+            fs::write(&path, bytes).unwrap();
+            without_directory(&unknown_format(&path), directory.path())
+        });
+        insta::assert_snapshot!(errors.join("\n"));
     }
 }

@@ -1,4 +1,5 @@
-//! `ordeal target`: a description and a client to begin with, and whether they are right.
+//! `ordeal target new`, which creates a starter target, and `ordeal target check`, which tests a
+//! target's client.
 
 use super::run::{no_runtime, set_up};
 use super::run_report::quoted;
@@ -13,21 +14,21 @@ use crate::store::TemporaryFolder;
 use crate::target::Targets;
 use crate::target::system::{build_command, ready_made, ready_made_files};
 use crate::verdict::Exit;
+use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::{Node, sandbox};
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// So much of a log is told when it goes.
+/// The number of lines that are quoted from a log before it is deleted.
 const LOG_LINES: usize = 10;
-const LOG_BYTES: usize = 4000;
 
-/// Does what is asked about a target of one's own.
+/// Runs a subcommand of `ordeal target`.
 pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
     match command {
         TargetCommand::New(args) => match new(args) {
-            Ok(told) => end(print(&told), Exit::Valid),
+            Ok(message) => end(print(&message), Exit::Valid),
             Err(error) => {
                 Failure::usage(format!("cannot write to {}: {error}", args.dir.display())).report()
             }
@@ -37,7 +38,10 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
             Err(failure) => {
                 let exit = failure.report();
                 if exit == Exit::Harness && args.results.is_none() {
-                    say("ordeal: nothing of the check is kept; --results DIR keeps its logs");
+                    say(
+                        "ordeal: the check's files were deleted; pass --results DIR to keep its \
+                         logs",
+                    );
                 }
                 exit
             }
@@ -45,7 +49,7 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
     }
 }
 
-/// The files of a target to begin with, whose client is in that language.
+/// Returns the names and contents of the files of a starter target with a client in `language`.
 fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
     let (file, client) = match language {
         Language::Python => ("client.py", include_str!("../../starter/client.py")),
@@ -72,14 +76,17 @@ fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
     ]
 }
 
+/// Writes the files of a new target. Returns the message for the user.
 fn new(args: &NewArgs) -> io::Result<String> {
     fs::create_dir_all(&args.dir)?;
     if fs::read_dir(&args.dir)?.next().is_some() {
-        return Err(io::Error::other("it is not empty; choose a new folder"));
+        return Err(io::Error::other(
+            "the directory is not empty; choose a new one",
+        ));
     }
     let dir = args.dir.canonicalize()?;
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
-    let is_plain = |letter: &char| letter.is_ascii_alphanumeric() || "-_.".contains(*letter);
+    let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
     let name: String = name.chars().filter(is_plain).collect();
     let name = if name.is_empty() { "my-system" } else { &name };
     let files = match &args.like {
@@ -94,25 +101,26 @@ fn new(args: &NewArgs) -> io::Result<String> {
         fs::write(&path, text)?;
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
     }
-    // A name without a slash is one of the list, and one with a dash in front a flag.
-    let place = if names::is_path(&args.dir.to_string_lossy()) {
+    // A name without a slash would be taken for a built-in target, and a leading dash for a flag.
+    let path = if names::is_path(&args.dir.to_string_lossy()) {
         args.dir.clone()
     } else {
         Path::new(".").join(&args.dir)
     };
-    let target = quoted(&place.to_string_lossy());
+    let target = quoted(&path.to_string_lossy());
     let build = files.iter().find_map(|(_, text)| build_command(text));
     let build = build.map_or_else(String::new, |build| format!("  (cd {target} && {build})\n"));
     let files: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let files = files.join(", ");
     Ok(format!(
-        "{} has {files}. Next:\n{build}  ordeal target check {target}\n  \
+        "Created {files} in {}. Next:\n{build}  ordeal target check {target}\n  \
          ordeal run --target {target}\n",
         args.dir.display()
     ))
 }
 
-/// Starts a cluster in a folder that goes again, and tells what is seen.
+/// Starts a cluster, tests the target's client, and prints each result. The run directory is
+/// temporary unless `--results` is set.
 fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let mut draft = Draft {
         target: Some(args.target.clone()),
@@ -121,72 +129,70 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         ..Draft::default()
     };
     draft.read_files()?;
-    let described = draft.system.clone().or_else(|| ready_made(&args.target));
+    let description = draft.system.clone().or_else(|| ready_made(&args.target));
     let options = draft.options.clone().unwrap_or_default();
-    let least = described.map_or(1, |system| system.nodes_with(&options));
-    draft.nodes = Some(args.nodes.unwrap_or(least));
+    let min_nodes = description.map_or(1, |system| system.min_nodes(&options));
+    draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
     let mut plan = draft.validate(targets, || 1)?;
-    let kept = match args.results {
+    let temporary = match args.results {
         None => Some(TemporaryFolder::create()?),
         Some(_) => None,
     };
-    let passing = kept.as_ref().map(TemporaryFolder::path);
-    let results = passing.or(args.results.as_deref());
-    let results = results.expect("there is one of both");
-    // Once everything has ended, however it did, nobody writes there any more.
-    let remove = || drop(passing.map(fs::remove_dir_all));
+    let temporary_path = temporary.as_ref().map(TemporaryFolder::path);
+    let results = temporary_path.or(args.results.as_deref());
+    let results = results.expect("the results directory is either temporary or given");
+    // This runs after all processes have exited, for any reason, so none can still write there.
+    let remove = || drop(temporary_path.map(fs::remove_dir_all));
     let enter = || sandbox::enter_until(remove);
     let setting = set_up(&mut plan, false, results, RunClock::start(), targets, enter)?;
     let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
-    let mut wrong = 0;
-    let mut tell = |InspectionResult { what, result }: InspectionResult| {
-        wrong += usize::from(result.is_err());
-        let (mark, words) = match &result {
-            Ok(words) => ("ok   ", words),
-            Err(words) => ("WRONG", words),
+    let mut failures = 0;
+    let mut print_result = |inspection: InspectionResult| {
+        failures += usize::from(inspection.result.is_err());
+        let (mark, detail) = match &inspection.result {
+            Ok(detail) => ("ok   ", detail),
+            Err(detail) => ("WRONG", detail),
         };
-        say(format_args!("{mark}  {what:<32} {words}"));
+        say(format_args!("{mark}  {:<32} {detail}", inspection.what));
     };
     let nodes = plan.nodes;
-    let inspected = runtime.block_on(inspect(plan, &setting, &mut tell));
-    if let (Err(error), Some(_)) = (&inspected, &kept) {
-        let logs = logs_of(error, nodes);
+    let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
+    if let (Err(error), Some(_)) = (&inspected, &temporary) {
+        let logs = relevant_logs(error, nodes);
         let tails = logs
             .iter()
             .filter_map(|log| log_tail(setting.folder.path(), log));
         tails.for_each(say);
     }
     inspected?;
-    Ok(match wrong {
+    Ok(match failures {
         0 => Exit::Valid,
         _ => Exit::Violated,
     })
 }
 
-/// The logs that tell more about an error, from the run's folder on.
-fn logs_of(error: &RunError, nodes: u16) -> Vec<String> {
-    let of_node = |node: Node| format!("nodes/{node}/log.txt");
-    let of_clients = "clients.log".to_owned();
+/// Returns the logs that may explain `error`, relative to the run directory.
+fn relevant_logs(error: &RunError, nodes: u16) -> Vec<String> {
+    let node_log = |node: Node| format!("nodes/{node}/log.txt");
+    let client_log = "clients.log".to_owned();
     match error {
-        RunError::DiedAtStart { node, .. } => vec![of_node(*node)],
+        RunError::DiedAtStart { node, .. } => vec![node_log(*node)],
         RunError::NeverServed { .. } | RunError::NotSetUp { .. } => {
-            let of_nodes = Node::first(nodes).map(of_node);
-            [of_clients].into_iter().chain(of_nodes).collect()
+            let node_logs = Node::first(nodes).map(node_log);
+            [client_log].into_iter().chain(node_logs).collect()
         }
-        RunError::Client(_) => vec![of_clients],
+        RunError::Client(_) => vec![client_log],
         _ => Vec::new(),
     }
 }
 
-/// How a log of that folder ends, if it is there: whoever reads the error finds it gone.
-fn log_tail(folder: &Path, log: &str) -> Option<String> {
-    let text = fs::read(folder.join(log)).ok()?;
-    let text = String::from_utf8_lossy(&text[text.len().saturating_sub(LOG_BYTES)..]);
-    let lines = text.lines().filter(|line| !line.trim().is_empty());
-    let lines: Vec<&str> = lines.collect();
-    Some(match &lines[lines.len().saturating_sub(LOG_LINES)..] {
-        [] => format!("{log} is empty"),
-        last => format!("{log} ends with\n  {}", last.join("\n  ")),
+/// Formats the last lines of `log`, if it exists, because the temporary directory is about to be
+/// deleted.
+fn log_tail(directory: &Path, log: &str) -> Option<String> {
+    let path = Some(directory.join(log)).filter(|path| path.is_file())?;
+    Some(match log_excerpt(&path, LOG_LINES).as_str() {
+        "" => format!("{log} is empty"),
+        excerpt => format!("last lines of {log}:\n  {}", excerpt.replace('\n', "\n  ")),
     })
 }
 
@@ -195,39 +201,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_has_the_logs_of_those_whom_it_is_about() {
+    fn errors_select_the_relevant_logs() {
         let died = RunError::DiedAtStart {
             node: Node(2),
             status: String::new(),
             log: String::new(),
         };
-        assert_eq!(logs_of(&died, 2), ["nodes/n2/log.txt"]);
+        assert_eq!(relevant_logs(&died, 2), ["nodes/n2/log.txt"]);
         let silent = RunError::NeverServed {
             within: std::time::Duration::ZERO,
             last: String::new(),
             logs: String::new(),
         };
         assert_eq!(
-            logs_of(&silent, 2),
+            relevant_logs(&silent, 2),
             ["clients.log", "nodes/n1/log.txt", "nodes/n2/log.txt"]
         );
-        assert!(logs_of(&RunError::InterruptedEarly, 2).is_empty());
+        assert!(relevant_logs(&RunError::InterruptedEarly, 2).is_empty());
     }
 
     #[test]
-    fn of_a_log_its_last_lines_are_quoted() {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        let lines: Vec<String> = (0..100).map(|line| format!("said {line}")).collect();
-        fs::write(folder.join("log.txt"), lines.join("\n")).unwrap();
-        fs::write(folder.join("clients.log"), "").unwrap();
-        let tail = log_tail(folder, "log.txt").unwrap();
-        assert!(tail.starts_with("log.txt ends with\n  said 90\n"), "{tail}");
-        assert!(tail.ends_with("\n  said 99"), "{tail}");
-        assert_eq!(
-            log_tail(folder, "clients.log").unwrap(),
-            "clients.log is empty"
-        );
-        assert_eq!(log_tail(folder, "absent"), None);
+    fn log_tail_quotes_the_last_lines() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
+        let lines: Vec<String> = (0..100).map(|line| format!("line {line}")).collect();
+        fs::write(directory.join("log.txt"), lines.join("\n")).unwrap();
+        fs::write(directory.join("clients.log"), "").unwrap();
+        let tails = ["log.txt", "clients.log"].map(|log| log_tail(directory, log).unwrap());
+        insta::assert_snapshot!(tails.join("\n"));
+        assert_eq!(log_tail(directory, "absent"), None);
     }
 }

@@ -1,14 +1,15 @@
-//! What the user said, from flags and from a plan file, and what it takes to make a plan of it.
+//! The draft of a plan: the settings from flags and plan files, and their validation.
 
 #[cfg(test)]
 mod tests;
 
 use super::scenario::ScenarioDraft;
-use super::schedule::{self, LeftOut};
-use super::worker::usual_rate;
-use super::workload::watched;
-use super::{FORMAT, Plan, PlanError, attack};
-use crate::names::{self};
+use super::schedule::{self, ExcludedFaults};
+use super::worker::default_rate;
+use super::workload::check_stop_on_violation;
+use super::{FORMAT, Plan, PlanError, recipe};
+use crate::alias::{Alias, HiddenKeys, Spellings};
+use crate::names;
 use crate::span::Span;
 use crate::target::system::{self, Description};
 use crate::target::{System, Target, Targets};
@@ -21,7 +22,7 @@ use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
 use ordeal_workloads::Mix;
 use ordeal_workloads::set::WORKERS_MAX;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::{self, Read};
@@ -29,133 +30,150 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A day of faults, one a second, stays below this.
+/// The size limit of a plan file. It fits a day of faults at one per second.
 const PLAN_BYTES_MAX: u64 = 16 << 20;
-/// Longer runs are several runs.
+/// The allowed durations of the main phase. Longer tests should be split into several runs.
 const TIME: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(24 * 3600);
 const WARM_UP: RangeInclusive<Span> = Span::from_millis(0)..=Span::from_secs(300);
 const OP_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(60);
-const WHOLE_READ_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(600);
+const FULL_READ_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(600);
 const RECOVERY: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600);
 const PROMOTE_AFTER: RangeInclusive<Span> = Span::from_millis(50)..=Span::from_secs(600);
 const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32;
 const RATE: RangeInclusive<u32> = 1..=100_000;
 pub(super) const CONCURRENCY: RangeInclusive<u32> = 1..=WORKERS_MAX;
 
-/// A plan with holes: each field is a key of a plan file and, unless skipped, a flag of a run.
+pub(super) const LONG_TIMEOUT_CLIENTS: Alias = Alias::new("patient", "long_timeout_clients");
+const FULL_READ: Alias = Alias::new("whole_read_timeout", "full_read_timeout");
+pub(super) const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
+    aliases: &[
+        LONG_TIMEOUT_CLIENTS,
+        FULL_READ,
+        Alias::new("left_out", "excluded_faults"),
+        Alias::new("orders_between", "admin_commands"),
+    ],
+    unlisted: &["network_used", "disk_used"],
+};
+
+/// An unvalidated plan in which every setting is optional. Each field is a key of a plan file and,
+/// unless it is skipped, a flag of `ordeal run`.
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(remote = "Self")]
 pub(crate) struct Draft {
-    /// What to put on trial: a name of `ordeal list`, or a target.toml or its folder
+    /// System to test: a name from `ordeal list`, or the path of a target.toml or its directory
     /// [default: raft]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) target: Option<String>,
-    /// What clients do: a name of `ordeal list`, or a file with a mix of them
-    /// [default: mixed, where the target serves that]
+    /// Workload to run: a name from `ordeal list`, or the path of a workload mix file [default:
+    /// mixed, if the target supports it]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) workload: Option<String>,
-    /// What to do to the target: see `ordeal list` [default: mixed]
+    /// Kinds of faults to inject: a nemesis from `ordeal list` [default: mixed]
     #[arg(long, value_name = "NAME")]
     pub(crate) nemesis: Option<String>,
-    /// How many nodes [default: 5]
+    /// Number of nodes [default: 5]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
-    /// What carries their packets: auto, iptables (with tc) or switch [default: auto, which is
-    /// iptables where it can do all that is planned]
+    /// Network backend: auto, iptables (with tc) or switch [default: auto, which uses iptables if
+    /// it supports all planned faults]
     #[arg(long, value_name = "NAME")]
     pub(crate) network: Option<String>,
-    /// What makes disks ill where faults do that: auto, fuse or seccomp, which needs no device but
-    /// can neither lose power nor damage [default: auto, which is fuse where it works]
+    /// Disk fault backend: auto, fuse or seccomp. seccomp needs no /dev/fuse, but cannot simulate
+    /// power loss or corruption [default: auto, which uses fuse if it is available]
     #[arg(long, value_name = "NAME")]
     pub(crate) disk: Option<String>,
-    /// How long faults come and go [default: 30s]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    /// Duration of the fault injection phase [default: 30s]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) time: Option<Span>,
-    /// How long clients work before the first fault may come [default: 1s]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    /// Time that clients run before the first fault [default: 1s]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) warm_up: Option<Span>,
-    /// Operations a second, over all workers [default: 20 for
-    /// each worker; 4 for one that waits longer, 10 for one that only reads]
+    /// Total request rate in operations per second [default: 20 per standard client, 4 per
+    /// long-timeout client, 10 per reader]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) rate: Option<u32>,
-    /// How many workers do what the workload has; with this flag there are no others, unless they
-    /// are asked for [default: 10]
+    /// Number of standard clients. If set, long-timeout clients and readers default to 0 [default:
+    /// 10]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) concurrency: Option<u32>,
-    /// How many more do so, and wait six times as long for an answer [default: five a node]
+    /// Number of additional clients with six times the request timeout [default: 5 per node]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) patient: Option<u32>,
-    /// How many more only read, and wait a quarter as long for an answer [default: one a node,
-    /// where the workload reads]
+    #[serde(rename(serialize = "patient"))]
+    pub(crate) long_timeout_clients: Option<u32>,
+    /// Number of additional clients that only read, with a quarter of the request timeout [default:
+    /// 1 per node, if the workload has reads]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) readers: Option<u32>,
-    /// How long a worker waits for an answer [default: 1s]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    /// Request timeout [default: 1s]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) op_timeout: Option<Span>,
-    /// How soon after the last heal every node must serve [default: 15s, or as the target says]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    /// Time after the last heal within which every node must serve requests [default: 15s, or the
+    /// target's restart timeout plus 5s if that is longer]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) recovery_bound: Option<Span>,
-    /// Everything random is derived from it [default: a fresh one]
+    /// Seed for all random choices [default: random]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) seed: Option<u64>,
-    /// End the faults and the clients as soon as a violation is certain; the rest goes on as if the
-    /// time were up
+    /// End the fault injection phase as soon as a violation is certain, then heal and check as
+    /// usual
     #[arg(long, num_args = 0, default_missing_value = "true")]
     pub(crate) stop_on_violation: Option<bool>,
-    /// Switch a defect on in the target; repeatable. Without --workload and --nemesis it also
-    /// chooses those that bring it to light
+    /// Enable a seeded defect in the target; repeatable. Unless --workload and --nemesis are set,
+    /// also selects ones that expose it
     #[arg(long = "defect", value_name = "NAME")]
     pub(crate) defects: Option<Vec<String>>,
-    /// When a name in a directory is durable, on disks that lose power: with any fsync, or strictly
-    /// with one of that directory [default: journalled; for the bundled node under drawn faults
-    /// strict]
+    /// When a directory entry survives a power loss: after any fsync (journalled), or only after an
+    /// fsync of that directory (strict) [default: journalled; strict for the bundled node with
+    /// random faults]
     #[arg(long, value_parser = one_of::<Directories>(["journalled", "strict"]))]
     pub(crate) directories: Option<Directories>,
-    /// How long TCP waits before it sends again what was lost: a second at most, where the kernel
-    /// can bound it, and up to four if a fault lasts longer than four minutes, so that connections
-    /// outlive it; or as the kernel has it, and what outlasts a cut is measured
-    /// [default: bounded]
+    /// TCP retransmission backoff. bounded limits it to 1s if the kernel allows, or to at most 4s
+    /// if a fault lasts over 4 minutes, so that connections survive the fault. kernel keeps the
+    /// kernel's backoff, and the delay that it adds after a partition is measured [default:
+    /// bounded]
     #[arg(long, value_parser = one_of::<TcpBackoff>(["bounded", "kernel"]))]
     pub(crate) tcp_backoff: Option<TcpBackoff>,
-    /// Allow faults that destroy more disks than the cluster can be expected to survive, or that
-    /// make a node forget while others may not have what it had
+    /// Allow faults that a correct cluster may not survive: destroying too many disks, or erasing a
+    /// node's data while the other nodes may not have a copy
     #[arg(long, num_args = 0, default_missing_value = "true")]
     pub(crate) unsurvivable: Option<bool>,
-    /// Run this program as the node instead of the bundled one. It is started as the bundled one
-    /// is, with `node` as its first argument and then the flags of `ordeal node` (see its --help),
-    /// and serves the same HTTP API
+    /// Run this executable instead of the bundled node. It gets the same arguments (`node`, then
+    /// the flags in `ordeal node --help`) and must serve the same HTTP API
     #[arg(long, value_name = "PATH", value_parser = StringValueParser::new().map(PathBuf::from))]
     pub(crate) node_binary: Option<PathBuf>,
-    /// Start every node with this flag too; repeatable. Replaces those that --defect chooses
+    /// Pass an extra flag to every node; repeatable. Replaces the flags that --defect selects
     #[arg(long = "node-flag", value_name = "FLAG", allow_hyphen_values = true)]
     pub(crate) node_flags: Option<Vec<String>>,
-    /// Promote the most advanced node once a majority have not heard their primary for so long:
-    /// for targets that elect none [default: never]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    /// For targets without leader election: promote the most up-to-date node after a majority has
+    /// had no contact with the primary for this long [default: never]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) promote_after: Option<Span>,
 
-    // What only a file says.
-    /// Version of the file's format.
+    // The remaining keys have no flags.
+    /// The version of the plan format.
     #[arg(skip)]
     pub(crate) format: Option<u32>,
-    /// What an earlier run of the plan used: this machine may have something else.
+    /// The backends that an earlier run used. Ignored, because this machine may have different
+    /// ones.
     #[serde(rename = "network_used")]
     #[arg(skip)]
     pub(crate) _network_used: Option<String>,
     #[serde(rename = "disk_used")]
     #[arg(skip)]
     pub(crate) _disk_used: Option<String>,
-    /// What was not drawn.
     #[arg(skip)]
-    pub(crate) left_out: Option<LeftOut>,
+    #[serde(rename(serialize = "left_out"))]
+    pub(crate) excluded_faults: Option<ExcludedFaults>,
     #[arg(skip)]
-    pub(crate) orders_between: Option<bool>,
+    #[serde(rename(serialize = "orders_between"))]
+    pub(crate) admin_commands: Option<bool>,
     #[arg(skip)]
-    pub(crate) whole_read_timeout: Option<Span>,
-    /// The schedule, where it is not to be drawn.
+    #[serde(rename(serialize = "whole_read_timeout"))]
+    pub(crate) full_read_timeout: Option<Span>,
+    /// An explicit fault schedule. If absent, one is generated.
     #[arg(skip)]
     pub(crate) fault: Option<Vec<PlannedFault>>,
-    /// Steps, in the place of a schedule; flags have none.
+    /// A script that replaces the schedule.
     #[serde(skip_serializing)]
     #[arg(skip)]
     pub(crate) scenario: Option<ScenarioDraft>,
@@ -165,37 +183,54 @@ pub(crate) struct Draft {
     pub(crate) options: Option<BTreeMap<String, String>>,
     #[arg(skip)]
     pub(crate) system: Option<Description>,
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(crate) spellings: Spellings,
 }
 
-/// A flag that takes one of these words, as a plan file does.
-fn one_of<T>(words: [&'static str; 2]) -> impl TypedValueParser<Value = T>
+impl Serialize for Draft {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Draft::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Draft {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut spellings = Spellings::default();
+        let draft = Draft::deserialize(HIDDEN_KEYS.resolve(deserializer, &mut spellings))?;
+        Ok(Draft { spellings, ..draft })
+    }
+}
+
+/// Returns a parser for a flag that accepts one of `names`, spelled as in a plan file.
+fn one_of<T>(names: [&'static str; 2]) -> impl TypedValueParser<Value = T>
 where
     T: DeserializeOwned + Clone + Send + Sync + 'static,
 {
-    PossibleValuesParser::new(words).try_map(|word| serde_json::from_value(word.into()))
+    PossibleValuesParser::new(names).try_map(|name| serde_json::from_value(name.into()))
 }
 
 /// Reads a plan file.
 ///
 /// # Errors
-/// If it cannot be read, or is not a plan.
+/// If the file is unreadable or is not a plan.
 pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
-    let folder = path.parent().unwrap_or(path);
-    if !path.exists() && folder.join("target.toml").is_file() {
+    let directory = path.parent().unwrap_or(path);
+    if !path.exists() && directory.join("target.toml").is_file() {
         return Err(PlanError::Invalid(format!(
-            "{0} describes a target: write `ordeal run --target {0}`",
-            folder.display()
+            "{0} is a target directory, not a plan; use `ordeal run --target {0}`",
+            directory.display()
         )));
     }
-    let mut draft = parse(&text(path)?, path)?;
+    let mut draft = parse(&read_text(path)?, path)?;
     if let Some(system) = &mut draft.system {
-        system.find_beside(folder);
+        system.find_beside(directory);
     }
     Ok(draft)
 }
 
-/// The text of a plan file, which is no longer than a plan may be.
-pub(super) fn text(path: &Path) -> Result<String, PlanError> {
+/// Reads a file of less than [`PLAN_BYTES_MAX`] bytes.
+pub(super) fn read_text(path: &Path) -> Result<String, PlanError> {
     let unreadable = |source| PlanError::Unreadable {
         path: path.to_owned(),
         source,
@@ -211,10 +246,10 @@ pub(super) fn text(path: &Path) -> Result<String, PlanError> {
     Ok(text)
 }
 
-/// Reads the text of a plan, which stands in that file.
+/// Parses `text` as a plan. `path` is used in error messages only.
 ///
 /// # Errors
-/// If it is not a plan.
+/// If `text` is not a plan.
 pub(super) fn parse(text: &str, path: &Path) -> Result<Draft, PlanError> {
     let draft: Result<Draft, _> = toml::from_str(text);
     let mut draft = draft.map_err(|source| PlanError::Malformed {
@@ -228,12 +263,12 @@ pub(super) fn parse(text: &str, path: &Path) -> Result<Draft, PlanError> {
 }
 
 impl Draft {
-    /// The plan, with what was left open filled in and the schedule drawn.
+    /// Validates the draft, fills in the defaults and generates the fault schedule.
     ///
-    /// `fresh_seed` is asked only where no seed was given.
+    /// `fresh_seed` is called only if the draft has no seed.
     ///
     /// # Errors
-    /// The first thing that cannot be.
+    /// The first invalid setting.
     pub(crate) fn validate(
         mut self,
         targets: &Targets,
@@ -242,72 +277,72 @@ impl Draft {
         self.check_format()?;
         let target = self.find_target(targets)?;
         let defects = known_defects(&*target, self.defects.clone().unwrap_or_default())?;
-        let mut this = attack::attacked(self, &defects)?;
-        this.target = Some(target.name().to_owned());
-        let are_flags_drawn = this.node_flags.is_none();
-        let mut plan = this.filled(&*target, defects, fresh_seed)?;
-        if are_flags_drawn && plan.schedule.classes().contains(&FaultClass::Memory) {
+        let mut draft = recipe::apply(self, &defects)?;
+        draft.target = Some(target.name().to_owned());
+        let has_random_flags = draft.node_flags.is_none();
+        let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
+        if has_random_flags && plan.schedule.classes().contains(&FaultClass::Memory) {
             plan.node_flags.retain(|flag| !target.saves_memory(flag));
         }
         Ok(plan)
     }
 
-    fn filled(
+    fn fill_defaults(
         mut self,
         target: &dyn Target,
         defects: Vec<String>,
         fresh_seed: impl FnOnce() -> u64,
     ) -> Result<Plan, PlanError> {
         let seed = self.seed.unwrap_or_else(fresh_seed);
-        let (workload, load) = self.served_by(target)?;
+        let (workload, load) = self.select_workload(target)?;
         let nemesis = self.nemesis()?;
         let network = self.network.as_deref().map(str::parse::<Wanted>);
         let disk = self.disk.as_deref().map(str::parse::<DiskWanted>);
         let node_binary = self.binary()?;
-        let least = self.least_nodes();
-        let nodes = self.nodes.unwrap_or(least.max(5));
-        let nodes = within("nodes", nodes, least..=*NODES.end())?;
+        let min_nodes = self.min_nodes();
+        let nodes = self.nodes.unwrap_or(min_nodes.max(5));
+        let nodes = within("nodes", nodes, min_nodes..=*NODES.end())?;
         let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
-        let whole_read = self.whole_read_timeout.unwrap_or(op_timeout.max(secs(10)));
-        let workers @ [concurrency, patient, readers] = self.workers(workload, &*load, nodes)?;
-        let recovery = self.recovery_bound.unwrap_or_else(|| recovery_of(target));
-        // Whoever wrote faults or steps knows what for.
-        let is_drawn = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
-        let drawn = schedule::flags(target, seed, is_drawn);
-        let directories = || schedule::directories(target, is_drawn);
-        let usual_time = self.scenario.as_ref().map_or(secs(30), |scenario| {
-            Span(scenario.longest().min(TIME.end().0))
-        });
+        let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
+        let full_read_key = self.spellings.name(FULL_READ);
+        let workers = self.workers(workload, &*load, nodes)?;
+        let [concurrency, long_timeout, readers] = workers;
+        let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
+        let stops = self.stop_on_violation.unwrap_or(false);
+        // Hand-written faults or steps, and a custom node binary, get no random variation.
+        let is_random = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
+        let random_flags = schedule::random_flags(target, seed, is_random);
+        let directories = || schedule::default_directories(target, is_random);
         let mut plan = Plan {
             format: FORMAT,
             target: target.name().to_owned(),
             workload,
             nemesis,
-            nodes: u16::try_from(nodes).expect("within its bounds"),
+            nodes: u16::try_from(nodes).expect("the node count is within NODES"),
             network: network.transpose()?.unwrap_or_default(),
             network_used: None,
             disk: disk.transpose()?.unwrap_or_default(),
             disk_used: None,
-            time: within("time", self.time.unwrap_or(usual_time), TIME)?,
+            time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
             warm_up: within("warm_up", self.warm_up.unwrap_or(secs(1)), WARM_UP)?,
-            rate: within("rate", self.rate.unwrap_or(usual_rate(workers)), RATE)?,
+            rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
             concurrency,
-            patient,
+            patient: long_timeout,
             readers,
             op_timeout,
-            whole_read_timeout: within("whole_read_timeout", whole_read, WHOLE_READ_TIMEOUT)?,
+            whole_read_timeout: within(full_read_key, full_read, FULL_READ_TIMEOUT)?,
             recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
             seed,
-            stop_on_violation: watched(self.stop_on_violation.unwrap_or(false), workload, &*load)?,
+            stop_on_violation: check_stop_on_violation(stops, workload, &*load)?,
             defects,
             directories: self.directories.unwrap_or_else(directories),
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
             unsurvivable: self.unsurvivable.unwrap_or(false),
             node_binary,
-            node_flags: self.node_flags.unwrap_or(drawn),
-            promote_after: promotion(self.promote_after)?,
-            left_out: LeftOut::new(),
-            orders_between: self.orders_between.unwrap_or(false),
+            node_flags: self.node_flags.unwrap_or(random_flags),
+            promote_after: check_promote_after(self.promote_after)?,
+            excluded_faults: ExcludedFaults::new(),
+            orders_between: self.admin_commands.unwrap_or(false),
             schedule: Schedule::default(),
             scenario: None,
             mix: self.mix,
@@ -317,17 +352,18 @@ impl Draft {
         if let Some(scenario) = self.scenario {
             plan.scenario = Some(scenario.check(&plan, self.fault.as_deref())?);
         } else {
-            let given = self.fault.map(|faults| (faults, self.left_out));
-            schedule::give(&mut plan, target, given)?;
+            let given = self.fault.map(|faults| (faults, self.excluded_faults));
+            schedule::assign(&mut plan, target, given)?;
         }
-        obeyed(plan, target)
+        check_admin_commands(plan, target)
     }
 
-    /// The target: one of this program's own, or one that is described, in the file or ready-made.
+    /// Resolves the target: the draft's own description, one of `targets`, or a built-in system.
+    /// For a built-in system, also stores its description in the draft.
     fn find_target(&mut self, targets: &Targets) -> Result<Arc<dyn Target>, PlanError> {
         let name = self.target.clone();
-        let described = self.system.as_ref().map(|system| system.name.clone());
-        let name = name.or(described).unwrap_or_else(|| "raft".to_owned());
+        let embedded = self.system.as_ref().map(|system| system.name.clone());
+        let name = name.or(embedded).unwrap_or_else(|| "raft".to_owned());
         let options = self.options.clone().unwrap_or_default();
         if self.system.is_none() {
             names::exact("target", &name, targets.names())?;
@@ -336,34 +372,44 @@ impl Draft {
                 Some(target) => match options.keys().next().cloned() {
                     None => return Ok(target.clone()),
                     Some(option) => {
-                        let why = format!("target {name} has no options; leave out {option}");
-                        return Err(PlanError::Invalid(why));
+                        let reason =
+                            format!("target {name} has no options; remove the option {option}");
+                        return Err(PlanError::Invalid(reason));
                     }
                 },
             };
         }
-        let system = self.system.clone().expect("it is described");
+        let system = self
+            .system
+            .clone()
+            .expect("a target that is not in Rust has a description");
         let system = System::new(system, &options)
             .map_err(|source| PlanError::Invalid(format!("target {name}: {source}")))?;
         Ok(Arc::new(system))
     }
 
-    /// How many nodes the target needs with its options.
-    fn least_nodes(&self) -> u32 {
+    fn default_time(&self) -> Span {
+        let longest = |scenario: &ScenarioDraft| Span(scenario.longest().min(TIME.end().0));
+        self.scenario.as_ref().map_or(secs(30), longest)
+    }
+
+    /// Returns the minimum cluster size for the target and its options.
+    fn min_nodes(&self) -> u32 {
         let options = self.options.clone().unwrap_or_default();
         let system = self.system.as_ref();
-        system.map_or(1, |system| system.nodes_with(&options))
+        system.map_or(1, |system| system.min_nodes(&options))
     }
 
     fn binary(&self) -> Result<Option<PathBuf>, PlanError> {
         match (&self.node_binary, &self.system) {
             (Some(path), Some(_)) => Err(PlanError::Binary {
                 path: path.clone(),
-                why: "the target is described by a file, whose `command` names the program; put \
-                      your build first in PATH, or copy it (`ordeal target new DIR --like NAME`)"
+                reason: "this target is configured by a target.toml, whose `command` names the \
+                     executable; put your build first in PATH, or edit a copy of the target \
+                     (`ordeal target new DIR --like NAME`)"
                     .to_owned(),
             }),
-            (path, _) => path.as_deref().map(runnable).transpose(),
+            (path, _) => path.as_deref().map(resolve_executable).transpose(),
         }
     }
 
@@ -383,29 +429,29 @@ impl Draft {
     }
 }
 
-/// The plan, if its target takes all orders that its faults give.
-fn obeyed(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
-    let taken = target.orders(&plan.node_flags);
+/// Returns `plan` if the target supports every admin command that its faults use.
+fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
+    let supported = target.orders(&plan.node_flags);
     let needed = plan.faults().orders().into_iter();
-    match needed.filter(|kind| !taken.contains(kind)).min() {
+    match needed.filter(|kind| !supported.contains(kind)).min() {
         None => Ok(plan),
         Some(kind) => Err(PlanError::Invalid(format!(
-            "target {} takes no orders of the kind `{kind}` with the flags of this plan; leave \
-             out the faults that need it, or change node_flags",
+            "target {} does not support the admin command `{kind}` with these node flags; remove \
+             the faults that use it, or change node_flags",
             plan.target
         ))),
     }
 }
 
-fn promotion(after: Option<Span>) -> Result<Option<Span>, PlanError> {
+fn check_promote_after(after: Option<Span>) -> Result<Option<Span>, PlanError> {
     after
         .map(|after| within("promote_after", after, PROMOTE_AFTER))
         .transpose()
 }
 
-/// Within which time after the last heal nodes must serve: one that was started again last has all
-/// the time that the target grants it for that, and is asked then.
-fn recovery_of(target: &dyn Target) -> Span {
+/// Returns the default recovery bound. It allows a node that restarts at the last heal its full
+/// restart timeout, plus 5 s to serve a request.
+fn default_recovery(target: &dyn Target) -> Span {
     let serve = target.times().serve.min(RECOVERY.end().0 - secs(5).0);
     secs(15).max(Span(serve + secs(5).0))
 }
@@ -414,10 +460,10 @@ const fn secs(count: u64) -> Span {
     Span::from_secs(count)
 }
 
-/// Each defect once, if the target has them all.
+/// Removes duplicates from `defects`, and checks that the target has all of them.
 fn known_defects(target: &dyn Target, mut defects: Vec<String>) -> Result<Vec<String>, PlanError> {
-    let mut first = BTreeSet::new();
-    defects.retain(|defect| first.insert(defect.clone()));
+    let mut seen = BTreeSet::new();
+    defects.retain(|defect| seen.insert(defect.clone()));
     for defect in &defects {
         let known = target.defects();
         names::exact("defect", defect, known.iter().map(|(name, _)| *name))?;
@@ -425,6 +471,7 @@ fn known_defects(target: &dyn Target, mut defects: Vec<String>) -> Result<Vec<St
     Ok(defects)
 }
 
+/// Returns `value` if it is within `bounds`, and otherwise an error that names `key`.
 pub(super) fn within<T: PartialOrd + Display + Copy>(
     key: &'static str,
     value: T,
@@ -433,18 +480,20 @@ pub(super) fn within<T: PartialOrd + Display + Copy>(
     if bounds.contains(&value) {
         return Ok(value);
     }
-    let (least, most) = bounds.into_inner();
-    Err(PlanError::Invalid(format!(
-        "{key} = {value} is out of bounds: it must be from {least} to {most}"
-    )))
+    Err(PlanError::OutOfRange {
+        key,
+        value: value.to_string(),
+        min: bounds.start().to_string(),
+        max: bounds.end().to_string(),
+    })
 }
 
-/// The program with its whole path: nodes are started elsewhere.
-fn runnable(path: &Path) -> Result<PathBuf, PlanError> {
+/// Checks that `path` is executable and makes it absolute, because nodes run in other directories.
+fn resolve_executable(path: &Path) -> Result<PathBuf, PlanError> {
     use std::os::unix::fs::PermissionsExt;
-    let binary = |why: String| PlanError::Binary {
+    let binary = |reason: String| PlanError::Binary {
         path: path.to_owned(),
-        why,
+        reason,
     };
     let metadata = path.metadata().map_err(|error| binary(error.to_string()))?;
     if !metadata.is_file() {

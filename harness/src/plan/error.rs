@@ -1,81 +1,91 @@
-//! Why a plan cannot be run.
+//! The reasons why a plan is rejected.
 
 use super::FORMAT;
 use crate::names::UnknownName;
 use crate::target::SystemError;
 use ordeal_nemesis::disk::DiskNameError;
 use ordeal_nemesis::network::NetworkNameError;
-use ordeal_nemesis::planner::{self};
+use ordeal_nemesis::planner;
 use ordeal_nemesis::schedule::ScheduleError;
-use std::io::{self};
+use ordeal_workloads::WorkloadName;
+use std::io;
 use std::path::PathBuf;
 
-/// A plan that cannot be run. Nothing was started.
+/// An invalid plan. Nothing has been started when this is returned.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PlanError {
-    /// A rule is broken that one place checks; the message is written there.
+    /// A violation of a rule that has no variant of its own.
     #[error("{0}")]
     Invalid(String),
-    /// The file cannot be read.
-    #[error("cannot read {path}: {source}", path = path.display())]
-    Unreadable {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
+    /// A number or duration is outside its allowed range.
+    #[error("{key} must be between {min} and {max}, got {value}")]
+    OutOfRange {
+        key: &'static str,
+        value: String,
+        min: String,
+        max: String,
     },
-    /// The file is not a plan: the message shows the line and the key.
-    #[error("{path} is not a plan: {source}", path = path.display())]
+    /// The target's client does not implement the workload.
+    #[error("target {target} does not support workload {workload}; it supports: {supported}")]
+    UnsupportedWorkload {
+        /// The target's name, followed by its node flags if they restrict the workloads.
+        target: String,
+        workload: WorkloadName,
+        supported: String,
+    },
+    /// A flag conflicts with the faults or steps in the plan file.
+    #[error("{flag} conflicts with the plan: {reason}; remove the flag, or {remedy}")]
+    FlagConflict {
+        /// The flag and its value.
+        flag: String,
+        reason: String,
+        remedy: &'static str,
+    },
+    /// The plan file is unreadable.
+    #[error("cannot read {path}: {source}", path = path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    /// The file does not parse as a plan. The message shows the line and the key.
+    #[error("invalid plan {path}: {source}", path = path.display())]
     Malformed {
-        /// Which.
         path: PathBuf,
-        /// Why.
         source: Box<toml::de::Error>,
     },
-    /// The file is of another version.
-    #[error("the plan has format {0}, but this ordeal reads format {FORMAT}")]
+    /// The file has an unsupported format version.
+    #[error("the plan has format version {0}, but this ordeal supports only version {FORMAT}")]
     Format(u32),
-    /// Something has no such name.
+    /// A target, workload, nemesis or defect name is unknown.
     #[error(transparent)]
     Name(#[from] UnknownName),
-    /// There is no such description, or it is none.
+    /// The target description is unreadable or invalid.
     #[error(transparent)]
-    Described(SystemError),
-    /// There is no such network.
+    Target(SystemError),
+    /// The network backend is unknown.
     #[error(transparent)]
     Network(#[from] NetworkNameError),
-    /// There is nothing of that name that makes disks ill.
+    /// The disk fault backend is unknown.
     #[error(transparent)]
     Disk(#[from] DiskNameError),
-    /// No schedule can be drawn.
+    /// The planner cannot generate a schedule.
     #[error(transparent)]
-    Drawing(#[from] planner::PlanError),
-    /// The schedule in the file cannot be run.
+    Planner(#[from] planner::PlanError),
+    /// The fault schedule is invalid.
     #[error(transparent)]
     Schedule(#[from] ScheduleError),
-    /// The faults would destroy more disks than a cluster can be expected to survive.
+    /// The faults may destroy more disks than a correct cluster tolerates.
     #[error(
-        "the faults may destroy {destroyed} of {nodes} disks, and a cluster of this size can be \
-         expected to survive the loss of {most}; add --unsurvivable (in a plan: `unsurvivable = \
-         true`) to do it all the same"
+        "the faults may destroy {destroyed} of {nodes} disks, but a cluster of this size \
+         tolerates the loss of at most {tolerated}; add --unsurvivable (in a plan: `unsurvivable = \
+         true`) to allow this"
     )]
     Unsurvivable {
-        /// How many.
         destroyed: usize,
-        /// Of how many.
         nodes: u16,
-        /// How many it may be.
-        most: usize,
+        tolerated: usize,
     },
-    /// Faults are planned in two ways.
-    #[error("a scenario has its own faults: leave out {0}")]
-    TwoNemeses(&'static str),
-    /// The program is not one that can be run.
-    #[error("cannot run {path} as a node: {why}", path = path.display())]
-    Binary {
-        /// Which.
-        path: PathBuf,
-        /// Why not.
-        why: String,
-    },
+    /// The plan has both a scenario and the named other source of faults.
+    #[error("a plan cannot have both a [scenario] and {0}; remove one")]
+    ScenarioConflict(&'static str),
+    /// The node binary cannot be used.
+    #[error("cannot use {path} as the node binary: {reason}", path = path.display())]
+    Binary { path: PathBuf, reason: String },
 }

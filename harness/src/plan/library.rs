@@ -1,16 +1,16 @@
-//! The scenarios that the binary brings along, and those in files.
+//! The built-in scenarios, and the lookup of a scenario by name or path.
 
 use super::{Draft, PlanError, draft};
 use std::path::Path;
 
-/// Each name with the text of its file.
+/// Pairs each scenario name with the contents of its file.
 macro_rules! scenarios {
     ($($name:literal,)*) => {
         &[$(($name, include_str!(concat!("../../scenarios/", $name, ".toml"))),)*]
     };
 }
 
-/// Name and text of each scenario, in the order in which they are listed.
+/// The name and source of each built-in scenario, in the order of `ordeal list`.
 pub(crate) const SCENARIOS: &[(&str, &str)] = scenarios![
     "s01-split-vote",
     "s02-leader-crash",
@@ -47,35 +47,35 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = scenarios![
     "s26-session-retry",
 ];
 
-/// The scenario of that name, or in that file.
+/// Returns the built-in scenario `name`, or else reads `name` as the path of a scenario file.
 ///
 /// # Errors
-/// If there is neither, or it is no scenario.
+/// If the file is unreadable or invalid, or has no `[scenario]` table.
 pub(crate) fn scenario(name: &Path) -> Result<Draft, PlanError> {
-    let word = name.to_string_lossy();
-    let known = SCENARIOS.iter().find(|(known, _)| *known == word);
+    let text_name = name.to_string_lossy();
+    let known = SCENARIOS.iter().find(|(known, _)| *known == text_name);
     let draft = match known {
         Some((known, text)) => draft::parse(text, Path::new(&format!("{known}.toml")))?,
         None => draft::read(name)?,
     };
     if draft.scenario.is_none() {
         return Err(PlanError::Invalid(format!(
-            "{word} has no [scenario] in it; `ordeal run` runs plans"
+            "{text_name} has no [scenario] table; use `ordeal run` for a plan without one"
         )));
     }
     Ok(draft)
 }
 
-/// What each scenario shows, and how it ends.
+/// Returns the name of each built-in scenario, with its summary and expected exit code.
 pub(crate) fn summaries() -> Vec<(&'static str, String)> {
-    let told = SCENARIOS.iter().map(|(name, _)| {
+    let summaries = SCENARIOS.iter().map(|(name, _)| {
         let head = scenario(Path::new(name))
             .ok()
             .and_then(|draft| draft.scenario);
-        let head = head.expect("a test reads every scenario that is brought along");
+        let head = head.expect("built-in scenarios are valid");
         (*name, format!("{} (exit {})", head.summary, head.exit))
     });
-    told.collect()
+    summaries.collect()
 }
 
 #[cfg(test)]
@@ -86,62 +86,46 @@ mod tests {
     use ordeal_nemesis::scenario::{Script, Step};
 
     #[test]
-    fn every_scenario_that_is_brought_along_can_be_planned_and_is_stored_whole() {
+    fn built_in_scenarios_validate_and_round_trip() {
         for (name, _) in SCENARIOS {
             let draft = scenario(Path::new(name)).unwrap();
             let plan = draft.validate(&Targets::default(), || 7).unwrap();
             assert_eq!(plan.scenario.as_ref().unwrap().name, *name);
             let stored = plan.to_toml();
-            let again = draft::parse(&stored, Path::new("plan.toml")).unwrap();
-            let again = again.validate(&Targets::default(), || 0).unwrap();
-            assert_eq!(again, plan, "{name}: {stored}");
+            let reread = draft::parse(&stored, Path::new("plan.toml")).unwrap();
+            let reread = reread.validate(&Targets::default(), || 0).unwrap();
+            assert_eq!(reread, plan, "{name}: {stored}");
         }
         assert_eq!(summaries().len(), SCENARIOS.len());
     }
 
-    fn refusal(text: &str) -> String {
+    fn error_message(text: &str) -> String {
         let draft = draft::parse(text, Path::new("my.toml"));
         let plan = draft.and_then(|draft| draft.validate(&Targets::default(), || 7));
         plan.unwrap_err().to_string()
     }
 
     #[test]
-    fn a_wrong_scenario_is_refused_with_line_key_and_reason() {
+    fn invalid_scenarios_are_rejected_with_their_line() {
         let head = "[scenario]\nname = \"x\"\nsummary = \"y\"\n";
-        for (steps, words) in [
-            (
-                "[[scenario.step]]\nwait = \"1s\"\n[[scenario.step]]\nheal = \"x\"\n",
-                &[
-                    "my.toml, line 6",
-                    "step 2, `heal`",
-                    "no fault was injected as `x`",
-                ][..],
-            ),
-            (
-                "[[scenario.step]]\nwait = \"sunshine\"\n",
-                &["line 5", "wait = \"sunshine\"", "is no condition"],
-            ),
-            (
-                "[[scenario.step]]\nexpect = \"leader\"\nuntil = \"1s\"\n",
-                &["line 6", "until", "unknown field"],
-            ),
-            (
-                "[[scenario.step]]\ninject = \"damage $majority: wipe\"\n",
-                &["may destroy 3 of 5 disks"],
-            ),
-            ("", &["a scenario has at least one step"]),
-        ] {
-            let told = refusal(&format!("{head}{steps}"));
-            for word in words {
-                assert!(told.contains(word), "{word:?} is not in {told}");
-            }
-        }
-        let both = "nemesis = \"kill\"\n[scenario]\nname = \"x\"\nsummary = \"y\"\n\
-                    [[scenario.step]]\nwait = \"1s\"\n";
-        assert!(refusal(both).contains("nemesis"));
+        let wait = "[[scenario.step]]\nwait = \"2s\"\n";
+        let fault = "[[fault]]\nid = 1\nat_ms = 1\nfor_ms = 1\nfault = \"kill n1\"\n";
+        let plans = [
+            format!("{head}{wait}[[scenario.step]]\nheal = \"x\"\n"),
+            format!("{head}[[scenario.step]]\nwait = \"sunshine\"\n"),
+            format!("{head}[[scenario.step]]\nexpect = \"leader\"\nuntil = \"1s\"\n"),
+            format!("{head}[[scenario.step]]\ninject = \"damage $majority: wipe\"\n"),
+            head.to_owned(),
+            format!("{head}exit = 4\n{wait}"),
+            format!("time = \"1s\"\n{head}{wait}"),
+            format!("nemesis = \"kill\"\n{head}{wait}"),
+            format!("{head}{wait}{fault}"),
+        ];
+        let errors = plans.map(|text| format!("{text}=> {}\n", error_message(&text).trim_end()));
+        insta::assert_snapshot!(errors.join("\n"));
     }
 
-    /// The steps of every scenario that is brought along, as they stand in a file.
+    /// Returns the TOML source of each step of each built-in scenario.
     fn steps() -> impl Iterator<Item = String> {
         let tables = SCENARIOS.iter();
         let steps = tables.flat_map(|(_, text)| text.split("[[scenario.step]]").skip(1));
@@ -160,8 +144,8 @@ mod tests {
             let steps = vec![step; 2];
             let script = Script { steps };
             for count in [1, 2, 5, 50] {
-                if let Err(wrong) = script.check(count) {
-                    assert!([1, 2].contains(&wrong.step), "{wrong}");
+                if let Err(error) = script.check(count) {
+                    assert!([1, 2].contains(&error.step), "{error}");
                 }
             }
             true

@@ -1,7 +1,8 @@
-//! The scenario of a plan: what it shows, how it is to end, and its steps.
+//! The `[scenario]` table of a plan: a script of steps with an expected exit code.
 
 use super::{Plan, PlanError};
 use crate::verdict::Exit;
+use ordeal_checker::render::counted;
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::atlas::{self, CATCH_UP_MS};
 use ordeal_nemesis::scenario::{Condition, Script, Step, StepDraft};
@@ -11,33 +12,33 @@ use std::fmt;
 use std::time::Duration;
 use toml::Spanned;
 
-/// A scenario, checked against the plan that it stands in.
+/// A scenario that has been validated against its plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Scenario {
-    /// Its name.
+    /// The scenario's name in reports.
     pub(crate) name: String,
-    /// What it shows, in one line.
+    /// A one-line description of the behavior that the scenario demonstrates.
     pub(crate) summary: String,
-    /// The exit code that it announces.
+    /// The exit code that a run of the scenario is expected to have.
     #[serde(default)]
     pub(crate) exit: u8,
-    /// What is done, in order.
+    /// The steps, in order of execution.
     #[serde(rename = "step")]
     pub(crate) script: Script,
 }
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, summary, steps) = (&self.name, &self.summary, self.script.steps.len());
+        let steps = counted(self.script.steps.len(), "step");
         write!(
             f,
-            "{name}: {summary}; {steps} steps, ends with {}",
-            self.exit
+            "{}: {steps}, expected exit code {}",
+            self.name, self.exit
         )
     }
 }
 
-/// A scenario as it was read.
+/// A scenario as parsed, before validation.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioDraft {
@@ -47,72 +48,80 @@ pub(crate) struct ScenarioDraft {
     pub(super) exit: u8,
     #[serde(default)]
     step: Vec<Spanned<StepDraft>>,
-    /// Which file it stands in, and in which of its lines each step does.
+    /// The name of the source file and the line number of each step, for error messages.
     #[serde(skip)]
     origin: (String, Vec<usize>),
 }
 
-/// How many steps are enough for anything that is looked at from beginning to end.
+/// The maximum number of steps in a scenario.
 const STEPS_MAX: usize = 1000;
 
 impl ScenarioDraft {
-    /// Remembers where each step stands.
+    /// Records the line number of each step in `text`, the contents of `file`.
     pub(super) fn locate(&mut self, file: &str, text: &str) {
         let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
         let lines = self.step.iter().map(|step| line(step.span().start));
         self.origin = (file.to_owned(), lines.collect());
     }
 
-    /// The scenario, in the place of every other way to plan faults.
+    /// Validates the scenario against `plan`. `faults` is the plan's explicit schedule, which must
+    /// be absent or empty.
     ///
     /// # Errors
-    /// The first thing that cannot be, with its line.
+    /// The first problem, with its line number.
     pub(super) fn check(
         self,
         plan: &Plan,
         faults: Option<&[PlannedFault]>,
     ) -> Result<Scenario, PlanError> {
         if plan.nemesis != Nemesis::None {
-            return Err(PlanError::TwoNemeses("nemesis"));
+            return Err(PlanError::ScenarioConflict("a nemesis"));
         }
         if faults.is_some_and(|faults| !faults.is_empty()) {
-            return Err(PlanError::TwoNemeses("[[fault]]"));
+            return Err(PlanError::ScenarioConflict("[[fault]] tables"));
         }
         let (nodes, unsurvivable) = (plan.nodes, plan.unsurvivable);
         let (file, lines) = self.origin;
-        let error = |step: usize, why: String| {
+        let error = |step: usize, message: String| {
             let line = lines.get(step.saturating_sub(1)).copied().unwrap_or(1);
-            PlanError::Invalid(format!("{file}, line {line}: {why}"))
+            PlanError::Invalid(format!("{file}, line {line}: {message}"))
         };
         if self.exit > Exit::NoProgress.code() {
-            let why = format!("exit = {}: a run ends with 0, 1, 2 or 3", self.exit);
-            return Err(error(0, why));
+            let message = format!("exit must be 0, 1, 2 or 3, got {}", self.exit);
+            return Err(error(0, message));
         }
         if self.step.len() > STEPS_MAX {
-            let why = format!("it has {} steps, more than {STEPS_MAX}", self.step.len());
-            return Err(error(STEPS_MAX, why));
+            let message = format!(
+                "a scenario may have at most {STEPS_MAX} steps, got {}",
+                self.step.len()
+            );
+            return Err(error(STEPS_MAX, message));
         }
         let steps = (1..).zip(self.step).map(|(number, step)| {
-            let wrong = |why| error(number, format!("step {number}: {why}"));
-            step.into_inner().step().map_err(wrong)
+            let problem = |message| error(number, format!("step {number}: {message}"));
+            step.into_inner().step().map_err(problem)
         });
         let steps = steps.collect::<Result<Vec<_>, _>>()?;
         let script = Script { steps };
-        if let Err(wrong) = script.check(nodes) {
-            return Err(error(wrong.step, wrong.to_string()));
+        if let Err(problem) = script.check(nodes) {
+            return Err(error(problem.step, problem.to_string()));
         }
-        if let Some((step, wrong)) = too_many(&script, nodes).filter(|_| !unsurvivable) {
-            return Err(error(step, format!("step {step}: {wrong}")));
+        if let Some((step, problem)) =
+            first_unsurvivable_step(&script, nodes).filter(|_| !unsurvivable)
+        {
+            return Err(error(step, format!("step {step}: {problem}")));
         }
         if let Some(close) = script.too_close(nodes).filter(|_| !unsurvivable) {
-            let [(step, forgets), (other_step, other)] = close;
-            let why = too_close((step, &forgets), (other_step, &other));
-            return Err(error(step, why));
+            let [(step, data_loss), (other_step, other)] = close;
+            let message = too_close((step, &data_loss), (other_step, &other));
+            return Err(error(step, message));
         }
         let (time, least) = (plan.time.0, least(&script));
         if time < least {
-            let why = format!("its waits alone take {least:?}, and the plan's time is {time:?}");
-            return Err(error(0, why));
+            let message = format!(
+                "the scenario's waits take {least:?}, but the plan's time is only {time:?}"
+            );
+            return Err(error(0, message));
         }
         Ok(Scenario {
             name: self.name,
@@ -123,37 +132,37 @@ impl ScenarioDraft {
     }
 }
 
-/// The step with which more disks are destroyed than a cluster of this size can be expected to
-/// survive, and how many those are all together.
-fn too_many(script: &Script, nodes: u16) -> Option<(usize, PlanError)> {
-    let most = atlas::expendable_most(nodes);
+/// Returns the first step at which the script has destroyed more disks than the cluster tolerates,
+/// and an error with the total for the whole script.
+fn first_unsurvivable_step(script: &Script, nodes: u16) -> Option<(usize, PlanError)> {
+    let tolerated = atlas::expendable_most(nodes);
     let destroys = script.destroys(nodes);
-    let all: usize = destroys.iter().map(|(_, disks)| disks).sum();
+    let total: usize = destroys.iter().map(|(_, disks)| disks).sum();
     let mut so_far = 0;
     let (step, _) = destroys.into_iter().find(|(_, disks)| {
         so_far += disks;
-        so_far > most
+        so_far > tolerated
     })?;
-    let wrong = PlanError::Unsurvivable {
-        destroyed: all.min(usize::from(nodes)),
+    let problem = PlanError::Unsurvivable {
+        destroyed: total.min(usize::from(nodes)),
         nodes,
-        most,
+        tolerated,
     };
-    Some((step, wrong))
+    Some((step, problem))
 }
 
-fn too_close((step, forgets): (usize, &str), (other_step, other): (usize, &str)) -> String {
+fn too_close((step, data_loss): (usize, &str), (other_step, other): (usize, &str)) -> String {
     let seconds = CATCH_UP_MS / 1000;
     format!(
-        "step {step}, `{forgets}`, makes a node forget what it acknowledged, and step \
-         {other_step}, `{other}`, may keep others from having it: nothing that stops, slows or \
-         separates nodes may be in force from {seconds} s before until {seconds} s after; heal \
-         the one and let {seconds} s pass (`wait = \"{seconds}s\"`: a condition may hold at \
-         once), or add `unsurvivable = true`"
+        "step {step} (`{data_loss}`) makes a node lose acknowledged data that other nodes may not \
+         have because of step {other_step} (`{other}`); no fault that stops, slows or partitions \
+         nodes may be active within {seconds} s of such a loss. Heal that fault and add `wait = \
+         \"{seconds}s\"` (a wait for a condition may end immediately), or set `unsurvivable = \
+         true`"
     )
 }
 
-/// What its steps take in any case: conditions may hold at once.
+/// Returns the total of the script's timed waits. A wait for a condition may take no time.
 fn least(script: &Script) -> Duration {
     let waits = script.steps.iter().map(|step| match step {
         Step::Wait {
@@ -165,27 +174,28 @@ fn least(script: &Script) -> Duration {
     waits.sum()
 }
 
-/// Beyond the waits of a scenario: what its injections and heals may take.
+/// The time allowed for a scenario's injections and heals, in addition to its waits.
 const SLACK: Duration = Duration::from_secs(60);
 
 impl Scenario {
-    /// The faults that it may inject, with nodes in the places of those that are not known yet.
+    /// Returns the faults that the scenario may inject, with example nodes for its variables.
     pub(super) fn possible(&self, nodes: u16) -> Schedule {
         self.script
             .check(nodes)
-            .expect("it was checked when the plan was made")
+            .expect("the scenario was validated with its plan")
     }
 
-    /// What its waits take in any case.
+    /// Returns a lower bound on the scenario's duration: the total of its timed waits.
     pub(crate) fn least(&self) -> Duration {
         least(&self.script)
     }
 }
 
 impl ScenarioDraft {
-    /// How long it is given, unless the plan says otherwise.
+    /// Returns the default `time` for a plan with this scenario: the longest that its steps may
+    /// take.
     pub(super) fn longest(&self) -> Duration {
-        // What is no step is refused by the check.
+        // Invalid steps are skipped here and reported by `check`.
         let steps = self
             .step
             .iter()

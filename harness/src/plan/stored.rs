@@ -1,44 +1,82 @@
-//! A plan as a run has left it: read back word for word, whatever this machine has of what it
-//! names. What is to be run again goes through [`Draft`](super::Draft) instead.
+//! The stored form of a plan: the `plan.toml` in a run directory.
+//!
+//! A stored plan is read back verbatim, whether or not this machine has the target or the backends
+//! that it names. A plan that is to be run again goes through [`Draft`](super::Draft) instead.
 
-use super::draft::text;
+use super::draft::read_text;
 use super::{FORMAT, Plan, PlanError};
 use crate::span::Span;
+use crate::target::system::Protocol;
+use ordeal_nemesis::lever::OrderKind;
 use std::path::Path;
 
-/// Plans of earlier versions do not say how long a read of everything was waited for.
-const WHOLE_READ: Span = Span::from_secs(10);
+/// The minimum full-read timeout of the versions whose plans do not record it.
+const FULL_READ_TIMEOUT: Span = Span::from_secs(10);
 
-/// Stands for a time that the file does not have.
-pub(super) const fn untold() -> Span {
+/// Returns the marker for a duration that the file does not set.
+pub(super) const fn unset() -> Span {
     Span::from_millis(0)
 }
 
 impl Plan {
-    /// Reads the plan of a run.
+    /// Serializes the plan in its stored form.
+    pub(crate) fn to_toml(&self) -> String {
+        let text = toml::to_string(self).expect("a plan serializes to TOML");
+        if self.uses_protocol_2() || !self.needs_substitute_leader(self.reports_leader()) {
+            return text;
+        }
+        // Frozen wording; see `uses_protocol_2`.
+        let substitute = match self.only_primary() {
+            Some(primary) => format!("{primary} always does"),
+            None => "another node stands for it every 5 s".to_owned(),
+        };
+        format!("# nobody says who leads: {substitute}\n{text}")
+    }
+
+    /// Returns the stored reason for excluding the faults that need the admin command `kind`.
+    pub(super) fn unsupported_command_reason(&self, kind: OrderKind) -> String {
+        let target = &self.target;
+        if self.uses_protocol_2() {
+            format!("target {target} does not support the admin command `{kind}`")
+        } else {
+            // Frozen wording; see `uses_protocol_2`.
+            format!("target {target} takes no orders of the kind `{kind}`")
+        }
+    }
+
+    /// Returns true if the target uses version 2 of the client protocol.
+    ///
+    /// The plans of all other targets may be part of a campaign that an earlier release started.
+    /// Campaigns identify runs by a hash of the stored text, so that text must not change.
+    fn uses_protocol_2(&self) -> bool {
+        let system = self.system.as_ref();
+        system.is_some_and(|system| system.client.protocol() == Protocol::V2)
+    }
+
+    /// Reads the stored plan of a run.
     ///
     /// # Errors
-    /// If it cannot be read, or is none that a run leaves.
+    /// If the file is unreadable, or is not a plan that a run could have written.
     pub(crate) fn stored(path: &Path) -> Result<Self, PlanError> {
         let malformed = |source| PlanError::Malformed {
             path: path.to_owned(),
             source: Box::new(source),
         };
-        let mut plan: Plan = toml::from_str(&text(path)?).map_err(malformed)?;
+        let mut plan: Plan = toml::from_str(&read_text(path)?).map_err(malformed)?;
         if plan.format != FORMAT {
             return Err(PlanError::Format(plan.format));
         }
-        let wrong = |why: String| Err(malformed(serde::de::Error::custom(why)));
+        let invalid = |message: String| Err(malformed(serde::de::Error::custom(message)));
         if plan.nodes == 0 {
-            return wrong("a cluster has at least one node".to_owned());
+            return invalid("nodes must be at least 1, got 0".to_owned());
         }
         if let Some(scenario) = &plan.scenario
             && let Err(error) = scenario.script.check(plan.nodes)
         {
-            return wrong(format!("step {}: {error}", error.step));
+            return invalid(format!("step {}: {error}", error.step));
         }
-        if plan.whole_read_timeout == untold() {
-            plan.whole_read_timeout = plan.op_timeout.max(WHOLE_READ);
+        if plan.whole_read_timeout == unset() {
+            plan.whole_read_timeout = plan.op_timeout.max(FULL_READ_TIMEOUT);
         }
         Ok(plan)
     }
@@ -50,15 +88,15 @@ mod tests {
     use crate::plan::{Draft, scenario};
     use crate::target::Targets;
 
-    fn read(text: &str) -> Result<Plan, String> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("plan.toml");
+    fn read(text: &str) -> Result<Plan, PlanError> {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("plan.toml");
         std::fs::write(&path, text).unwrap();
-        Plan::stored(&path).map_err(|error| error.to_string())
+        Plan::stored(&path)
     }
 
     #[test]
-    fn a_plan_reads_back_as_what_it_was() {
+    fn stored_plan_round_trips() {
         let targets = Targets::default();
         let drafts = [
             Draft::default(),
@@ -72,32 +110,36 @@ mod tests {
             let mut plan = draft.validate(&targets, || 7).unwrap();
             plan.network_used = Some("iptables, because it is here".into());
             let text = plan.to_toml();
-            let again = read(&text).unwrap();
-            assert_eq!(again, plan);
-            assert_eq!(again.to_toml(), text);
+            let reread = read(&text).unwrap();
+            assert_eq!(reread, plan);
+            assert_eq!(reread.to_toml(), text);
         }
     }
 
     #[test]
-    fn what_an_earlier_version_did_not_say_is_as_it_was() {
+    fn keys_missing_from_older_plans_get_defaults() {
         let plan = Draft::default().validate(&Targets::default(), || 7);
         let text = plan.unwrap().to_toml();
-        let said = ["whole_read_timeout", "patient", "readers"];
-        let is_said = |line: &&str| !said.iter().any(|key| line.starts_with(key));
-        let lines: Vec<&str> = text.lines().filter(is_said).collect();
+        let absent = ["whole_read_timeout", "patient", "readers"];
+        let is_kept = |line: &&str| !absent.iter().any(|key| line.starts_with(key));
+        let lines: Vec<&str> = text.lines().filter(is_kept).collect();
         let plan = read(&lines.join("\n")).unwrap();
         assert_eq!(plan.whole_read_timeout, Span::from_secs(10));
         assert_eq!((plan.patient, plan.readers), (0, 0));
     }
 
     #[test]
-    fn what_no_run_leaves_is_refused() {
+    fn invalid_stored_plans_are_rejected() {
         let plan = Draft::default().validate(&Targets::default(), || 7);
         let text = plan.unwrap().to_toml();
-        let none = read(&text.replace("nodes = 5", "nodes = 0")).unwrap_err();
-        assert!(none.contains("at least one node"), "{none}");
-        let later = read(&text.replace("format = 1", "format = 9")).unwrap_err();
-        assert!(later.contains("format 9"), "{later}");
-        assert!(read("target = 1").unwrap_err().contains("is not a plan"));
+        let no_nodes = read(&text.replace("nodes = 5", "nodes = 0"));
+        let Err(PlanError::Malformed { source, .. }) = no_nodes else {
+            panic!("{no_nodes:?}");
+        };
+        insta::assert_snapshot!(source.message());
+        let later = read(&text.replace("format = 1", "format = 9"));
+        assert!(matches!(later, Err(PlanError::Format(9))), "{later:?}");
+        let other = read("target = 1");
+        assert!(matches!(other, Err(PlanError::Malformed { .. })));
     }
 }

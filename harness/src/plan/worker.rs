@@ -1,95 +1,93 @@
-//! Who asks: most workers do what the workload has, some wait long for an answer, and some only
-//! read, and soon give up.
+//! The workers of a run: their roles, nodes, timeouts and request rates.
 //!
-//! ```text
-//!   n1  worker 0, worker 5       whatever the workload has
-//!   n1  worker 10                the same, and waits six times as long: late answers count, too
-//!   n1  worker 15                reads: while the others are stuck in a write to a leader that is
-//!                                cut off, somebody goes on asking it
-//! ```
+//! | role | requests | timeout | purpose |
+//! |---|---|---|---|
+//! | standard | all | `op_timeout` | the main load |
+//! | long-timeout | all | 6 times as long | records responses that arrive late |
+//! | reader | reads | a quarter | keeps reading from an isolated leader while writes to it block |
 //!
-//! Of five usual workers one rests for seconds between its bursts; and where nobody only reads, one
-//! gives up as soon as a reader does. Who says that there are usual workers only has no others.
+//! If there are long-timeout workers, one in five standard workers pauses for seconds between
+//! bursts. If there are also no readers, another one in five has a reader's short timeout.
 
-use super::draft::{CONCURRENCY, within};
+use super::draft::{CONCURRENCY, LONG_TIMEOUT_CLIENTS, within};
 use super::{Draft, Plan, PlanError};
 use crate::target::system::UnsupportedOperation;
 use ordeal_checker::history::Outcome;
 use ordeal_workloads::set::WORKERS_MAX;
-use ordeal_workloads::workload::{Generator as Requests, Workload as Load};
+use ordeal_workloads::workload::{Generator, Workload};
 use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
 use std::time::Duration;
 
-/// So many times as long as usual does a patient worker wait.
-const PATIENCE: u32 = 6;
-/// So many of them ask each node: most clients of a system ask rarely, and what they wrote to a
-/// leader that is cut off waits in its log.
-const PATIENT_A_NODE: u32 = 5;
-/// In this part of the usual time a reader gives up.
-const HASTE: u32 = 4;
-/// Of so many usual workers one is another one.
-const VARIED: u32 = 5;
-/// Operations a second of a worker, where nobody says another rate.
-const USUAL_RATE: u32 = 20;
+/// The timeout of a long-timeout worker, as a multiple of the standard timeout.
+const LONG_TIMEOUT_FACTOR: u32 = 6;
+/// The default number of long-timeout workers per node. They model the many clients of a real
+/// system that rarely send a request, and their writes accumulate in the log of an isolated leader.
+const LONG_TIMEOUT_WORKERS_PER_NODE: u32 = 5;
+/// The standard timeout divided by the short timeout of readers.
+const SHORT_TIMEOUT_DIVISOR: u32 = 4;
+/// The number of standard workers for each one that gets a special role.
+const WORKERS_PER_SPECIAL_ROLE: u32 = 5;
+/// The default request rate of a standard worker, in operations per second.
+const DEFAULT_RATE: u32 = 20;
 
-/// What a worker does.
+/// The behavior of a worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
-    Usual,
-    /// Rests now and then.
-    Resting,
-    /// Soon gives up, whatever it asks for.
-    Hasty,
-    Patient,
+    Standard,
+    /// A standard worker that pauses for seconds between bursts.
+    Bursty,
+    /// A standard worker with a short timeout.
+    ShortTimeout,
+    LongTimeout,
     Reader,
 }
 
 impl Role {
-    /// How often it asks, where a usual worker asks ten times: the others are there to wait, and to
-    /// look.
+    /// Returns the role's relative request rate. Long-timeout workers and readers exist to observe
+    /// the system, not to load it, so they send less.
     fn share(self) -> u32 {
         match self {
-            Role::Usual | Role::Resting | Role::Hasty => 10,
-            Role::Patient => 2,
+            Role::Standard | Role::Bursty | Role::ShortTimeout => 10,
+            Role::LongTimeout => 2,
             Role::Reader => 5,
         }
     }
 }
 
-/// One of the workers of a run.
+/// The configuration of one worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Worker {
-    /// Its number among all of them, from 0.
+    /// The worker's index among all workers, starting at 0.
     pub(crate) number: u32,
-    /// The node that it asks, from 0.
+    /// The index of the node to which the worker sends requests, starting at 0.
     pub(crate) node: usize,
-    /// How long it waits for an answer.
+    /// The worker's request timeout.
     pub(crate) deadline: Duration,
     role: Role,
-    /// Whether the target has compare-and-set.
-    swaps: bool,
-    /// Whether some values are long texts: a script counts on how long things take.
-    has_texts: bool,
+    /// Whether the target supports compare-and-set.
+    has_cas: bool,
+    /// Whether some values are large. Scenarios use none, because their steps depend on timing.
+    has_large_values: bool,
 }
 
-/// The same stream where not all of it will do.
-struct Adapted {
-    requests: Box<dyn Requests>,
-    /// Whether the target has compare-and-set: it is written to instead.
-    swaps: bool,
-    /// Whether some values are long texts.
-    has_texts: bool,
+/// A request generator that omits the features that a run cannot use.
+struct RestrictedGenerator {
+    requests: Box<dyn Generator>,
+    /// If false, each compare-and-set becomes a write.
+    has_cas: bool,
+    /// If false, no value is large.
+    has_large_values: bool,
 }
 
-impl Requests for Adapted {
+impl Generator for RestrictedGenerator {
     fn next_request(&mut self) -> Request {
         let mut request = self.requests.next_request();
-        if !self.has_texts {
+        if !self.has_large_values {
             request.longest = 0;
         }
         match request.f {
-            "cas" if !self.swaps => Request {
+            "cas" if !self.has_cas => Request {
                 f: "write",
                 value: request.value[1].clone(),
                 ..request
@@ -107,7 +105,7 @@ impl Requests for Adapted {
     }
 
     fn describe_next(&mut self) -> String {
-        if self.swaps {
+        if self.has_cas {
             self.requests.describe_next()
         } else {
             self.next_request().to_string()
@@ -116,114 +114,139 @@ impl Requests for Adapted {
 }
 
 impl Worker {
-    /// All that it is going to ask.
-    pub(crate) fn requests(&self, load: &dyn Load, seed: u64) -> Box<dyn Requests> {
+    /// Creates the worker's request generator.
+    pub(crate) fn requests(&self, load: &dyn Workload, seed: u64) -> Box<dyn Generator> {
         let reads = match self.role {
             Role::Reader => load.read_generator(seed, self.number),
             _ => None,
         };
         let requests = reads.unwrap_or_else(|| load.generator(seed, self.number));
-        if self.swaps && self.has_texts {
+        if self.has_cas && self.has_large_values {
             requests
         } else {
-            Box::new(Adapted {
+            Box::new(RestrictedGenerator {
                 requests,
-                swaps: self.swaps,
-                has_texts: self.has_texts,
+                has_cas: self.has_cas,
+                has_large_values: self.has_large_values,
             })
         }
     }
 
-    /// How long it waits on average from one question to the next.
+    /// Returns the mean time between two requests of this worker.
     pub(crate) fn mean_gap(&self, plan: &Plan) -> Duration {
         let part = f64::from(self.role.share()) / f64::from(plan.shares());
         Duration::from_secs_f64(1.0 / (part * f64::from(plan.rate)))
     }
 
-    /// Whether it asks for nothing for some seconds now and then.
+    /// Returns true if the worker occasionally pauses for several seconds.
     pub(crate) fn rests(&self) -> bool {
-        self.role == Role::Resting
+        self.role == Role::Bursty
     }
 
-    /// Whether it begins each burst as fast as it is answered: where nobody wants another rate than
-    /// the usual one, the load is what the machine gives.
+    /// Returns true if the worker starts each burst at full speed, without pacing. Only
+    /// long-timeout workers do, and only at the default rate, so that an explicit rate is
+    /// respected.
     pub(crate) fn sprints(&self, plan: &Plan) -> bool {
-        self.role == Role::Patient
-            && plan.rate == usual_rate([plan.concurrency, plan.patient, plan.readers])
+        self.role == Role::LongTimeout
+            && plan.rate == default_rate([plan.concurrency, plan.patient, plan.readers])
     }
 
-    /// Whether what it could not ask for in time is left out: it asks for what is of interest now.
+    /// Returns true if the worker drops overdue requests instead of catching up. Readers do,
+    /// because they observe the current state.
     pub(crate) fn skips(&self) -> bool {
         self.role == Role::Reader
     }
 }
 
-fn shares([usual, patient, readers]: [u32; 3]) -> u32 {
+/// Returns the sum of the relative request rates of the given numbers of workers.
+fn shares([standard, long_timeout, readers]: [u32; 3]) -> u32 {
     let of = |role: Role, count| role.share() * count;
-    of(Role::Usual, usual) + of(Role::Patient, patient) + of(Role::Reader, readers)
+    of(Role::Standard, standard) + of(Role::LongTimeout, long_timeout) + of(Role::Reader, readers)
 }
 
-/// Operations a second of so many workers of each kind, where nobody says another rate.
-pub(super) fn usual_rate(workers: [u32; 3]) -> u32 {
-    (USUAL_RATE * shares(workers)).div_ceil(Role::Usual.share())
+/// Returns the default total rate, in operations per second, for the given numbers of standard
+/// workers, long-timeout workers and readers.
+pub(super) fn default_rate(workers: [u32; 3]) -> u32 {
+    (DEFAULT_RATE * shares(workers)).div_ceil(Role::Standard.share())
 }
 
 impl Plan {
-    /// How many workers there are in all.
+    /// Returns the total number of workers.
     pub(crate) fn workers(&self) -> u32 {
         self.concurrency + self.patient + self.readers
     }
 
-    /// How many processes are at work at once: the workers, then the harness's own for each node.
-    /// One that retires is followed by the one whose number is this much higher.
+    /// Returns the number of concurrent logical processes: the workers, plus one harness process
+    /// per node. A process that is retired is succeeded by the one whose ID is higher by this
+    /// number.
     pub(crate) fn process_stride(&self) -> u64 {
         u64::from(self.workers()) + u64::from(self.nodes)
     }
 
-    /// What is shared out of the rate.
+    /// Returns the sum of the relative request rates of all workers.
     fn shares(&self) -> u32 {
         shares([self.concurrency, self.patient, self.readers])
     }
 
-    /// Whether the process of that number was a worker that soon gives up.
+    /// Returns true if the worker with index `worker` has a short timeout.
     pub(crate) fn is_hasty(&self, worker: u64) -> bool {
         let concurrency = u64::from(self.concurrency);
-        let of_usual = concurrency - u64::from(self.varied().1)..concurrency;
+        let short_timeout = concurrency - u64::from(self.special_role_counts().1)..concurrency;
         let readers = concurrency + u64::from(self.patient)..u64::from(self.workers());
-        of_usual.contains(&worker) || readers.contains(&worker)
+        short_timeout.contains(&worker) || readers.contains(&worker)
     }
 
-    /// How many of the usual workers rest now and then, and how many soon give up.
-    fn varied(&self) -> (u32, u32) {
+    /// Returns how many standard workers pause between bursts, and how many have a short timeout.
+    fn special_role_counts(&self) -> (u32, u32) {
         let count = match self.patient {
             0 => 0,
-            _ => self.concurrency / VARIED,
+            _ => self.concurrency / WORKERS_PER_SPECIAL_ROLE,
         };
         (count, if self.readers == 0 { count } else { 0 })
     }
 
-    /// Whether the target has compare-and-set.
+    /// Returns true if the target supports compare-and-set.
     pub(crate) fn has_cas(&self) -> bool {
         let system = self.system.as_ref();
-        system.is_none_or(|system| !system.client.without.contains(&UnsupportedOperation::Cas))
+        system.is_none_or(|system| {
+            !system
+                .client
+                .unsupported
+                .contains(&UnsupportedOperation::Cas)
+        })
     }
 
-    /// Each of them. Usual ones, patient ones and readers each go round the nodes.
+    /// Returns all workers. Standard workers, long-timeout workers and readers are each assigned to
+    /// nodes round-robin.
     pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
-        let (nodes, usual) = (usize::from(self.nodes), self.op_timeout.0);
-        let (swaps, has_texts) = (self.has_cas(), self.scenario.is_none());
-        let (resting, hasty) = self.varied();
-        let in_time = self.concurrency - hasty;
+        let (nodes, timeout) = (usize::from(self.nodes), self.op_timeout.0);
+        let (has_cas, has_large_values) = (self.has_cas(), self.scenario.is_none());
+        let (bursty, short_timeout) = self.special_role_counts();
+        let full_timeout = self.concurrency - short_timeout;
         let kinds = [
-            (Role::Usual, 0..in_time - resting, usual),
-            (Role::Resting, in_time - resting..in_time, usual),
-            (Role::Hasty, in_time..self.concurrency, usual / HASTE),
-            (Role::Patient, 0..self.patient, usual * PATIENCE),
-            (Role::Reader, 0..self.readers, usual / HASTE),
+            (Role::Standard, 0..full_timeout - bursty, timeout),
+            (Role::Bursty, full_timeout - bursty..full_timeout, timeout),
+            (
+                Role::ShortTimeout,
+                full_timeout..self.concurrency,
+                timeout / SHORT_TIMEOUT_DIVISOR,
+            ),
+            (
+                Role::LongTimeout,
+                0..self.patient,
+                timeout * LONG_TIMEOUT_FACTOR,
+            ),
+            (
+                Role::Reader,
+                0..self.readers,
+                timeout / SHORT_TIMEOUT_DIVISOR,
+            ),
         ];
-        let all = kinds.into_iter().flat_map(move |(role, places, deadline)| {
-            places.map(move |place| (role, place as usize % nodes, deadline))
-        });
+        let all = kinds
+            .into_iter()
+            .flat_map(move |(role, indexes, deadline)| {
+                indexes.map(move |index| (role, index as usize % nodes, deadline))
+            });
         (0..)
             .zip(all)
             .map(move |(number, (role, node, deadline))| Worker {
@@ -231,40 +254,45 @@ impl Plan {
                 node,
                 deadline,
                 role,
-                swaps,
-                has_texts,
+                has_cas,
+                has_large_values,
             })
     }
 }
 
 impl Draft {
-    /// How many workers there are of each kind. Who says how many there are, as every stored plan
-    /// does, means all of them; and a script has no use for more.
+    /// Returns the numbers of standard workers, long-timeout workers and readers. The last two
+    /// default to 0 in a scenario, and if `concurrency` is set, as it is in every stored plan.
     pub(super) fn workers(
         &self,
         workload: WorkloadName,
-        load: &dyn Load,
+        load: &dyn Workload,
         nodes: u32,
     ) -> Result<[u32; 3], PlanError> {
         let concurrency = within("concurrency", self.concurrency.unwrap_or(10), CONCURRENCY)?;
-        let is_told = self.concurrency.is_some() || self.scenario.is_some();
-        let usual = if is_told { 0 } else { nodes };
+        let is_explicit = self.concurrency.is_some() || self.scenario.is_some();
+        let default_nodes = if is_explicit { 0 } else { nodes };
         let reads = load.read_generator(0, 0).is_some();
-        let more = 0..=WORKERS_MAX - concurrency;
-        let patient = within(
-            "patient",
-            self.patient
-                .unwrap_or((PATIENT_A_NODE * usual).min(*more.end())),
-            more,
+        let allowed = 0..=WORKERS_MAX - concurrency;
+        let long_timeout = within(
+            self.spellings.name(LONG_TIMEOUT_CLIENTS),
+            self.long_timeout_clients
+                .unwrap_or((LONG_TIMEOUT_WORKERS_PER_NODE * default_nodes).min(*allowed.end())),
+            allowed,
         )?;
-        let more = 0..=WORKERS_MAX - concurrency - patient;
-        let usual = if reads { usual.min(*more.end()) } else { 0 };
-        let readers = within("readers", self.readers.unwrap_or(usual), more)?;
+        let allowed = 0..=WORKERS_MAX - concurrency - long_timeout;
+        let default = if reads {
+            default_nodes.min(*allowed.end())
+        } else {
+            0
+        };
+        let readers = within("readers", self.readers.unwrap_or(default), allowed)?;
         match readers {
             1.. if !reads => Err(PlanError::Invalid(format!(
-                "workload {workload} reads nothing while clients work; leave out readers"
+                "readers must be 0, got {readers}: workload {workload} has no reads before its \
+                 final phase"
             ))),
-            _ => Ok([concurrency, patient, readers]),
+            _ => Ok([concurrency, long_timeout, readers]),
         }
     }
 }
@@ -275,7 +303,7 @@ mod tests {
     use crate::target::Targets;
 
     #[test]
-    fn of_every_workload_some_clients_rest_and_some_soon_give_up() {
+    fn every_workload_has_bursty_and_short_timeout_workers() {
         let plan = |workload: &str, concurrency| {
             let draft = Draft {
                 workload: Some(workload.to_owned()),
@@ -286,17 +314,18 @@ mod tests {
         };
         for workload in WorkloadName::all() {
             let plan = plan(workload.as_str(), None);
-            let soon = plan.op_timeout.0 / HASTE;
-            let hasty = plan.each_worker().filter(|worker| worker.deadline == soon);
-            let hasty: Vec<u64> = hasty.map(|worker| worker.number.into()).collect();
-            assert!(hasty.len() >= 2, "{workload}");
-            let told = (0..u64::from(plan.workers())).filter(|worker| plan.is_hasty(*worker));
-            assert_eq!(told.collect::<Vec<_>>(), hasty, "{workload}");
-            let resting = plan.each_worker().filter(Worker::rests);
-            assert_eq!(resting.count(), 2, "{workload}");
+            let short = plan.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
+            let short_timeout = plan.each_worker().filter(|worker| worker.deadline == short);
+            let short_timeout: Vec<u64> =
+                short_timeout.map(|worker| worker.number.into()).collect();
+            assert!(short_timeout.len() >= 2, "{workload}");
+            let reported = (0..u64::from(plan.workers())).filter(|worker| plan.is_hasty(*worker));
+            assert_eq!(reported.collect::<Vec<_>>(), short_timeout, "{workload}");
+            let bursty = plan.each_worker().filter(Worker::rests);
+            assert_eq!(bursty.count(), 2, "{workload}");
         }
-        let alone = plan("set", Some(10));
-        let all_alike = |worker: Worker| worker.role == Role::Usual;
-        assert!(alone.each_worker().all(all_alike));
+        let explicit = plan("set", Some(10));
+        let is_standard = |worker: Worker| worker.role == Role::Standard;
+        assert!(explicit.each_worker().all(is_standard));
     }
 }

@@ -1,38 +1,37 @@
-//! Which workload a plan has: one that the target serves, or a mix of several.
+//! Selects a plan's workload, and checks that the target supports it.
 
-use super::draft::text;
+use super::draft::read_text;
 use super::{Draft, PlanError};
 use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use std::path::PathBuf;
 
 impl Draft {
-    /// The workload asked for, or the first of the usual ones that the target serves; what it is a
-    /// mix of is in the draft afterwards.
-    pub(super) fn served_by(
+    /// Returns the requested workload, or else the first of `mixed`, `register` and the target's
+    /// own workloads that the target supports. For `mixed`, also stores the mix in the draft.
+    pub(super) fn select_workload(
         &mut self,
         target: &dyn Target,
-    ) -> Result<(WorkloadName, Box<dyn Load>), PlanError> {
+    ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
-        // A script counts on what it was written for.
-        let several = (self.scenario.is_none()).then_some(WorkloadName::MIXED);
-        let mut usual = several.into_iter().chain([WorkloadName::REGISTER]);
-        let usual = usual.find(|workload| workload.is_served(&served));
-        let usual = usual.or(served.first().copied());
-        let usual = usual.unwrap_or(WorkloadName::REGISTER);
+        // Scenarios are written for `register` unless they name a workload.
+        let mixed = (self.scenario.is_none()).then_some(WorkloadName::MIXED);
+        let mut default = mixed.into_iter().chain([WorkloadName::REGISTER]);
+        let default = default.find(|workload| workload.is_served(&served));
+        let default = default.or(served.first().copied());
+        let default = default.unwrap_or(WorkloadName::REGISTER);
         let workload = self
             .workload
             .as_deref()
-            .map_or(Ok(usual), names::workload)?;
-        let unserved = match &self.mix {
+            .map_or(Ok(default), names::workload)?;
+        let unsupported = match &self.mix {
             Some(_) if self.workload.is_some() && workload != WorkloadName::MIXED => {
                 return Err(PlanError::Invalid(format!(
-                    "a [mix] goes with workload mixed, and this plan has workload {workload}: \
-                     leave out one"
+                    "a [mix] table requires workload mixed, got {workload}; remove one of them"
                 )));
             }
             Some(mix) => mix.parts().into_iter().find(|part| !served.contains(part)),
@@ -43,11 +42,12 @@ impl Draft {
         } else {
             format!("{} with {}", target.name(), flags.join(" "))
         };
-        match unserved {
-            Some(workload) => Err(PlanError::Invalid(format!(
-                "target {target} cannot serve workload {workload}; it serves {}",
-                in_words(&served)
-            ))),
+        match unsupported {
+            Some(workload) => Err(PlanError::UnsupportedWorkload {
+                target,
+                workload,
+                supported: join_names(&served),
+            }),
             None => Ok(match &self.mix {
                 Some(mix) => (WorkloadName::MIXED, mix.build(1)),
                 None if workload == WorkloadName::MIXED => {
@@ -61,13 +61,13 @@ impl Draft {
         }
     }
 
-    /// Where target or workload is a path, takes the description or the mix that is there.
+    /// Loads the target description if `target` is a path, and the mix if `workload` is a path.
     ///
     /// # Errors
-    /// If it is none.
+    /// If one of these files is unreadable or invalid.
     pub(crate) fn read_files(&mut self) -> Result<(), PlanError> {
         if let Some(path) = self.target.take_if(|name| names::is_path(name)) {
-            let system = Description::read(path.as_ref()).map_err(PlanError::Described)?;
+            let system = Description::read(path.as_ref()).map_err(PlanError::Target)?;
             self.target = Some(system.name.clone());
             self.system = Some(system);
         }
@@ -75,9 +75,10 @@ impl Draft {
             return Ok(());
         };
         let path = PathBuf::from(path);
-        let mix = toml::from_str(&text(&path)?).map_err(|source| {
+        let mix = toml::from_str(&read_text(&path)?).map_err(|source| {
             PlanError::Invalid(format!(
-                "{} is no mix of workloads, as `shares = {{ register = 3, queue = 1 }}`: {source}",
+                "invalid workload mix {} (example: `shares = {{ register = 3, queue = 1 }}`): \
+                 {source}",
                 path.display()
             ))
         });
@@ -87,7 +88,7 @@ impl Draft {
     }
 }
 
-fn in_words(served: &[WorkloadName]) -> String {
+fn join_names(served: &[WorkloadName]) -> String {
     let names: Vec<&str> = served.iter().map(|name| name.as_str()).collect();
     match names.as_slice() {
         [] => "none".to_owned(),
@@ -95,17 +96,18 @@ fn in_words(served: &[WorkloadName]) -> String {
     }
 }
 
-/// What is asked, if the workload can be judged while it goes on.
-pub(super) fn watched(
-    is_asked: bool,
+/// Returns `is_requested`, or an error if it is true and the workload cannot be checked during the
+/// run.
+pub(super) fn check_stop_on_violation(
+    is_requested: bool,
     workload: WorkloadName,
-    load: &dyn Load,
+    load: &dyn Workload,
 ) -> Result<bool, PlanError> {
     match load.monitor() {
-        None if is_asked => Err(PlanError::Invalid(format!(
-            "workload {workload} is judged only at the end, so a run with it cannot stop on a \
-             violation; leave out stop_on_violation"
+        None if is_requested => Err(PlanError::Invalid(format!(
+            "stop_on_violation is not supported for workload {workload}, which is checked only \
+             after the run; remove it"
         ))),
-        _ => Ok(is_asked),
+        _ => Ok(is_requested),
     }
 }

@@ -1,16 +1,20 @@
-//! HTTP without surprises, for targets that speak it.
+//! An HTTP client for targets, without implicit retries or redirects.
 
-use super::{ClientError, Completion};
+#[allow(deprecated, reason = "released path")]
+pub use crate::compat::unanswered;
+
+use super::{ClientError, Reply};
 use std::time::Duration;
 
-/// An HTTP client that does what it is told once, and nothing else.
+/// Returns an HTTP client that sends each request at most once.
 ///
-/// reqwest would follow a 307 and send the body again, retry what it thinks is safe, and take a
-/// proxy from the environment; each of them would be an operation that nobody recorded. Connecting
-/// has the shorter deadline, because failing to connect proves that nothing was sent.
+/// By default, reqwest resends the body after a 307 redirect, retries requests that it considers
+/// safe, and uses a proxy from the environment. Each of these could cause an operation that is not
+/// in the history. The connect timeout is half of `deadline`, so that it expires first: a failure
+/// to connect proves that nothing was sent.
 ///
 /// # Errors
-/// If the machine has no room for one.
+/// If the client cannot be initialized, for example for lack of system resources.
 pub fn client(deadline: Duration) -> Result<reqwest::Client, ClientError> {
     let client = reqwest::Client::builder()
         .http1_only()
@@ -24,17 +28,18 @@ pub fn client(deadline: Duration) -> Result<reqwest::Client, ClientError> {
     Ok(client)
 }
 
-/// No answer: definite only where no connection came about, so that nothing was sent.
-pub fn unanswered(error: &reqwest::Error) -> Completion {
-    let why = innermost(error);
+/// Classifies a request that got no response. The outcome is `fail` if no connection was
+/// established, because then nothing was sent, and `info` otherwise.
+pub fn transport_error(error: &reqwest::Error) -> Reply {
+    let cause = innermost(error);
     if error.is_connect() {
-        Completion::fail("NOT_CONNECTED", why)
+        Reply::fail("NOT_CONNECTED", cause)
     } else {
-        Completion::info("CONNECTION_LOST", why)
+        Reply::info("CONNECTION_LOST", cause)
     }
 }
 
-/// reqwest wraps the cause three times; the innermost one is the one that says something.
+/// Returns the message of the root cause of `error`. reqwest's outer layers add no useful detail.
 pub fn innermost(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(inner) = cause.source() {

@@ -1,4 +1,4 @@
-//! The bundled Raft node: this very binary, started again as `ordeal node`.
+//! The bundled Raft node as a target. Each node is this executable, run as `ordeal node`.
 
 mod administrator;
 mod defect;
@@ -8,19 +8,20 @@ mod requests;
 mod session;
 mod trace;
 
-use super::http::{client as http, unanswered};
+use super::http::{client as http, transport_error};
 use super::{
-    Administrator, Auditor, Boxed, Client, ClientError, ClockOffset, Completion, DefectNotes,
-    NodeProgram, NodeSpec, Outcome, Probe, Reply, Target, View,
+    Administrator, Auditor, Boxed, Client, ClientError, ClockOffset, DefectNotes, NodeProgram,
+    NodeSpec, Outcome, Probe, Reply, Target, View,
 };
+use crate::compat;
 use administrator::RaftAdministrator;
 use ordeal_nemesis::lever::OrderKind;
-use ordeal_workloads::{Name, Op, Request, Ret, WorkloadName};
+use ordeal_workloads::{Request, WorkloadName};
 use requests::Capability;
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,18 +29,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use target_node::defect::SeededDefect;
 use target_node::protocol::admin::{PromoteRequest, PromoteResponse};
-use target_node::protocol::{
-    AppendRequest, AppendResponse, ErrorBody, GetRequest, GetResponse, Meta, Role, Status,
-};
+use target_node::protocol::{ErrorBody, GetRequest, Role, Status};
 use trace::TraceAuditor;
 
-/// Where a node listens for its peers, inside its own namespace.
+/// The port on which a node listens for its peers, inside its own network namespace.
 const PEER_PORT: u16 = 7000;
-/// Where a node listens for clients.
+/// The port on which a node listens for clients.
 const CLIENT_PORT: u16 = 8000;
-/// Where a node listens for administrators: inside its own namespace only.
+/// The address on which a node listens for admin commands, reachable only from its own namespace.
 const ADMIN: &str = "127.0.0.1:8001";
-/// The key that holds the set.
+/// The key under which the set workload stores its elements.
 const SET: &str = "set";
 
 /// The bundled Raft node.
@@ -52,24 +51,26 @@ impl Target for Raft {
     }
 
     fn summary(&self) -> &str {
-        "the bundled Raft node: elections, replicated log, linearizable reads by ReadIndex"
+        "the bundled Raft node: elections, replicated log, linearizable reads with ReadIndex"
     }
 
-    fn workloads(&self) -> &[Name] {
-        &Name::ALL
+    #[allow(deprecated, reason = "for first-generation callers")]
+    fn workloads(&self) -> &[compat::Name] {
+        compat::workloads(&self.serves())
     }
 
     fn serves(&self) -> Vec<WorkloadName> {
-        serves(Capability::Order)
+        supported_workloads(Capability::TotalOrder)
     }
 
-    /// Without a leader there are registers only, or what else can be done to one key at a time.
+    /// Leaderless quorum replication supports only registers or, with `--conditional=unsafe`,
+    /// operations on a single key.
     fn serves_with(&self, flags: &[String]) -> Vec<WorkloadName> {
         let value = |flag| administrator::flag_value(flags, flag);
-        serves(match (value("--replication"), value("--conditional")) {
+        supported_workloads(match (value("--replication"), value("--conditional")) {
             (Some("quorum"), Some("unsafe")) => Capability::Conditions,
             (Some("quorum"), _) => Capability::Registers,
-            _ => Capability::Order,
+            _ => Capability::TotalOrder,
         })
     }
 
@@ -88,7 +89,7 @@ impl Target for Raft {
         true
     }
 
-    /// A start reads the files of the log whole.
+    /// A starting node reads each log file completely, so smaller files need less memory.
     fn saves_memory(&self, flag: &str) -> bool {
         flag.starts_with("--log-file-bytes")
     }
@@ -114,8 +115,8 @@ impl Target for Raft {
                 "--join".to_owned()
             });
         }
-        for (place, peer) in node.addresses.iter().enumerate() {
-            args.push(format!("--peer={}={peer}:{PEER_PORT}", place + 1));
+        for (index, peer) in node.addresses.iter().enumerate() {
+            args.push(format!("--peer={}={peer}:{PEER_PORT}", index + 1));
         }
         args.extend(
             node.defects
@@ -133,17 +134,18 @@ impl Target for Raft {
         SocketAddr::from((node, CLIENT_PORT))
     }
 
-    fn begin(&self, folder: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
+    fn begin(&self, directory: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
         for id in 1..=addresses.len() {
-            fs::create_dir_all(trace::folder(folder, id))?;
+            fs::create_dir_all(trace::folder(directory, id))?;
         }
         Ok(())
     }
 
-    fn auditor(&self, folder: &Path) -> Option<Box<dyn Auditor>> {
-        Some(Box::new(TraceAuditor::of(folder)?))
+    fn auditor(&self, directory: &Path) -> Option<Box<dyn Auditor>> {
+        Some(Box::new(TraceAuditor::of(directory)?))
     }
 
+    /// Serves first-generation callers, and `connect` through its default.
     fn client(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(RaftClient {
             http: http(deadline)?,
@@ -157,15 +159,14 @@ impl Target for Raft {
         Ok(Box::new(RaftProbe {
             http: http(deadline)?,
             url: format!("http://{node}/v1/status"),
-            // Whoever looks at a node does so from inside its namespace.
+            // Probes run inside the node's namespace, so they can reach the admin port.
             promote_url: format!("http://{ADMIN}/v1/admin/promote-primary"),
             deadline,
         }))
     }
 
-    /// Snapshots and files of the log that a short run fills; elections with and without what keeps
-    /// them quiet; messages that carry little of the log, come twice or never; and reads of
-    /// every linearizable kind.
+    /// Covers snapshot and log file sizes that a short run reaches, elections with and without
+    /// pre-vote and check-quorum, small or redelivered messages, and every linearizable read mode.
     fn variations(&self) -> Vec<Vec<String>> {
         let lists: [&[&str]; 11] = [
             &[
@@ -209,8 +210,8 @@ impl Target for Raft {
     }
 }
 
-/// The workloads all of whose requests a node serves that has these means.
-fn serves(offered: Capability) -> Vec<WorkloadName> {
+/// Returns the workloads whose every request is supported by a node with the `offered` capability.
+fn supported_workloads(offered: Capability) -> Vec<WorkloadName> {
     let is_served = |workload: &WorkloadName| {
         let requests = workload.build(1).examples().into_iter();
         let mut needed = requests.map(|(request, _)| Capability::for_request(&request));
@@ -226,167 +227,110 @@ struct RaftClient {
     http: reqwest::Client,
     base: String,
     deadline: Duration,
-    /// When the requests that one operation is made of are given up: a bit before its worker does,
-    /// who would not know at which of them they were.
+    /// The deadline for the HTTP requests of the current operation, if it may need several. It is
+    /// shortly before the worker's timeout, because only the client knows which request was in
+    /// flight and hence whether the operation may have taken effect.
     until: Option<Instant>,
 }
 
 impl Client for RaftClient {
-    fn invoke<'a>(&'a mut self, op: &'a Op) -> Boxed<'a, Completion> {
-        Box::pin(async move {
-            match op {
-                Op::Read { key } => self.look(*key).await,
-                Op::ReadSet => self.read_set().await,
-                Op::Write { key, value } => self.write(*key, json!(value)).await,
-                Op::Cas { key, expect, new } => self.swap(*key, &json!(expect), json!(new)).await,
-                Op::Add { element } => {
-                    let request = AppendRequest {
-                        key: SET.to_owned(),
-                        element: json!(element),
-                        ..AppendRequest::default()
-                    };
-                    let done = |answer: AppendResponse| Some((Ret::Added, answer.meta));
-                    self.done("append", &request, done).await
-                }
-            }
-        })
+    #[allow(deprecated, reason = "for first-generation callers")]
+    fn invoke<'a>(&'a mut self, op: &'a compat::Op) -> Boxed<'a, compat::Completion> {
+        compat::invoke(self, op)
     }
 
     fn invoke_request<'a>(&'a mut self, request: &'a Request) -> Boxed<'a, Reply> {
-        Box::pin(async move {
-            let op = request.op();
-            self.until = match op {
-                Some(_) => None,
-                None => Some(Instant::now() + self.deadline * 9 / 10),
-            };
-            match op {
-                Some(Op::Write { key, .. }) => self.write(key, request.stored()).await.into(),
-                Some(Op::Cas { key, .. }) => {
-                    let stored = request.stored();
-                    self.swap(key, &stored[0], stored[1].clone()).await.into()
-                }
-                Some(op) => self.invoke(&op).await.into(),
-                None => self.other(request).await,
-            }
-        })
-    }
-}
-
-fn read_elements(value: Option<Value>) -> Option<Ret> {
-    match value {
-        None => Some(Ret::Elements(Vec::new())),
-        Some(value) => serde_json::from_value(value).ok().map(Ret::Elements),
+        Box::pin(async move { self.execute(request).await.unwrap_or_else(|reply| reply) })
     }
 }
 
 impl RaftClient {
-    async fn read_set(&self) -> Completion {
-        let request = get(SET);
-        let done = |answer: GetResponse| Some((read_elements(answer.value)?, answer.meta));
-        self.done("get", &request, done).await
-    }
-
-    /// Asks for something about one key, and reads the answer as the result of an operation.
-    async fn done<Q: Serialize + Sync, A: DeserializeOwned>(
+    /// Posts `request` to the API endpoint `path` and decodes the response. Any error is returned
+    /// as a `fail` or `info` reply.
+    async fn post<Q: Serialize + Sync, R: DeserializeOwned>(
         &self,
         path: &str,
         request: &Q,
-        done: impl FnOnce(A) -> Option<(Ret, Meta)> + Send,
-    ) -> Completion {
-        match self.post(&format!("kv/{path}"), request).await.map(done) {
-            Err(completion) => completion,
-            Ok(None) => Completion::info("UNEXPECTED_ANSWER", NO_ANSWER),
-            Ok(Some((ret, meta))) => Completion {
-                term: Some(meta.term),
-                log_index: Some(meta.index),
-                ..Completion::ok(ret)
-            },
-        }
-    }
-
-    /// The answer; anything else as the completion that it is.
-    async fn post<Q: Serialize + Sync, A: DeserializeOwned>(
-        &self,
-        path: &str,
-        request: &Q,
-    ) -> Result<A, Completion> {
+    ) -> Result<R, Reply> {
         let url = format!("{}/{path}", self.base);
-        let mut asked = self.http.post(url).json(request);
+        let mut builder = self.http.post(url).json(request);
         if let Some(until) = self.until {
-            asked = asked.timeout(until.saturating_duration_since(Instant::now()));
+            builder = builder.timeout(until.saturating_duration_since(Instant::now()));
         }
-        answer(asked).await
+        fetch_json(builder).await
     }
 }
 
-const NO_ANSWER: &str = "200 with a body that is no answer";
+/// Returns the `info` reply for a response that does not fit the request.
+fn unexpected_response(message: impl Into<String>) -> Reply {
+    Reply::info("UNEXPECTED_ANSWER", message)
+}
 
-/// Sends a request once. Any response but `200 OK` is the completion that it amounts to.
-async fn send(request: RequestBuilder) -> Result<Response, Completion> {
-    let response = request.send().await.map_err(|error| unanswered(&error))?;
+/// Sends `request` once. Anything other than `200 OK` is returned as a `fail` or `info` reply.
+async fn send(request: RequestBuilder) -> Result<Response, Reply> {
+    let response = request
+        .send()
+        .await
+        .map_err(|error| transport_error(&error))?;
     match response.status() {
         StatusCode::OK => Ok(response),
-        _ => Err(refused(response).await),
+        _ => Err(classify_error(response).await),
     }
 }
 
-/// The same, and reads the body.
-async fn answer<A: DeserializeOwned>(request: RequestBuilder) -> Result<A, Completion> {
+/// Sends `request` once and decodes the JSON body of a `200 OK` response.
+async fn fetch_json<R: DeserializeOwned>(request: RequestBuilder) -> Result<R, Reply> {
     let body = send(request).await?.json().await;
     body.map_err(|error| {
         if error.is_decode() {
-            Completion::info("UNEXPECTED_ANSWER", format!("{NO_ANSWER}: {error}"))
+            unexpected_response(format!("status 200 with an invalid body: {error}"))
         } else {
-            unanswered(&error)
+            transport_error(&error)
         }
     })
 }
 
-/// Why there is no answer, in words.
-fn reason(completion: Completion) -> String {
-    match completion.outcome {
-        Outcome::Fail(why) | Outcome::Info(why) => why.0,
+/// Returns the error message of a `fail` or `info` reply.
+fn error_message(reply: Reply) -> String {
+    match reply.outcome {
+        Outcome::Fail(reason) | Outcome::Info(reason) => reason.0,
         Outcome::Ok(_) => String::new(),
     }
 }
 
-/// The node answered with an error: it says itself whether that is definite.
-async fn refused(response: Response) -> Completion {
+/// Converts an error response into a reply: `fail` if the node marks the error as definite, and
+/// `info` otherwise.
+async fn classify_error(response: Response) -> Reply {
     let status = response.status();
-    let Ok(body) = response.json::<ErrorBody>().await else {
-        return Completion::info(
-            "UNEXPECTED_ANSWER",
-            format!("{status} without an error body"),
-        );
+    let Ok(ErrorBody { error, .. }) = response.json().await else {
+        return unexpected_response(format!("status {status} without an error body"));
     };
-    let code = json!(body.error.code)
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    let completion = if body.error.definite {
-        Completion::fail(&code, body.error.message)
+    let code = json!(error.code).as_str().unwrap_or_default().to_owned();
+    let reply = if error.definite {
+        Reply::fail(&code, error.message)
     } else {
-        Completion::info(&code, body.error.message)
+        Reply::info(&code, error.message)
     };
-    Completion {
-        term: Some(body.error.term),
-        ..completion
+    Reply {
+        term: Some(error.term),
+        ..reply
     }
 }
 
-/// How far a clock was ahead that said this at some time between question and answer.
-fn ahead(told_ns: u64, asked: SystemTime, answered: SystemTime) -> Option<ClockOffset> {
+/// Estimates the offset of a clock that read `reported_ns` (since the Unix epoch) at some moment
+/// between `sent` and `received`.
+fn clock_offset(reported_ns: u64, sent: SystemTime, received: SystemTime) -> Option<ClockOffset> {
     let nanos = |time: SystemTime| {
         let since = time.duration_since(UNIX_EPOCH).ok()?;
         i64::try_from(since.as_nanos()).ok()
     };
-    let told_ns = i64::try_from(told_ns).ok().filter(|told_ns| *told_ns > 0)?;
-    let (asked, answered) = (nanos(asked)?, nanos(answered)?);
-    // None where this machine's own clock was set back meanwhile.
-    let took = u64::try_from(answered - asked).ok()?;
+    let reported_ns = i64::try_from(reported_ns).ok().filter(|ns| *ns > 0)?;
+    let (sent, received) = (nanos(sent)?, nanos(received)?);
+    // The round trip is negative if the host's own clock was set back in the meantime.
+    let round_trip = u64::try_from(received - sent).ok()?;
     Some(ClockOffset {
-        ns: told_ns - asked - (answered - asked) / 2,
-        within_ns: took.div_ceil(2),
+        ns: reported_ns - sent - (received - sent) / 2,
+        within_ns: round_trip.div_ceil(2),
     })
 }
 
@@ -401,12 +345,12 @@ impl Probe for RaftProbe {
     fn look(&mut self) -> Boxed<'_, Option<View>> {
         Box::pin(async move {
             let request = self.http.get(&self.url).timeout(self.deadline);
-            let asked = SystemTime::now();
-            let status: Status = answer(request).await.ok()?;
+            let sent = SystemTime::now();
+            let status: Status = fetch_json(request).await.ok()?;
             let role = json!(status.role).as_str().unwrap_or_default().to_owned();
             Some(View {
                 role,
-                // Where nobody leads, everybody takes writes.
+                // In leaderless mode every replica accepts writes, so each counts as a leader.
                 leads: matches!(status.role, Role::Leader | Role::Replica),
                 term: status.term,
                 pid: Some(status.pid),
@@ -414,7 +358,7 @@ impl Probe for RaftProbe {
                 silent_ms: status.silent_ms,
                 last: status.last,
                 applied: Some(status.applied),
-                ahead: ahead(status.wall_ns, asked, SystemTime::now()),
+                ahead: clock_offset(status.wall_ns, sent, SystemTime::now()),
                 installed: Some(status.installed),
             })
         })
@@ -424,13 +368,13 @@ impl Probe for RaftProbe {
         Box::pin(async move {
             let request = self.http.post(&self.promote_url).timeout(self.deadline);
             let request = request.json(&PromoteRequest::default());
-            let promoted: PromoteResponse = answer(request).await.map_err(reason)?;
+            let promoted: PromoteResponse = fetch_json(request).await.map_err(error_message)?;
             Ok(promoted.epoch)
         })
     }
 }
 
-/// A read of that key, as consistent as the node is set to be.
+/// Returns a request to read `key` at the node's configured consistency level.
 fn get(key: impl Into<String>) -> GetRequest {
     GetRequest {
         key: key.into(),
@@ -441,12 +385,12 @@ fn get(key: impl Into<String>) -> GetRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Draft;
+    use crate::plan::{Draft, PlanError};
     use crate::target::Targets;
     use std::path::Path;
 
     #[test]
-    fn a_node_is_told_who_it_is_and_who_the_others_are() {
+    fn node_command_has_its_address_peers_and_flags() {
         let addresses = [Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2)];
         let spec = NodeSpec {
             id: 2,
@@ -474,49 +418,48 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_that_a_mode_cannot_serve_is_refused_before_anything_starts() {
-        let why = |flags: &[&str], workload: &str| {
+    fn replication_mode_limits_the_supported_workloads() {
+        let validate = |flags: &[&str], workload: &str| {
             let draft = Draft {
                 node_flags: Some(flags.iter().map(ToString::to_string).collect()),
                 workload: Some(workload.to_owned()),
                 ..Draft::default()
             };
-            let plan = draft.validate(&Targets::default(), || 7);
-            plan.err().map(|error| error.to_string())
+            draft.validate(&Targets::default(), || 7)
         };
         let quorum = ["--replication=quorum"];
-        let refused = why(&quorum, "mixed").expect("there is no order of transactions");
-        assert!(
-            refused
-                .starts_with("target raft with --replication=quorum cannot serve workload mixed"),
-            "{refused}"
-        );
-        assert_eq!(why(&quorum, "register"), None);
-        let or_so = ["--replication", "quorum", "--conditional=unsafe"];
-        assert_eq!(why(&or_so, "set"), None);
-        assert!(why(&or_so, "queue").is_some());
-        assert_eq!(why(&["--replication=sync"], "mixed"), None);
+        let error = validate(&quorum, "mixed").unwrap_err();
+        assert!(matches!(error, PlanError::UnsupportedWorkload { .. }));
+        insta::assert_snapshot!(error);
+        assert!(validate(&quorum, "register").is_ok());
+        let conditional = ["--replication", "quorum", "--conditional=unsafe"];
+        assert!(validate(&conditional, "set").is_ok());
+        assert!(validate(&conditional, "queue").is_err());
+        assert!(validate(&["--replication=sync"], "mixed").is_ok());
+    }
+
+    async fn add_element(node: SocketAddr) -> Reply {
+        let mut client = Raft.connect(node, Duration::from_secs(1)).await.unwrap();
+        client.invoke_request(&Request::keyless("add", 1)).await
     }
 
     #[tokio::test]
-    async fn a_refused_connection_is_definite() {
+    async fn refused_connection_is_a_definite_failure() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let nobody = listener.local_addr().unwrap();
+        let closed = listener.local_addr().unwrap();
         drop(listener);
-        let mut client = Raft.client(nobody, Duration::from_secs(1)).unwrap();
-        let completion = client.invoke(&Op::Add { element: 1 }).await;
-        assert_eq!(completion.code, "NOT_CONNECTED");
-        assert!(matches!(completion.outcome, Outcome::Fail(_)));
+        let reply = add_element(closed).await;
+        assert_eq!(reply.code, "NOT_CONNECTED");
+        assert!(matches!(reply.outcome, Outcome::Fail(_)));
     }
 
     #[tokio::test]
-    async fn a_connection_that_breaks_after_the_request_proves_nothing() {
+    async fn dropped_connection_is_indeterminate() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let breaker = listener.local_addr().unwrap();
+        let address = listener.local_addr().unwrap();
         let server = std::thread::spawn(move || drop(listener.accept().unwrap()));
-        let mut client = Raft.client(breaker, Duration::from_secs(1)).unwrap();
-        let completion = client.invoke(&Op::Add { element: 1 }).await;
+        let reply = add_element(address).await;
         server.join().unwrap();
-        assert!(completion.outcome.is_info(), "{completion:?}");
+        assert!(reply.outcome.is_info(), "{reply:?}");
     }
 }

@@ -1,47 +1,51 @@
-//! How a request ended: a [`Completion`] with its result as a history has it.
+//! A client's response to one request.
 
-use super::Completion;
 use ordeal_checker::history::{EventError, Outcome, Reason};
 use serde_json::Value;
 
-/// How a request ended, with what the target says about where.
+/// The response to a request: its outcome and, if the system reports it, its log position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reply {
-    /// How it ended.
+    /// The outcome: ok with a result, or fail or info with a reason.
     pub outcome: Outcome<Value>,
-    /// The code of a failure: `TIMEOUT`, `REFUSED`, or the target's own.
+    /// The error code: `TIMEOUT`, `REFUSED`, or one defined by the target. In an ok reply it is
+    /// empty, unless the system returned a value that no client wrote; it then describes the value.
     pub code: String,
-    /// The term in which it happened.
+    /// The term in which the system processed the request.
     pub term: Option<u64>,
-    /// The log index at which it happened.
+    /// The log index of the request.
     pub log_index: Option<u64>,
-    /// Where nobody knows whether it happened: what it was to take, if that is known.
+    /// For an indeterminate dequeue or drain, the elements that it may have removed, if known.
     pub taken: Option<Value>,
 }
 
 impl Reply {
-    /// It happened.
-    pub fn ok(result: impl Into<Value>) -> Self {
+    fn new(outcome: Outcome<Value>, code: &str) -> Self {
         Reply {
-            outcome: Outcome::Ok(result.into()),
-            code: String::new(),
+            outcome,
+            code: code.to_owned(),
             term: None,
             log_index: None,
             taken: None,
         }
     }
 
-    /// It did not happen, and never will.
-    pub fn fail(code: &str, why: impl Into<String>) -> Self {
-        Completion::fail(code, why).into()
+    /// Returns a reply for an operation that took effect and returned `result`.
+    pub fn ok(result: impl Into<Value>) -> Self {
+        Reply::new(Outcome::Ok(result.into()), "")
     }
 
-    /// Nobody knows.
-    pub fn info(code: &str, why: impl Into<String>) -> Self {
-        Completion::info(code, why).into()
+    /// Returns a reply for an operation that did not take effect and never will.
+    pub fn fail(code: &str, reason: impl Into<String>) -> Self {
+        Reply::new(Outcome::Fail(Reason(reason.into())), code)
     }
 
-    /// A read that failed did no harm, however it failed: it is known not to have happened.
+    /// Returns a reply for an indeterminate operation, which may or may not take effect.
+    pub fn info(code: &str, reason: impl Into<String>) -> Self {
+        Reply::new(Outcome::Info(Reason(reason.into())), code)
+    }
+
+    /// Turns an `info` outcome into `fail` if `read` is true, because a read has no effect.
     #[must_use]
     pub fn harmless_if(self, read: bool) -> Self {
         match self.outcome {
@@ -53,12 +57,13 @@ impl Reply {
         }
     }
 
-    /// The failure as it stands in a history; of a success what else there is to know.
+    /// Returns the `error` field of the history event. An ok reply has one, with the code
+    /// `FOREIGN_VALUE`, only if the system returned a value that no client wrote.
     pub fn error(&self) -> Option<EventError> {
         let (code, message) = match &self.outcome {
             Outcome::Ok(_) if self.code.is_empty() => return None,
             Outcome::Ok(_) => ("FOREIGN_VALUE", &self.code),
-            Outcome::Fail(Reason(why)) | Outcome::Info(Reason(why)) => (&*self.code, why),
+            Outcome::Fail(Reason(reason)) | Outcome::Info(Reason(reason)) => (&*self.code, reason),
         };
         Some(EventError {
             code: code.to_owned(),
@@ -67,18 +72,16 @@ impl Reply {
     }
 }
 
-impl From<Completion> for Reply {
-    fn from(completion: Completion) -> Self {
-        Reply {
-            outcome: match completion.outcome {
-                Outcome::Ok(ret) => Outcome::Ok(ret.to_value()),
-                Outcome::Fail(why) => Outcome::Fail(why),
-                Outcome::Info(why) => Outcome::Info(why),
-            },
-            code: completion.code,
-            term: completion.term,
-            log_index: completion.log_index,
-            taken: None,
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_indeterminate_reads_become_failures() {
+        let timeout = || Reply::info("TIMEOUT", "no response within 1s");
+        let read = timeout().harmless_if(true);
+        assert!(matches!(read.outcome, Outcome::Fail(_)));
+        assert_eq!(read.error().unwrap().code, "TIMEOUT");
+        assert!(timeout().harmless_if(false).outcome.is_info());
     }
 }

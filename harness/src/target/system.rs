@@ -1,32 +1,34 @@
-//! A system that a file describes, asked by a program in any language.
+//! An external system under test: configured by a `target.toml`, with a client in any language.
 //!
 //! ```text
 //!   target.toml ──▶ Description ──▶ System ──▶ ordeal launch … ──▶ node
 //!                   (in the plan)      └─────▶ client program ◀──JSON lines──▶ worker
 //! ```
 //!
-//! `docs/reference/client-protocol.md` is the manual of both: the file, and what the program hears and says.
+//! `docs/reference/target-toml.md` documents the file, and `docs/reference/client-protocol.md` the
+//! requests and responses.
 
-mod answer;
 mod description;
+mod installation;
 mod launch;
 mod library;
 mod pool;
-mod presence;
 mod probe;
 mod program;
 mod request;
+mod response;
 mod template;
 
-pub(super) use answer::integer;
-pub(crate) use description::{Description, UnsupportedOperation, build_command};
+pub(crate) use description::{Description, Protocol, UnsupportedOperation, build_command};
 pub(crate) use launch::{Launch, launch};
 pub(crate) use library::{files as ready_made_files, get as ready_made, names as ready_made_names};
+pub(super) use response::ForeignValues;
 
 use super::{Boxed, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};
+use crate::compat;
 use crate::names::UnknownName;
 use ordeal_nemesis::FaultClass;
-use ordeal_workloads::{Name, WorkloadName};
+use ordeal_workloads::WorkloadName;
 use pool::Pool;
 use probe::{ConnectionProbe, ProgramProbe};
 use std::collections::BTreeMap;
@@ -39,10 +41,10 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// The folder of its own files in that of a run.
+/// The subdirectory of a run directory that holds the target's own files.
 const DIR: &str = "target";
 
-/// Why a described system cannot be put on trial, with the file or the key that it is about.
+/// An error in a target's description or files. The message names the file or key.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct SystemError(String);
@@ -54,41 +56,41 @@ impl From<UnknownName> for SystemError {
 }
 
 impl SystemError {
-    /// What stands under that key, or in that file, cannot be.
-    fn wrong(key: impl Display, why: impl Display) -> Self {
-        SystemError(format!("{key}: {why}"))
+    /// Returns an error about the key or file `location`.
+    fn at(location: impl Display, message: impl Display) -> Self {
+        SystemError(format!("{location}: {message}"))
     }
 
-    fn unreadable(path: &Path, why: &io::Error) -> Self {
-        SystemError(format!("cannot read {}: {why}", path.display()))
+    fn unreadable(path: &Path, error: &io::Error) -> Self {
+        SystemError(format!("cannot read {}: {error}", path.display()))
     }
 }
 
-/// A system that a file describes, with what was chosen for a run.
+/// A target that is configured by a `target.toml`, with a value for each of its options.
 pub struct System {
     description: Description,
     options: BTreeMap<String, String>,
-    /// Where it runs, once a run has begun.
+    /// Set when the run begins.
     deployment: OnceLock<Deployment>,
-    /// What its own version command says, from then on.
+    /// The output of the `version` command, set when the run begins.
     version: OnceLock<String>,
     pool: Pool,
 }
 
-/// Where a system runs.
+/// The directories and node addresses of one run.
 struct Deployment {
-    /// The run's folder, and that of the system's own files in it.
-    folder: PathBuf,
+    run_dir: PathBuf,
+    /// The directory with the target's own files: the value of `{dir}`.
     dir: PathBuf,
-    /// Of all nodes.
     addresses: Vec<Ipv4Addr>,
 }
 
 impl System {
-    /// The system that this `target.toml`, or the one in this folder, describes.
+    /// Reads a target from `path`, which is a `target.toml` or a directory that contains one.
+    /// Options that are not in `options` get their defaults.
     ///
     /// # Errors
-    /// If it cannot be read, or describes nothing that can be tried with these options.
+    /// If the description is unreadable or invalid, or if it does not allow `options`.
     pub fn read(path: &Path, options: &BTreeMap<String, String>) -> Result<Self, SystemError> {
         System::new(Description::read(path)?, options)
     }
@@ -97,10 +99,10 @@ impl System {
         description: Description,
         options: &BTreeMap<String, String>,
     ) -> Result<Self, SystemError> {
-        // A plan has it in it, and may have been changed by hand.
+        // The description may come from a plan that was edited by hand.
         description.check()?;
         Ok(System {
-            options: description.chosen(options)?,
+            options: description.resolve_options(options)?,
             pool: Pool::new(&description.client, description.times().start),
             deployment: OnceLock::new(),
             version: OnceLock::new(),
@@ -108,15 +110,15 @@ impl System {
         })
     }
 
-    /// Where its own files are.
+    /// Returns the directory with the target's own files, or `.` before the run begins.
     fn dir(&self) -> &Path {
         self.deployment
             .get()
             .map_or(Path::new("."), |deployment| &deployment.dir)
     }
 
-    /// A text that is the same for all nodes.
-    fn filled_for_all(&self, text: &str) -> String {
+    /// Expands the placeholders in `text` that have the same value on all nodes.
+    fn expand_shared(&self, text: &str) -> String {
         template::fill(text, |name| match name {
             "dir" => self.dir().display().to_string(),
             "port" => self.description.port.to_string(),
@@ -124,22 +126,25 @@ impl System {
         })
     }
 
-    /// The arguments of the program that asks this node.
+    /// Returns the command line of the client program for `node`.
     fn client_command(&self, node: SocketAddr) -> Vec<String> {
-        let deployment = self.deployment.get().expect("a run has begun");
-        // Whoever stands in front of a node counts as the first one.
-        let place = deployment.addresses.iter().position(|ip| *ip == node.ip());
-        let id = u16::try_from(place.unwrap_or(0) + 1).expect("at most 50 nodes");
+        let deployment = self
+            .deployment
+            .get()
+            .expect("clients are created after Target::begin");
+        // An address that belongs to no node, such as a relay's, is treated as node 1.
+        let index = deployment.addresses.iter().position(|ip| *ip == node.ip());
+        let id = u16::try_from(index.unwrap_or(0) + 1).expect("at most 50 nodes");
         let spec = NodeSpec {
             id,
             addresses: &deployment.addresses,
             members: u16::try_from(deployment.addresses.len()).expect("at most 50 nodes"),
             cluster: &deployment
-                .folder
+                .run_dir
                 .file_name()
                 .unwrap_or_default()
                 .to_string_lossy(),
-            data_dir: &deployment.folder.join(format!("nodes/n{id}/data")),
+            data_dir: &deployment.run_dir.join(format!("nodes/n{id}/data")),
             seed: 0,
             defects: &[],
             flags: &[],
@@ -150,25 +155,26 @@ impl System {
             "node" => node.to_string(),
             "ip" => node.ip().to_string(),
             "port" => node.port().to_string(),
-            name => description.value_of(&self.options, &spec, dir, name),
+            name => description.placeholder_value(&self.options, &spec, dir, name),
         };
-        let words = description.client.command.iter();
-        words.map(|word| template::fill(word, value)).collect()
+        let args = description.client.command.iter();
+        args.map(|arg| template::fill(arg, value)).collect()
     }
 
-    /// Lays its files into the run's folder, where every process of the run finds them.
-    fn lay_out(&self, folder: &Path) -> io::Result<PathBuf> {
-        let dir = folder.join(DIR);
+    /// Writes the target's files into the run directory, so that every process of the run can find
+    /// them. Returns the absolute path of the directory that holds them.
+    fn install_files(&self, run_dir: &Path) -> io::Result<PathBuf> {
+        let dir = run_dir.join(DIR);
         fs::create_dir_all(&dir)?;
         let dir = dir.canonicalize()?;
-        for (name, text) in &self.description.texts {
-            let path = in_folder(&dir, name)?;
+        for (name, text) in &self.description.embedded_files {
+            let path = prepare_path(&dir, name)?;
             fs::write(&path, text)?;
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
         }
         for (name, program) in &self.description.programs {
-            let path = in_folder(&dir, name)?;
-            // Most are there already, copied with the plan.
+            let path = prepare_path(&dir, name)?;
+            // Most programs were already copied here together with the plan.
             if !path.exists() {
                 symlink(program, path)?;
             }
@@ -177,8 +183,8 @@ impl System {
     }
 }
 
-/// A file of that name in the folder; its own folder is made.
-fn in_folder(dir: &Path, name: &str) -> io::Result<PathBuf> {
+/// Returns the path of the file `name` in `dir`, and creates its parent directories.
+fn prepare_path(dir: &Path, name: &str) -> io::Result<PathBuf> {
     let is_inside = Path::new(name).components().all(|part| {
         matches!(
             part,
@@ -186,11 +192,11 @@ fn in_folder(dir: &Path, name: &str) -> io::Result<PathBuf> {
         )
     });
     if !is_inside {
-        let why = format!("{name} is not below the folder of the description");
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+        let message = format!("{name} is outside the target directory");
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
     }
     let path = dir.join(name);
-    fs::create_dir_all(path.parent().expect("it is in a folder"))?;
+    fs::create_dir_all(path.parent().expect("a joined path has a parent"))?;
     Ok(path)
 }
 
@@ -203,14 +209,9 @@ impl Target for System {
         &self.description.summary
     }
 
-    fn workloads(&self) -> &[Name] {
-        let has = |name: Name| self.description.workloads.contains(&name.into());
-        match (has(Name::Register), has(Name::Set)) {
-            (true, true) => &Name::ALL,
-            (true, false) => &[Name::Register],
-            (false, true) => &[Name::Set],
-            (false, false) => &[],
-        }
+    #[allow(deprecated, reason = "for first-generation callers")]
+    fn workloads(&self) -> &[compat::Name] {
+        compat::workloads(&self.description.workloads)
     }
 
     fn serves(&self) -> Vec<WorkloadName> {
@@ -222,7 +223,7 @@ impl Target for System {
     }
 
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {
-        let launch = Launch::of(&self.description, &self.options, node, self.dir());
+        let launch = Launch::new(&self.description, &self.options, node, self.dir());
         NodeProgram {
             program: PathBuf::from("/proc/self/exe"),
             args: vec!["launch".to_owned(), launch.to_json()],
@@ -231,11 +232,6 @@ impl Target for System {
 
     fn client_address(&self, node: Ipv4Addr) -> SocketAddr {
         (node, self.description.port).into()
-    }
-
-    fn client(&self, _: SocketAddr, _: Duration) -> Result<Box<dyn Client>, ClientError> {
-        let why = "a client program takes time to start: use Target::connect";
-        Err(ClientError::new(why))
     }
 
     fn connect(
@@ -251,35 +247,37 @@ impl Target for System {
     }
 
     fn probe(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Probe>, ClientError> {
-        if !self.description.client.tells_leader {
+        let client = &self.description.client;
+        if !client.reports_leader {
             return Ok(Box::new(ConnectionProbe { node, deadline }));
         }
         let (command, log) = (self.client_command(node), self.pool.log.clone());
-        Ok(Box::new(ProgramProbe::new(command, log, deadline)))
+        let probe = ProgramProbe::new(command, client.protocol(), log, deadline);
+        Ok(Box::new(probe))
     }
 
     fn variations(&self) -> Vec<Vec<String>> {
-        self.description.vary.clone()
+        self.description.random_flags.clone()
     }
 
     fn tells_leader(&self) -> bool {
-        self.description.client.tells_leader
+        self.description.client.reports_leader
     }
 
-    fn begin(&self, folder: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
-        let dir = self.lay_out(folder).map_err(|error| {
-            let what = format!("cannot lay out the files of {}: {error}", self.name());
-            ClientError::new(what)
+    fn begin(&self, run_dir: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
+        let dir = self.install_files(run_dir).map_err(|error| {
+            let name = self.name();
+            ClientError::new(format!("cannot write the files of target {name}: {error}"))
         })?;
-        self.pool.log.keep(folder.join("clients.log"));
+        self.pool.log.set_path(run_dir.join("clients.log"));
         let deployment = Deployment {
-            folder: folder.to_owned(),
+            run_dir: run_dir.to_owned(),
             dir,
             addresses: addresses.to_vec(),
         };
-        // A run begins once.
+        // `begin` is called only once.
         let _ = self.deployment.set(deployment);
-        if let Some(version) = self.ask_version().map_err(ClientError::new)? {
+        if let Some(version) = self.query_version().map_err(ClientError::new)? {
             self.check_version(&version).map_err(ClientError::new)?;
             let _ = self.version.set(version);
         }
@@ -288,7 +286,7 @@ impl Target for System {
 
     fn set_up(&self, node: SocketAddr, deadline: Duration) -> Boxed<'_, Result<(), String>> {
         Box::pin(async move {
-            if !self.description.client.sets_up {
+            if !self.description.client.has_setup {
                 return Ok(());
             }
             let command = || self.client_command(node);
@@ -304,16 +302,16 @@ impl Target for System {
 
     fn unavailable(&self) -> Option<String> {
         let commands = self.description.commands();
-        let mut programs = commands.iter().filter_map(|(_, words)| words.first());
-        let gone = |(name, path): (&String, &PathBuf)| {
-            let words = format!(
-                "{name} is not at {}: a plan needs the whole folder that it was in",
+        let mut programs = commands.iter().filter_map(|(_, args)| args.first());
+        let missing_file = |(name, path): (&String, &PathBuf)| {
+            let message = format!(
+                "{name} was not found at {}; copy the whole run directory, not only its plan.toml",
                 path.display()
             );
-            (!path.exists()).then_some(words)
+            (!path.exists()).then_some(message)
         };
-        let missing = programs.find_map(|program| self.missing(program));
-        missing.or_else(|| self.description.programs.iter().find_map(gone))
+        let missing = programs.find_map(|program| self.missing_executable(program));
+        missing.or_else(|| self.description.programs.iter().find_map(missing_file))
     }
 
     fn version(&self) -> Option<String> {
@@ -321,7 +319,7 @@ impl Target for System {
     }
 
     fn without(&self) -> BTreeMap<FaultClass, String> {
-        self.description.without.clone()
+        self.description.unsupported_faults.clone()
     }
 
     fn times(&self) -> Times {

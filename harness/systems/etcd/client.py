@@ -67,7 +67,7 @@ class Connection:
         self.socket.settimeout(self.left())
         data = self.socket.recv(16384)
         if not data:
-            raise ConnectionError("the connection was closed before an answer came")
+            raise ConnectionError("connection closed before the response")
         self.rest += data
 
     def read(self, size):
@@ -160,9 +160,9 @@ class Etcd:
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
         if request is None:
-            return {"fail": f"this client does not know how to {asked['f']}"}
+            return {"fail": f"unsupported operation: {asked['f']}"}
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
-        deadline = time.monotonic() + 0.9 * asked["within_ms"] / 1000 - 0.05
+        deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
         sent, self.taken = False, None
         try:
             if not self.connection or self.connection.ended():
@@ -296,7 +296,7 @@ class Etcd:
         def moved(balances):
             balances = [100 if balance is None else balance for balance in balances]
             if balances[0] < asked["amount"]:
-                raise Declined("there is too little on the account")
+                raise Declined("insufficient funds")
             return [balances[0] - asked["amount"], balances[1] + asked["amount"]]
 
         self.revise([f"a/{asked['from']}", f"a/{asked['to']}"], moved, all_of_them=True)
@@ -342,7 +342,7 @@ class Etcd:
         take = {"request_put": {"key": key, "value": encoded(holder)}}
         answer = self.connection.post("kv/txn", {"compare": [free], "success": [take]})
         if not answer.get("succeeded"):
-            raise Declined("somebody else has it")
+            raise Declined("the lock is already held")
         return int(answer["header"]["revision"])
 
     def do_release(self, key, holder):
@@ -352,11 +352,11 @@ class Etcd:
         answer = self.connection.post("kv/txn", {"compare": [own], "success": [free]})
         return None if answer.get("succeeded") else False
 
-    def do_look(self, _, __):
+    def do_status(self, _, __):
         """What this node says of itself; it asks nobody else for that."""
         status = self.connection.post("maintenance/status", {})
         leads = status.get("leader") == status["header"]["member_id"]
-        return {"leads": leads, "term": int(status.get("raftTerm", 0))}
+        return {"is_leader": leads, "term": int(status.get("raftTerm", 0))}
 
 
 def main():

@@ -64,7 +64,7 @@ class Connection:
         self.socket.settimeout(self.left())
         data = self.socket.recv(16384)
         if not data:
-            raise ConnectionError("the connection was closed before an answer came")
+            raise ConnectionError("connection closed before the response")
         self.rest += data
 
     def read(self, size):
@@ -134,7 +134,7 @@ class Nats(Connection):
             body = self.read(int(size) + 2)[:-2]
             # client.go, processInboundClientMsg: said in place of delivering the message.
             if int(head) and body.startswith(b"NATS/1.0 503"):
-                raise Refused(f"nobody listens to {subject}")
+                raise Refused(f"no responders for {subject}")
             if to in left:
                 left.remove(to)
                 yield json.loads(body[int(head) :])
@@ -159,12 +159,12 @@ class JetStream:
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
         if request is None:
-            return {"fail": f"this client does not know how to {asked['f']}"}
+            return {"fail": f"unsupported operation: {asked['f']}"}
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
-        deadline = time.monotonic() + 0.9 * asked["within_ms"] / 1000 - 0.05
+        deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
         sent, self.taken = False, None
         try:
-            if asked["f"] == "look":
+            if asked["f"] == "status":
                 return {"ok": request(deadline)}
             if self.nats:
                 self.nats.deadline = deadline
@@ -246,7 +246,7 @@ class JetStream:
         last, held = self.look(subject)
         token = None if held else self.put(subject, holder, last)
         if token is None:
-            raise Declined("somebody else has it")
+            raise Declined("the lock is already held")
         return token
 
     def do_release(self, key, holder):
@@ -331,17 +331,17 @@ class JetStream:
                 return None
             time.sleep(0.05)
 
-    def do_look(self, deadline):
+    def do_status(self, deadline):
         """What this node says of the stream's Raft group."""
         groups = self.monitor("/raftz?acc=$G", deadline).get("$G", {})
         for name, group in groups.items():
             if name.startswith("S-"):
-                return {"leads": group["state"] == "LEADER", "term": group["term"]}
+                return {"is_leader": group["state"] == "LEADER", "term": group["term"]}
         # Before 2.10.18, or without replicas, there is no term to be had.
         accounts = self.monitor("/jsz?streams=true", deadline).get("account_details") or []
         streams = [stream for account in accounts for stream in account.get("stream_detail") or []]
         leaders = [stream.get("cluster", {}).get("leader") for stream in streams]
-        return {"leads": self.name in leaders, "term": 0}
+        return {"is_leader": self.name in leaders, "term": 0}
 
     def monitor(self, path, deadline):
         """An answer of the HTTP monitor; an empty one where it does not know the path."""
@@ -354,8 +354,8 @@ class JetStream:
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("node")
-    parser.add_argument("--name", required=True, help="what the node calls itself")
-    parser.add_argument("--nodes", type=int, required=True, help="how many there are")
+    parser.add_argument("--name", required=True, help="server name of the node")
+    parser.add_argument("--nodes", type=int, required=True, help="cluster size")
     parser.add_argument("--reads", choices=["confirmed", "leader"], default="confirmed")
     args = parser.parse_args()
     stream = JetStream(args.node, args.name, args.nodes, args.reads)

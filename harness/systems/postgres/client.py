@@ -77,7 +77,7 @@ class Connection:
         self.socket.settimeout(self.left())
         data = self.socket.recv(16384)
         if not data:
-            raise ConnectionError("the connection was closed before an answer came")
+            raise ConnectionError("connection closed before the response")
         self.rest += data
 
     def read(self, size):
@@ -119,7 +119,7 @@ class Connection:
                 error = text if kind == b"E" else error
                 warning = text if told[b"S"] == "WARNING" else warning
             elif kind == b"R" and body != bytes(4):
-                raise ConnectionError("the server asks for a password")
+                raise ConnectionError("the server requires a password")
             elif kind == b"Z":
                 if error:
                     raise Refused(error)
@@ -155,10 +155,10 @@ class Postgres:
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
         if request is None:
-            return {"fail": f"this client does not know how to {asked['f']}"}
+            return {"fail": f"unsupported operation: {asked['f']}"}
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
-        deadline = time.monotonic() + 0.9 * asked["within_ms"] / 1000 - 0.05
-        whom = {"look": self.node, "read": self.readers, "read-set": self.readers}
+        deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
+        whom = {"status": self.node, "read": self.readers, "read-set": self.readers}
         whom, sent, self.taken = whom.get(asked["f"], self.primary), False, None
         try:
             if whom not in self.connections or self.connections[whom].ended():
@@ -251,7 +251,7 @@ class Postgres:
             " RETURNING token"
         )
         if not rows:
-            raise Declined("somebody else has it")
+            raise Declined("the lock is already held")
         return int(rows[0][0])
 
     def do_release(self, ask, key, holder):
@@ -263,17 +263,17 @@ class Postgres:
         # With a row of its own, since nobody waits for the disk where only a sequence moves on.
         return int(ask("INSERT INTO ids DEFAULT VALUES RETURNING id")[0][0][0])
 
-    def do_look(self, ask, _, __):
+    def do_status(self, ask, _, __):
         """What this node says of itself."""
         state = "SELECT NOT pg_is_in_recovery(), timeline_id FROM pg_control_checkpoint()"
         [[leads, timeline]], _ = ask(state)
-        return {"leads": leads == "t", "term": int(timeline)}
+        return {"is_leader": leads == "t", "term": int(timeline)}
 
     def do_setup(self, ask, _, __):
         streaming = "state = 'streaming' AND sync_state = 'quorum'"
         [[there]], _ = ask(f"SELECT count(*) FROM pg_stat_replication WHERE {streaming}")
         if int(there) < self.standbys:
-            raise ValueError(f"{there} of {self.standbys} standbys are there")
+            raise ValueError(f"only {there} of {self.standbys} standbys are connected")
         ask(TABLES)
 
 

@@ -30,7 +30,7 @@ else
     --write-recovery-conf --checkpoint=fast --wal-method=fetch; do
     tries=$((tries + 1))
     if [ "$tries" = 100 ]; then
-      echo "prepare.sh: no copy could be had of the primary, $first" >&2
+      echo "prepare.sh: cannot take a base backup from the primary at $first" >&2
       exit 1
     fi
     sleep 0.5

@@ -9,7 +9,7 @@ for bin in $(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | sort -V); do
   PATH=$bin:$PATH # the newest comes first
 done
 if ! command -v "$1" > /dev/null; then
-  echo "run.sh: there is no $1; apt install postgresql" >&2
+  echo "run.sh: $1 not found; apt install postgresql" >&2
   exit 127
 fi
 if [ "$(id -u)" = 0 ]; then

@@ -100,7 +100,7 @@ class Connection:
         self.socket.settimeout(self.left())
         data = self.socket.recv(16384)
         if not data:
-            raise ConnectionError("the connection was closed before an answer came")
+            raise ConnectionError("connection closed before the response")
         self.rest += data
 
     def read(self, size):
@@ -159,12 +159,12 @@ class Redis:
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
         if request is None:
-            return {"fail": f"this client does not know how to {asked['f']}"}
+            return {"fail": f"unsupported operation: {asked['f']}"}
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
-        deadline = time.monotonic() + 0.9 * asked["within_ms"] / 1000 - 0.05
+        deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
         sent, self.taken = False, None
         try:
-            if asked["f"] in ("look", "setup"):
+            if asked["f"] in ("status", "setup"):
                 return {"ok": request(deadline)}
             if not self.primary or self.primary.ended():
                 self.primary = self.find_primary(deadline)
@@ -189,7 +189,7 @@ class Redis:
         primary = Connection((host.decode(), int(port)), deadline)
         # A Sentinel may not have heard of a fail-over yet.
         if primary.ask("ROLE")[0] != b"master":
-            raise ConnectionError(f"{host.decode()} is not the primary any more")
+            raise ConnectionError(f"{host.decode()} is no longer the primary")
         return primary
 
     def replicate(self):
@@ -200,9 +200,9 @@ class Redis:
             left = int(1000 * self.primary.left())
             have = self.primary.ask("WAIT", self.wait, max(left - 100, 1))
         except Refused as error:  # the waiting was, not the write
-            raise ValueError(f"written, but: {error}") from error
+            raise ValueError(f"written, but WAIT failed: {error}") from error
         if have < self.wait:
-            raise ValueError(f"{have} replicas have it, and not {self.wait}")
+            raise ValueError(f"only {have} of {self.wait} replicas acknowledged the write")
 
     def change(self, *words):
         """Does something that changes what is there, and waits until enough replicas have it."""
@@ -247,7 +247,7 @@ class Redis:
     def do_transfer(self, _, asked):
         accounts = f"a/{asked['from']}", f"a/{asked['to']}"
         if not self.change("EVAL", TRANSFER, 2, *accounts, asked["amount"]):
-            raise Declined("there is too little on the account")
+            raise Declined("insufficient funds")
 
     def do_enqueue(self, _, value):
         self.change("RPUSH", "queue", value)
@@ -271,7 +271,7 @@ class Redis:
     def do_acquire(self, key, holder):
         token = self.change("EVAL", ACQUIRE, 2, f"l/{key}", "tokens", holder)
         if token is None:
-            raise Declined("somebody else has it")
+            raise Declined("the lock is already held")
         return token
 
     def do_release(self, key, holder):
@@ -285,12 +285,12 @@ class Redis:
         told = Connection((node, self.port), deadline).ask("SENTINEL", "MASTER", PRIMARY)
         return {name.decode(): value.decode() for name, value in zip(told[::2], told[1::2])}
 
-    def do_look(self, deadline):
+    def do_status(self, deadline):
         """Whether this node is the primary, by its own account and by that of its own Sentinel."""
         role = Connection((self.node, 6379), deadline).ask("ROLE")[0]
         told = self.watched(self.node, deadline)
         leads = role == b"master" and told["ip"] == self.node
-        return {"leads": leads, "term": int(told["config-epoch"])}
+        return {"is_leader": leads, "term": int(told["config-epoch"])}
 
     def do_setup(self, deadline):
         """A fail-over is possible once every Sentinel knows every replica and all the others."""

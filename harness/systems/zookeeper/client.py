@@ -53,7 +53,7 @@ REFUSED = {-101: NoNode, -103: BadVersion, -110: NodeExists}
 
 
 def refusal(what, code):
-    return REFUSED.get(code, ValueError)(f"{what}: ZooKeeper's error {code}")
+    return REFUSED.get(code, ValueError)(f"{what}: ZooKeeper error {code}")
 
 
 class Connection:
@@ -78,7 +78,7 @@ class Connection:
         self.socket.settimeout(self.left())
         data = self.socket.recv(16384)
         if not data:
-            raise ConnectionError("the connection was closed before an answer came")
+            raise ConnectionError("connection closed before the response")
         self.rest += data
 
     def read(self, size):
@@ -129,7 +129,7 @@ class Session(Connection):
         answer = self.exchange(struct.pack("!ii", self.count, kind) + body)
         number, _, code = struct.unpack_from("!iqi", answer)
         if number != self.count:
-            raise ValueError(f"an answer to request {number} in place of {self.count}")
+            raise ValueError(f"expected the response to request {self.count}, got {number}")
         if code:
             raise refusal(what, code)
         return answer[16:]
@@ -203,12 +203,12 @@ class ZooKeeper:
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
         if request is None:
-            return {"fail": f"this client does not know how to {asked['f']}"}
+            return {"fail": f"unsupported operation: {asked['f']}"}
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
-        deadline = time.monotonic() + 0.9 * asked["within_ms"] / 1000 - 0.05
+        deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
         sent, self.taken = False, None
         try:
-            if asked["f"] == "look":
+            if asked["f"] == "status":
                 return {"ok": request(deadline)}
             if not self.session or self.session.ended():
                 self.session = Session(self.address, deadline)
@@ -327,7 +327,7 @@ class ZooKeeper:
         def moved(balances):
             balances = [100 if balance is None else balance for balance in balances]
             if balances[0] < asked["amount"]:
-                raise Declined("there is too little on the account")
+                raise Declined("insufficient funds")
             return [balances[0] - asked["amount"], balances[1] + asked["amount"]]
 
         self.revise(session, [f"/a{asked['from']}", f"/a{asked['to']}"], moved)
@@ -373,7 +373,7 @@ class ZooKeeper:
         try:
             session.create(f"/l{key}", str(holder))
         except NodeExists:
-            raise Declined("somebody else has it") from None
+            raise Declined("the lock is already held") from None
         return session.look(f"/l{key}")[1]
 
     def do_release(self, session, key, holder):
@@ -407,7 +407,7 @@ class ZooKeeper:
         except NodeExists:
             pass
 
-    def do_look(self, deadline):
+    def do_status(self, deadline):
         """What this node says of itself. The upper half of a transaction's number is its epoch."""
         connection = Connection(self.address, deadline)
         connection.send(b"srvr")
@@ -416,7 +416,7 @@ class ZooKeeper:
         if "Mode" not in told:
             raise ValueError(text.strip())
         leads = told["Mode"] in ("leader", "standalone")
-        return {"leads": leads, "term": int(told["Zxid"], 16) >> 32}
+        return {"is_leader": leads, "term": int(told["Zxid"], 16) >> 32}
 
 
 def main():

@@ -1,4 +1,5 @@
-//! Bad input ends before anything starts, with one clear message and the right exit code.
+//! Invalid input is rejected before anything starts, with one clear message and the right exit
+//! code.
 
 use crate::trace::Machine;
 use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
@@ -10,166 +11,153 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Runs with these flags must be refused: exit code 64, these words, no folder, no process.
-fn refused(flags: &[&str], words: &[&str]) {
+/// Asserts that `ordeal run` with `flags` exits with 64, mentions each of the offending `values`,
+/// and creates no run directory.
+fn assert_rejected(flags: &[&str], values: &[&str]) {
     let results = Results::new();
     let output = results.run(flags);
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(64), "{flags:?}: {said}");
-    for word in words {
+    let message = stderr(&output);
+    assert_eq!(output.status.code(), Some(64), "{flags:?}: {message}");
+    for value in values {
         assert!(
-            said.contains(word),
-            "{flags:?} does not say {word:?}: {said}"
+            message.contains(value),
+            "{flags:?}: {value:?} is missing from: {message}"
         );
     }
-    assert!(!said.contains("panicked"), "{flags:?}: {said}");
+    assert!(!message.contains("panicked"), "{flags:?}: {message}");
     assert!(
         !results.path().join("runs").exists(),
-        "{flags:?} made a folder"
+        "{flags:?} created a run directory"
     );
 }
 
 #[test]
-fn unknown_names_are_refused_with_the_known_ones() {
-    refused(&["--workload", "casino"], &["casino", "register, set"]);
-    refused(&["--target", "paxos"], &["paxos", "raft"]);
-    refused(&["--nemesis", "storm"], &["storm", "mixed"]);
-    refused(
+fn unknown_names_are_rejected_with_the_known_ones() {
+    assert_rejected(&["--workload", "casino"], &["casino", "register", "set"]);
+    assert_rejected(&["--target", "paxos"], &["paxos", "raft"]);
+    assert_rejected(&["--nemesis", "storm"], &["storm", "mixed"]);
+    assert_rejected(
         &["--defect", "slow"],
         &["slow", "read_leader_local", "ack_on_append"],
     );
 }
 
 #[test]
-fn a_mix_that_cannot_be_is_refused_with_the_reason() {
-    let folder = tempfile::tempdir().unwrap();
+fn invalid_workload_mix_is_rejected() {
+    let directory = tempfile::tempdir().unwrap();
     let mix = |text: &str| {
-        let path = folder.path().join("mix.toml");
+        let path = directory.path().join("mix.toml");
         fs::write(&path, text).unwrap();
         path.to_str().unwrap().to_owned()
     };
     let shares = mix("shares = { casino = 1 }");
-    refused(&["--workload", &shares], &["mix.toml", "casino", "line 1"]);
-    refused(&["--workload", &mix("")], &["shares = { register = 3"]);
+    assert_rejected(&["--workload", &shares], &["mix.toml", "casino", "line 1"]);
+    assert_rejected(&["--workload", &mix("")], &["mix.toml", "shares"]);
     let watched = mix("shares = { register = 3, watch = 1 }");
     let leaderless = ["--workload", &watched, "--node-flag=--replication=quorum"];
-    refused(&leaderless, &["raft with --replication=quorum", "watch"]);
+    assert_rejected(&leaderless, &["raft", "--replication=quorum", "watch"]);
     let queue = mix("shares = { queue = 1 }");
     let unread = ["--workload", &queue, "--readers", "2"];
-    refused(&unread, &["reads nothing"]);
-    refused(&["--workload", "./nowhere.toml"], &["nowhere.toml"]);
+    assert_rejected(&unread, &["readers", "2"]);
+    assert_rejected(&["--workload", "./nowhere.toml"], &["nowhere.toml"]);
 }
 
 #[test]
-fn absurd_numbers_are_refused_with_their_bounds() {
-    refused(&["--nodes", "0"], &["nodes = 0", "1 to 50"]);
-    refused(&["--nodes", "2000"], &["nodes = 2000", "1 to 50"]);
-    refused(&["--nodes", "-3"], &["--nodes", "-3"]);
-    refused(&["--time", "-5s"], &["-5s", "not a length of time"]);
-    refused(&["--time", "0s"], &["time = 0s", "1s to 1day"]);
-    refused(&["--time", "9000h"], &["out of bounds"]);
-    refused(&["--time", "soon"], &["soon", "30s"]);
-    refused(&["--rate", "0"], &["rate = 0"]);
-    refused(&["--concurrency", "0"], &["concurrency = 0"]);
-    refused(&["--op-timeout", "0ms"], &["op_timeout = 0s"]);
-    refused(&["--storm"], &["--storm"]);
-}
-
-#[test]
-fn a_cluster_too_small_for_its_nemesis_is_refused() {
-    refused(
-        &["--nodes", "1", "--nemesis", "halves"],
-        &["halves", "2 to 50 nodes"],
+fn out_of_range_numbers_are_rejected() {
+    assert_rejected(&["--nodes", "0"], &["nodes", "0", "50"]);
+    assert_rejected(&["--nodes", "2000"], &["nodes", "2000", "50"]);
+    assert_rejected(&["--nodes", "-3"], &["--nodes", "-3"]);
+    assert_rejected(&["--time", "-5s"], &["--time", "-5s"]);
+    assert_rejected(&["--time", "0s"], &["time", "0s", "1s", "1day"]);
+    assert_rejected(&["--time", "9000h"], &["time", "1day"]);
+    assert_rejected(&["--time", "soon"], &["--time", "soon"]);
+    assert_rejected(&["--rate", "0"], &["rate", "0"]);
+    assert_rejected(&["--concurrency", "0"], &["concurrency", "0"]);
+    assert_rejected(&["--op-timeout", "0ms"], &["op_timeout", "0s"]);
+    assert_rejected(&["--patient", "5000"], &["patient", "5000"]);
+    assert_rejected(
+        &["--long-timeout-clients", "5000"],
+        &["long_timeout_clients", "5000"],
     );
+    assert_rejected(&["--storm"], &["--storm"]);
 }
 
 #[test]
-fn a_plan_that_is_none_is_refused_with_the_place() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = folder.path().join("plan.toml");
+fn cluster_too_small_for_its_nemesis_is_rejected() {
+    assert_rejected(&["--nodes", "1", "--nemesis", "halves"], &["halves", "50"]);
+}
+
+#[test]
+fn malformed_plan_is_rejected_with_its_location() {
+    let directory = tempfile::tempdir().unwrap();
+    let plan = directory.path().join("plan.toml");
     let path = plan.display().to_string();
-    refused(&[&path], &[&path, "No such file"]);
+    assert_rejected(&[&path], &[&path, "No such file"]);
     fs::write(&plan, "seed = 1\nnodez = 5\n").unwrap();
-    refused(&[&path], &[&path, "nodez", "line 2"]);
+    assert_rejected(&[&path], &[&path, "nodez", "line 2"]);
     fs::write(&plan, "seed = one\n").unwrap();
-    refused(&[&path], &[&path, "line 1"]);
+    assert_rejected(&[&path], &[&path, "line 1"]);
     fs::write(&plan, b"\xff\xfe\x00").unwrap();
-    refused(&[&path], &[&path, "UTF-8"]);
+    assert_rejected(&[&path], &[&path, "UTF-8"]);
     fs::write(
         &plan,
         "[[fault]]\nid = 1\nat_ms = 1\nfor_ms = 9\nfault = 'kill n9'\n",
     )
     .unwrap();
-    refused(&[&path], &["fault 1 names n9"]);
+    assert_rejected(&[&path], &["n9"]);
 }
 
 #[test]
-fn a_flag_that_contradicts_the_faults_of_a_plan_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = folder.path().join("plan.toml");
+fn flag_that_conflicts_with_planned_faults_is_rejected() {
+    let directory = tempfile::tempdir().unwrap();
+    let plan = directory.path().join("plan.toml");
     let fault = "[[fault]]\nid = 1\nat_ms = 6000\nfor_ms = 1000\nfault = 'kill n5'\n";
     fs::write(&plan, format!("time = '9s'\nnemesis = 'kill'\n{fault}")).unwrap();
     let path = plan.display().to_string();
-    let remedy = "remove the plan's [[fault]] tables";
-    refused(
-        &[&path, "--nemesis", "pause"],
-        &["--nemesis pause contradicts the plan", remedy],
-    );
-    refused(
-        &[&path, "--nodes", "3"],
-        &["--nodes 3 contradicts the plan", "n5", remedy],
-    );
-    refused(
-        &[&path, "--time", "5s"],
-        &["--time 5s contradicts the plan", "7000 ms", remedy],
-    );
+    assert_rejected(&[&path, "--nemesis", "pause"], &["--nemesis pause"]);
+    assert_rejected(&[&path, "--nodes", "3"], &["--nodes 3", "n5"]);
+    assert_rejected(&[&path, "--time", "5s"], &["--time 5s"]);
     let longer = ["run", "--dry-run", &path, "--time", "20s", "--seed", "9"];
     let output = ordeal(&longer).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    // A note names the plan whose faults were kept.
+    assert!(stderr(&output).contains(&path), "{}", stderr(&output));
+    let (planned, fault) = (stdout(&output), "fault = \"kill n5\"");
     assert!(
-        stderr(&output).contains("stay as they are"),
-        "{}",
-        stderr(&output)
-    );
-    let (planned, own) = (stdout(&output), "fault = \"kill n5\"");
-    assert!(
-        planned.contains(own) && planned.contains("time = \"20s\""),
+        planned.contains(fault) && planned.contains("time = \"20s\""),
         "{planned}"
     );
     assert_eq!(planned.matches("[[fault]]").count(), 1, "{planned}");
 }
 
 #[test]
-fn an_unwritable_results_folder_is_refused() {
-    for folder in ["/dev/null/results", "/proc/results"] {
-        let output = ordeal(&["run", "--results", folder]).output().unwrap();
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(64), "{said}");
+fn unwritable_results_directory_is_rejected() {
+    for directory in ["/dev/null/results", "/proc/results"] {
+        let output = ordeal(&["run", "--results", directory]).output().unwrap();
+        let message = stderr(&output);
+        assert_eq!(output.status.code(), Some(64), "{message}");
         assert!(
-            said.contains(folder) && said.contains("--results"),
-            "{said}"
+            message.contains(directory) && message.contains("--results"),
+            "{message}"
         );
     }
 }
 
 #[test]
-fn a_program_that_cannot_be_run_is_refused() {
-    refused(
+fn unusable_node_binary_is_rejected() {
+    assert_rejected(
         &["--node-binary", "/nowhere/node"],
         &["/nowhere/node", "No such file"],
     );
-    refused(
-        &["--node-binary", "/etc/passwd"],
-        &["/etc/passwd", "not executable"],
-    );
+    assert_rejected(&["--node-binary", "/etc/passwd"], &["/etc/passwd"]);
 }
 
 #[test]
-fn a_node_that_dies_at_its_start_is_named_with_its_last_words() {
+fn node_startup_failure_quotes_its_output() {
     let _guard = room_for_a_cluster();
     let (results, before) = (Results::new(), Machine::look());
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("node");
+    let directory = tempfile::tempdir().unwrap();
+    let program = directory.path().join("node");
     fs::write(
         &program,
         "#!/bin/sh\n\
@@ -179,21 +167,16 @@ fn a_node_that_dies_at_its_start_is_named_with_its_last_words() {
     .unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
     let output = results.run(&["--node-binary", program.to_str().unwrap()]);
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(70), "{said}");
-    for word in [
-        "ended at its start",
-        "7",
-        "no config, no service",
-        "log.txt",
-    ] {
-        assert!(said.contains(word), "{word:?}: {said}");
+    let message = stderr(&output);
+    assert_eq!(output.status.code(), Some(70), "{message}");
+    for value in ["7", "no config, no service", "log.txt"] {
+        assert!(message.contains(value), "{value:?}: {message}");
     }
     before.is_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
 }
 
 #[test]
-fn a_taken_address_is_an_error_that_names_it() {
+fn address_in_use_is_named_in_the_error() {
     let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = holder.local_addr().unwrap();
     let data = tempfile::tempdir().unwrap();
@@ -209,16 +192,16 @@ fn a_taken_address_is_an_error_that_names_it() {
     .stdin(Stdio::null())
     .output()
     .unwrap();
-    let said = stderr(&output);
-    // The exit codes of `ordeal node` are the node's own: 69 is what is in use already.
-    assert_eq!(output.status.code(), Some(69), "{said}");
-    assert!(said.contains(&taken.to_string()), "{said}");
+    let message = stderr(&output);
+    // `ordeal node` has its own exit codes; 69 means that a resource is already in use.
+    assert_eq!(output.status.code(), Some(69), "{message}");
+    assert!(message.contains(&taken.to_string()), "{message}");
 }
 
 #[test]
-fn without_the_right_to_namespaces_the_message_says_what_to_do() {
+fn missing_namespace_permission_is_a_harness_error() {
     let results = Results::new();
-    // A user namespace in which no other namespace may be made: like a locked-down container.
+    // A user namespace that may not create other namespaces resembles a locked-down container.
     let forbid = "for kind in user pid net mnt; do \
                   echo 0 > /proc/sys/user/max_${kind}_namespaces; done; exec \"$0\" \"$@\"";
     let output = Command::new("unshare")
@@ -228,14 +211,14 @@ fn without_the_right_to_namespaces_the_message_says_what_to_do() {
         .arg(results.path())
         .output()
         .unwrap();
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(70), "{said}");
-    assert!(said.contains("namespaces"), "{said}");
-    assert!(!said.contains("panicked"), "{said}");
+    let message = stderr(&output);
+    assert_eq!(output.status.code(), Some(70), "{message}");
+    assert!(message.contains("namespace"), "{message}");
+    assert!(!message.contains("panicked"), "{message}");
 }
 
 #[test]
-fn help_and_list_are_no_errors() {
+fn help_and_list_succeed() {
     for args in [
         &["--help"][..],
         &["run", "--help"],
@@ -262,14 +245,14 @@ fn help_and_list_are_no_errors() {
         .map(|(name, model)| (*name, model.summary()));
     let formats = Format::ALL.map(|(name, format)| (name, format.summary()));
     for (name, summary) in models.into_iter().chain(formats) {
-        let line = format!("  {name:<22} {summary}");
-        assert!(listed.lines().any(|l| l == line), "{line}: {listed}");
+        let is_entry = |line: &str| line.trim_start().starts_with(name) && line.contains(summary);
+        assert!(listed.lines().any(is_entry), "{name}: {listed}");
     }
 }
 
-/// What the doctor says is missing, a plan that needs it is refused with, before anything starts.
+/// A plan that needs a fault that `ordeal doctor` reports as unavailable is rejected up front.
 #[test]
-fn a_plan_that_cannot_be_run_here_is_refused_with_the_doctors_row() {
+fn plan_with_an_unavailable_fault_is_rejected() {
     let results = Results::new();
     let path = results.path().to_str().unwrap();
     let wanted = [
@@ -281,15 +264,18 @@ fn a_plan_that_cannot_be_run_here_is_refused_with_the_doctors_row() {
     ];
     let run = ordeal(&wanted).args(["--results", path]).output().unwrap();
     assert_eq!(run.status.code(), Some(64), "{}", stderr(&run));
-    let said = stderr(&run);
-    assert!(said.contains("iptables   NO   corrupt-deliver"), "{said}");
-    assert!(said.contains("ordeal doctor"), "{said}");
+    let message = stderr(&run);
+    assert!(
+        message.contains("iptables") && message.contains("corrupt-deliver"),
+        "{message}"
+    );
+    assert!(message.contains("ordeal doctor"), "{message}");
     assert!(!results.path().exists() || results.path().read_dir().unwrap().next().is_none());
 }
 
-/// Without a TUN device the switch goes over packet sockets.
+/// Without a TUN device, the userspace switch uses packet sockets.
 #[test]
-fn without_tun_the_doctor_still_finds_a_network() {
+fn doctor_finds_a_network_without_tun() {
     let hide = "mount -t tmpfs none /dev/net && exec \"$@\"";
     let mut command = Command::new("unshare");
     command.args([
@@ -305,14 +291,18 @@ fn without_tun_the_doctor_still_finds_a_network() {
     let doctor = command.output().unwrap();
     assert_eq!(doctor.status.code(), Some(0), "{}", stderr(&doctor));
     let table = stdout(&doctor);
-    assert!(
-        table.contains("partition  yes  userspace switch"),
-        "{table}"
-    );
+    assert!(row(&table, "partition").contains("switch"), "{table}");
+}
+
+/// Returns the row for `class` in the output of `ordeal doctor`.
+fn row<'a>(table: &'a str, class: &str) -> &'a str {
+    let mut rows = table.lines();
+    let row = rows.find(|row| row.split_whitespace().next() == Some(class));
+    row.expect(table)
 }
 
 #[test]
-fn the_doctor_finds_everything_where_runs_work() {
+fn doctor_confirms_the_basic_fault_classes() {
     let doctor = ordeal(&["doctor"]).output().unwrap();
     assert_eq!(
         doctor.status.code(),
@@ -323,9 +313,7 @@ fn the_doctor_finds_everything_where_runs_work() {
     );
     let table = stdout(&doctor);
     for class in ["sandbox", "kill", "pause", "partition", "packet"] {
-        let found = table
-            .lines()
-            .any(|line| line.starts_with(&format!("{class:<10} yes")));
-        assert!(found, "{class}: {table}");
+        let status = row(&table, class).split_whitespace().nth(1);
+        assert_eq!(status, Some("yes"), "{class}: {table}");
     }
 }

@@ -32,6 +32,7 @@ mod own_target;
 mod pasted;
 mod power;
 mod process;
+mod protocol;
 mod replay;
 mod report;
 mod rootless;

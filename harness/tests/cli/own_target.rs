@@ -1,5 +1,4 @@
-//! Targets of one's own: from `ordeal target new` to a verdict, and all that can be wrong with a
-//! description or a client.
+//! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::trace::processes_of;
 use crate::{ordeal, room_for, stderr, stdout};
@@ -8,18 +7,18 @@ use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// A starter of its own, to be spoilt.
+/// A target created by `ordeal target new` in a temporary directory, for a test to modify.
 pub(crate) struct StarterTarget(TempDir);
 
 impl StarterTarget {
     pub(crate) fn new() -> Self {
-        let folder = TempDir::with_prefix("ordeal-test-").unwrap();
-        let starter = StarterTarget(folder);
-        let made = ordeal(&["target", "new"])
+        let directory = TempDir::with_prefix("ordeal-test-").unwrap();
+        let starter = StarterTarget(directory);
+        let created = ordeal(&["target", "new"])
             .arg(starter.path())
             .output()
             .unwrap();
-        assert!(made.status.success(), "{}", stderr(&made));
+        assert!(created.status.success(), "{}", stderr(&created));
         starter
     }
 
@@ -27,7 +26,7 @@ impl StarterTarget {
         self.0.path().join("kv")
     }
 
-    /// Replaces a text that must be there.
+    /// Replaces the first occurrence of `from` in `file`. Panics if there is none.
     pub(crate) fn change(&self, file: &str, from: &str, to: &str) {
         let path = self.path().join(file);
         let text = fs::read_to_string(&path).unwrap();
@@ -35,20 +34,21 @@ impl StarterTarget {
         fs::write(path, text.replacen(from, to, 1)).unwrap();
     }
 
-    /// A check of it, whose temporary files are beside it.
+    /// Returns an `ordeal target check` command whose temporary files are created next to the
+    /// target.
     pub(crate) fn check(&self) -> Command {
         let mut command = ordeal(&["target", "check"]);
         command.arg(self.path()).env("TMPDIR", self.0.path());
         command
     }
 
-    /// How a check of it ends, and all that it says.
+    /// Runs `ordeal target check` and returns its exit code and its combined output.
     pub(crate) fn checked(&self, flags: &[&str]) -> (Option<i32>, String) {
         let output = self.check().args(flags).output().unwrap();
         (output.status.code(), stdout(&output) + &stderr(&output))
     }
 
-    /// All that checks have left.
+    /// Returns the temporary files that checks have left behind.
     pub(crate) fn left(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.0.path()).unwrap();
         let paths = entries.map(|entry| entry.unwrap().path());
@@ -56,64 +56,26 @@ impl StarterTarget {
     }
 }
 
-/// What is wrong in `target.toml`, and what is said of it before anything starts.
-const DESCRIPTIONS: [(&str, &str, &str); 12] = [
-    ("port = 8080", "port = ", "does not describe a target"),
-    ("port = 8080", "prot = 8080", "unknown field `prot`"),
-    (
-        "port = 8080",
-        "port = 80800",
-        "invalid value: integer `80800`",
-    ),
-    (
-        "\"{data}\"",
-        "\"{dat}\"",
-        "command: there is nothing called {dat} (did you mean {data}?)",
-    ),
-    (
-        "\"{data}\"",
-        "\"{data\"",
-        "command: the brace at \"{data\" names nothing",
-    ),
-    (
-        "\"register\"",
-        "\"registers\"",
-        "there is no workload \"registers\"",
-    ),
-    (
-        "[\"register\"]",
-        "[]",
-        "workloads: name at least one of register, set",
-    ),
-    (
-        "command = [\"python3\"",
-        "command = [\"python9\"",
-        "python9 is not on this machine: try it",
-    ),
-    (
-        "server.py",
-        "sever.py",
-        "sever.py, which the description names; put it there, or build it first",
-    ),
-    (
-        "peers = \"{ip}",
-        "peers = \"{data}",
-        "lists.peers: there is nothing called {data}",
-    ),
-    (
-        "[options.reads]",
-        "[options.peers]",
-        "options.peers: is taken",
-    ),
-    (
-        "\"{node}\"]",
-        "\"{node}\"]\nat_once = 0",
-        "client.at_once: must be from 1 to 1024",
-    ),
+/// Replacements that make `target.toml` invalid.
+const INVALID_DESCRIPTIONS: [(&str, &str); 14] = [
+    ("port = 8080", "port = eighty"),
+    ("port = 8080", "prot = 8080"),
+    ("port = 8080", "port = 80800"),
+    ("\"{data}\"", "\"{dat}\""),
+    ("\"{data}\"", "\"{data\""),
+    ("\"register\"", "\"registers\""),
+    ("[\"register\"]", "[]"),
+    ("command = [\"python3\"", "command = [\"python9\""),
+    ("server.py", "sever.py"),
+    ("{dir}/server.py", "server.py"),
+    ("peers = \"{ip}", "peers = \"{data}"),
+    ("[options.reads]", "[options.peers]"),
+    ("protocol = 2", "max_concurrent_requests = 0"),
+    ("protocol = 2", "at_once = 2\nmax_concurrent_requests = 2"),
 ];
 
 #[test]
-fn a_description_that_cannot_be_is_refused_before_anything_starts() {
+fn invalid_description_is_rejected_before_anything_starts() {
     let starter = StarterTarget::new();
     starter.change(
         "target.toml",
@@ -122,58 +84,42 @@ fn a_description_that_cannot_be_is_refused_before_anything_starts() {
     );
     let path = starter.path().join("target.toml");
     let text = fs::read_to_string(&path).unwrap();
-    for (from, to, words) in DESCRIPTIONS {
+    let mut errors = String::new();
+    for (from, to) in INVALID_DESCRIPTIONS {
         assert!(text.contains(from), "{from}");
         fs::write(&path, text.replacen(from, to, 1)).unwrap();
-        let (code, said) = starter.checked(&[]);
-        assert_eq!(code, Some(64), "{to}: {said}");
-        assert!(said.contains(words), "{to}: {said}");
+        let (code, message) = starter.checked(&[]);
+        assert_eq!(code, Some(64), "{to}: {message}");
+        errors += &format!("{to:?} => {}\n", message.trim_end());
     }
     let number = "[options.lag]\nnumber = true\ndefault = \"0\"\n[options.reads]";
     fs::write(&path, text.replace("[options.reads]", number)).unwrap();
-    let place = starter.path().display().to_string();
-    for (option, words) in [
-        (
-            "raeds=local",
-            "there is no option \"raeds\" (did you mean reads?)",
-        ),
-        ("reads=prim", "there is no value of the option \"prim\""),
-        ("reads", "write it as NAME=VALUE"),
-        (
-            "lag=abc",
-            "--option lag=abc: \"abc\" is no whole number from 0",
-        ),
-    ] {
-        let args = ["run", "--dry-run", "--target", &place, "--option", option];
+    let target = starter.path().display().to_string();
+    for option in ["raeds=local", "reads=prim", "reads", "lag=abc"] {
+        let args = ["run", "--dry-run", "--target", &target, "--option", option];
         let output = ordeal(&args).output().unwrap();
         assert_eq!(output.status.code(), Some(64), "{option}");
-        assert!(
-            stderr(&output).contains(words),
-            "{option}: {}",
-            stderr(&output)
-        );
+        errors += &format!("--option {option} => {}\n", stderr(&output).trim_end());
     }
+    let absolute = starter.path().canonicalize().unwrap().display().to_string();
+    insta::assert_snapshot!(errors.replace(&absolute, "DIR").replace(&target, "DIR"));
 }
 
-/// What is wrong in `client.py`, how the check ends, and what is said of it.
+/// Modifications of `client.py`: the old and the new code, the exit code of the check, and for exit
+/// code 70 a value that the error must quote.
 const CLIENTS: [(&str, &str, i32, &str); 18] = [
-    (
-        "print(\"ready\"",
-        "print(\"hello\"",
-        70,
-        "began with \"hello\", not `ready`",
-    ),
+    ("print(\"ready\"", "print(\"hello\"", 70, "hello"),
     (
         "print(\"ready\", flush=True)",
         "import time; time.sleep(60)",
         70,
-        "did not say `ready` within 8s",
+        "8s",
     ),
     (
         "print(\"ready\"",
         "sys.exit(\"no luck\")\nprint(\"ready\"",
         70,
-        "its last words: no luck",
+        "no luck",
     ),
     (
         "import http.client",
@@ -185,110 +131,110 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
         "    print(json.dumps({\"id\": request[\"id\"], **answer(request)}), flush=True)",
         "    pass",
         70,
-        "no answer within 1s",
+        "1s",
     ),
     (
         "**answer(request)}",
         "**answer(request), \"really\": 1}",
         70,
-        "an answer has one of `ok`",
+        "`ok`",
     ),
     (
         "print(json.dumps({\"id\": request[\"id\"], **answer(request)})",
         "print(answer(request)",
         70,
-        "which is no answer: no JSON",
+        "{'",
     ),
-    (
-        "flush=True)\n",
-        "flush=True); print(1)\n",
-        70,
-        "said \"1\", which is no answer",
-    ),
+    ("flush=True)\n", "flush=True); print(1)\n", 70, "\"1\""),
     (
         "    print(json.dumps({\"id\"",
         "    print(json.dumps({\"id\": request[\"id\"], \"ok\": 1}))\n    print(json.dumps({\"id\"",
         70,
-        "nobody asked, or it was answered before",
+        "\\\"id\\\"",
     ),
     (
         "status == 200}\n    return",
         "str(status)}\n    return",
         70,
-        "cas answers true or false",
+        "\"cas\"",
     ),
-    (
-        "{\"info\": repr(error)}",
-        "{\"fail\": repr(error)}",
-        1,
-        "after a request went out only `info`",
-    ),
+    ("{\"info\": repr(error)}", "{\"fail\": repr(error)}", 1, ""),
     (
         "{\"info\": repr(error)}",
         "{\"fail\" if isinstance(error, TimeoutError) else \"info\": repr(error)}",
         1,
-        "after a request went out only `info`",
+        "",
     ),
-    (
-        "{\"info\": repr(error)}",
-        "{\"ok\": True}",
-        1,
-        "that has not happened: the connection broke before the request reached the node",
-    ),
-    ("int(body)", "body.decode()", 70, "stands for a number"),
+    ("{\"info\": repr(error)}", "{\"ok\": True}", 1, ""),
+    ("int(body)", "body.decode()", 70, "\"read\""),
     (
         "return None, {\"info\": repr(error)}",
         "return ask(request)",
         1,
-        "it asked again by itself",
+        "",
     ),
     (
         "return None, {\"info\": repr(error)}",
         "raise",
         70,
-        "ended when it was asked",
+        "{\"id\":",
     ),
-    // A child that nobody waits for, in a session of its own: the check's own end takes it along.
+    // An orphaned child in its own session must not outlive the check.
     (
         "print(\"ready\"",
         "import os, time\nif os.fork() == 0:\n    os.setsid(); time.sleep(600)\nprint(\"ready\"",
         0,
-        "never `fail` for what happened",
+        "",
     ),
-    // The child serves on.
+    // The parent exits, and its child keeps serving requests.
     (
         "print(\"ready\"",
         "import os\nif os.fork():\n    os._exit(0)\nprint(\"ready\"",
         0,
-        "never `fail` for what happened",
+        "",
     ),
 ];
 
 #[test]
-fn a_client_that_does_not_keep_its_word_is_told_so_and_an_odd_one_leaves_nothing() {
+fn check_detects_faulty_clients_and_leaves_nothing_behind() {
     let _room = room_for(3);
-    for some in CLIENTS.chunks(4) {
-        std::thread::scope(|all| {
-            for client in some {
-                all.spawn(|| is_told_so(*client));
-            }
+    let mut failures = Vec::new();
+    for batch in CLIENTS.chunks(4) {
+        std::thread::scope(|scope| {
+            let checks = batch
+                .iter()
+                .map(|client| scope.spawn(|| check_client(*client)));
+            let checks: Vec<_> = checks.collect();
+            failures.extend(checks.into_iter().filter_map(|check| check.join().unwrap()));
         });
     }
+    insta::assert_snapshot!(failures.join("\n"));
 }
 
-fn is_told_so((from, to, ends, words): (&str, &str, i32, &str)) {
+/// Checks a modified client. Returns the first failed check, if any, with numbers masked.
+fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option<String> {
     let starter = StarterTarget::new();
     starter.change(
         "target.toml",
         "[client]",
-        "[times]\nstart = \"8s\"\n[client]",
+        "[timeouts]\nstartup = \"8s\"\n[client]",
     );
     starter.change("client.py", from, to);
-    let (code, said) = starter.checked(&[]);
-    assert_eq!(code, Some(ends), "{to}: {said}");
-    assert!(said.contains(words), "{to}: {said}");
-    // Clients run from the check's own folder, which is beside the target's.
+    let (code, message) = starter.checked(&[]);
+    assert_eq!(code, Some(exit_code), "{to}: {message}");
+    assert!(message.contains(value), "{to}: {message}");
+    // Clients run from the check's temporary directory, which is next to the target.
     let left = processes_of(starter.0.path());
     assert!(left.is_empty(), "{to} left {left:?}");
     assert_eq!(starter.left(), [] as [PathBuf; 0], "{to}");
+    let failure = message.lines().find(|line| line.starts_with("WRONG"));
+    let failure = failure.filter(|_| exit_code == 1)?;
+    // The client's own reason, in parentheses, depends on when the connection broke.
+    let failure = match (failure.find('('), failure.rfind(')')) {
+        (Some(start), Some(end)) => [&failure[..=start], &failure[end..]].concat(),
+        _ => failure.to_owned(),
+    };
+    let words = failure.split_whitespace();
+    let words = words.map(|word| word.replace(|c: char| c.is_ascii_digit(), ""));
+    Some(format!("{to} => {}", words.collect::<Vec<_>>().join(" ")))
 }

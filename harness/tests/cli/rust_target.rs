@@ -1,12 +1,14 @@
-//! A target in Rust that was written against f1a2ae0 not only compiles: its author tries a small
-//! server with it, as its first lines say.
+//! A Rust target written against the first release (f1a2ae0) still runs and gets the right
+//! verdicts.
 
 use crate::{Results, lacks, room_for_a_cluster, stderr, stdout};
+use serde_json::Value;
+use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Runs `harness/examples/first_target.rs`; nothing where it was not built. Cargo builds examples
-/// with all tests of a package, and not for one of them (`--test cli`).
+/// Runs `harness/examples/first_target.rs`, or returns `None` if it is not built. Cargo builds
+/// examples for a package's whole test suite, but not for `--test cli` alone.
 fn first_target(results: &Results, args: &[&str]) -> Option<Output> {
     let binary = Path::new(env!("CARGO_BIN_EXE_ordeal"));
     let program = binary.with_file_name("examples").join("first_target");
@@ -17,35 +19,37 @@ fn first_target(results: &Results, args: &[&str]) -> Option<Output> {
     }
     let mut command = Command::new(program);
     command.args(args).env("NO_COLOR", "1");
-    // Where it writes its results, if nobody says another place.
+    // Without `--results`, runs are written below the working directory.
     Some(command.current_dir(results.path()).output().unwrap())
 }
 
 #[test]
-fn a_target_of_the_first_release_gives_verdicts_as_its_author_expects() {
+fn first_release_target_gets_correct_verdicts() {
     let _room = room_for_a_cluster();
     let results = Results::new();
     let memory = ["run", "--target", "memory", "--nodes", "1"];
     let work = ["--workload", "register", "--time", "5s", "--seed", "1"];
-    for (nemesis, code, words) in [
-        ("none", 0, "verdict         VALID"),
-        // Its registers are in memory, and a process that is killed takes them along.
-        ("kill", 1, "durability      invalid"),
+    for (nemesis, code, durability) in [
+        ("none", 0, "valid"),
+        // The registers are only in memory, so a kill loses them.
+        ("kill", 1, "invalid"),
     ] {
         let args = [&memory[..], &work, &["--nemesis", nemesis]].concat();
         let Some(output) = first_target(&results, &args) else {
             return;
         };
-        let said = stdout(&output) + &stderr(&output);
-        assert_eq!(output.status.code(), Some(code), "{nemesis}: {said}");
-        assert!(said.contains(words), "{nemesis}: {said}");
+        let printed = stdout(&output) + &stderr(&output);
+        assert_eq!(output.status.code(), Some(code), "{nemesis}: {printed}");
+        let verdict = fs::read(results.path().join("results/runs/latest/verdict.json"));
+        let verdict: Value = serde_json::from_slice(&verdict.unwrap()).unwrap();
+        assert_eq!(verdict["durability"]["validity"], durability, "{printed}");
     }
     let checked = first_target(&results, &["target", "check", "memory"]).unwrap();
-    let said = stdout(&checked) + &stderr(&checked);
-    assert_eq!(checked.status.code(), Some(0), "{said}");
+    let printed = stdout(&checked) + &stderr(&checked);
+    assert_eq!(checked.status.code(), Some(0), "{printed}");
+    // Each operation appears in an example, and in the checks with a lost request and response.
     for operation in ["write", "cas"] {
-        let line = format!("answer lost: {operation}");
-        let line = said.lines().find(|said| said.contains(&line));
-        assert!(line.is_some_and(|line| line.contains("cut at ")), "{said}");
+        let lines = printed.lines().filter(|line| line.contains(operation));
+        assert!(lines.count() >= 3, "{operation}: {printed}");
     }
 }

@@ -1,4 +1,4 @@
-//! The clients that `ordeal target new` writes, each asked by itself.
+//! The clients that `ordeal target new` generates, each tested alone against a stub node.
 
 use crate::{lacks, ordeal, stderr};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// How each language's client is built, if it has to be, and started.
+/// Each language, with the command that builds its client (if any) and the command that runs it.
 const CLIENTS: [(&str, &[&str], &[&str]); 5] = [
     ("python", &[], &["python3", "client.py"]),
     ("shell", &[], &["bash", "client.sh"]),
@@ -21,8 +21,8 @@ const CLIENTS: [(&str, &[&str], &[&str]); 5] = [
     ),
 ];
 
-/// What a node has in a register, and what its client is to make of it. The shell keeps no control
-/// signs, and has `?` for each.
+/// Register values that a node returns, each with the JSON that the client must report. The shell
+/// client replaces control characters with `?`.
 const VALUES: [(&str, &str); 11] = [
     ("17", "17"),
     ("-4", "-4"),
@@ -37,8 +37,8 @@ const VALUES: [(&str, &str); 11] = [
     (r#"1"7\"x\\"#, r#""1\"7\\\"x\\\\""#),
 ];
 
-/// What a node does with a write, and what its client is to say then. Who says nothing does not
-/// even take the connection.
+/// Broken responses to a write, each with the outcome that the client must report. `None` means
+/// that the node refuses the connection.
 const FAILURES: [(Option<&str>, &str); 6] = [
     (None, "fail"),
     (Some(""), "info"),
@@ -55,69 +55,73 @@ const FAILURES: [(Option<&str>, &str); 6] = [
 ];
 
 #[test]
-fn every_client_hands_on_what_it_hears_and_says_what_it_does_not_know() {
+fn starter_clients_forward_values_and_classify_errors() {
     for (language, build, start) in CLIENTS {
-        let folder = TempDir::with_prefix("ordeal-test-").unwrap();
-        let made = ordeal(&["target", "new", "--client", language])
-            .arg(folder.path())
+        let directory = TempDir::with_prefix("ordeal-test-").unwrap();
+        let created = ordeal(&["target", "new", "--client", language])
+            .arg(directory.path())
             .output()
             .unwrap();
-        assert!(made.status.success(), "{}", stderr(&made));
+        assert!(created.status.success(), "{}", stderr(&created));
         if let Some((program, args)) = build.split_first() {
             let mut compiler = Command::new(program);
-            compiler.args(args).current_dir(folder.path());
-            compiler.env("GOCACHE", folder.path().join("cache"));
+            compiler.args(args).current_dir(directory.path());
+            compiler.env("GOCACHE", directory.path().join("cache"));
             let Ok(built) = compiler.output() else {
-                lacks(language, "its compiler is not on this machine");
+                lacks(language, "the compiler is not installed");
                 continue;
             };
             assert!(built.status.success(), "{}", stderr(&built));
         } else if Command::new(start[0]).arg("--version").output().is_err() {
-            lacks(language, &format!("{} is not on this machine", start[0]));
+            lacks(language, &format!("{} is not installed", start[0]));
             continue;
         }
-        for (value, wanted) in VALUES {
+        for (value, expected) in VALUES {
             let length = value.len();
-            let said = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{value}");
-            let answer = answer(folder.path(), start, "read", Some(&said));
-            let answer = answer.to_string().replace("\\u0000", "?");
-            let wanted = format!("{{\"id\":1,\"ok\":{wanted}}}");
-            assert_eq!(answer, wanted, "{language}, {value:?}");
+            let http_response =
+                format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{value}");
+            let response = call_client(directory.path(), start, "read", Some(&http_response));
+            let response = response.to_string().replace("\\u0000", "?");
+            let expected = format!("{{\"id\":1,\"ok\":{expected}}}");
+            assert_eq!(response, expected, "{language}, {value:?}");
         }
-        for (said, wanted) in FAILURES {
-            let answer = answer(folder.path(), start, "write", said);
-            let why = answer[wanted].as_str().unwrap_or_default();
-            let is_whole = answer == json!({"id": 1, wanted: why}) && !why.is_empty();
-            assert!(is_whole, "{language}, {said:?}: {answer}");
+        for (http_response, expected) in FAILURES {
+            let response = call_client(directory.path(), start, "write", http_response);
+            let reason = response[expected].as_str().unwrap_or_default();
+            let is_well_formed =
+                response == json!({"id": 1, expected: reason}) && !reason.is_empty();
+            assert!(is_well_formed, "{language}, {http_response:?}: {response}");
         }
     }
 }
 
-/// What a client answers to a request when the node says this, and closes the connection.
-fn answer(folder: &Path, start: &[&str], f: &str, said: Option<&str>) -> Value {
+/// Sends the request `f` to a client and returns its response. The stub node sends `http_response`
+/// and closes the connection.
+fn call_client(directory: &Path, start: &[&str], f: &str, http_response: Option<&str>) -> Value {
     let node = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut address = node.local_addr().unwrap();
-    if said.is_none() {
-        // The port is taken here, so that nobody has it on all addresses.
+    if http_response.is_none() {
+        // The listener holds this port on 127.0.0.1, so no other process can have it on all
+        // addresses.
         address.set_ip([127, 0, 0, 2].into());
     }
     let mut client = Command::new(start[0])
         .args(&start[1..])
         .arg(address.to_string())
-        .current_dir(folder)
+        .current_dir(directory)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let request = json!({"id": 1, "f": f, "key": 3, "value": 17, "within_ms": 5000});
+    let request = json!({"id": 1, "f": f, "key": 3, "value": 17, "timeout_ms": 5000});
     writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
-    if let Some(said) = said.map(str::to_owned) {
+    if let Some(http_response) = http_response.map(str::to_owned) {
         std::thread::spawn(move || {
             let (mut connection, _) = node.accept().unwrap();
             let lines = BufReader::new(connection.try_clone().unwrap()).lines();
             let head = lines.map_while(|line| line.ok().filter(|line| !line.is_empty()));
             assert!(head.count() > 1);
-            connection.write_all(said.as_bytes()).unwrap();
+            connection.write_all(http_response.as_bytes()).unwrap();
         });
     }
     let output = client.wait_with_output().unwrap();

@@ -1,7 +1,7 @@
-//! Systems of others on trial, where they are installed: all that each serves, without a fault; and
-//! the plans of `results/plans`, each with the outcome that is known of it.
+//! The built-in systems, if they are installed: each system's workloads without faults, and the
+//! plans in `results/plans` with their known outcomes.
 
-use crate::{Results, lacks, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::{Results, is_overloaded, lacks, ordeal, room_for_a_cluster, stderr, stdout};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
 use serde_json::Value;
@@ -10,53 +10,57 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-/// Why a run with that output never began, if its system is not here.
-fn not_here(output: &Output) -> Option<String> {
-    let said = stderr(output);
-    let mut lines = said.lines();
-    let line = lines.find(|line| line.contains("is not on this machine"));
-    line.map(str::to_owned)
+/// Returns true if `output` is the usage error for a built-in system that is not installed. Only
+/// that error quotes the `install` key of the system's description.
+pub(crate) fn is_not_installed(system: &str, output: &Output) -> bool {
+    let path = format!(
+        "{}/systems/{system}/target.toml",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let description: toml::Table = fs::read_to_string(path).unwrap().parse().unwrap();
+    let install = description["install"].as_str().unwrap();
+    output.status.code() == Some(64) && stderr(output).contains(install)
 }
 
-/// How many requests of each workload of a mix succeeded.
+/// Counts the successful operations of each workload in `mix`.
 fn successes(mix: &Mix, history: &Path) -> BTreeMap<String, usize> {
-    let (load, mut asked) = (mix.build(1), BTreeMap::new());
+    let (load, mut pending) = (mix.build(1), BTreeMap::new());
     let names = mix.parts().into_iter().map(|part| (part.to_string(), 0));
     let mut successes: BTreeMap<String, usize> = names.collect();
     for line in fs::read_to_string(history).unwrap().lines() {
         let event: Event = serde_json::from_str(line).unwrap();
         if event.kind == EventKind::Invoke {
-            asked.insert(event.process, load.part_of(&event).unwrap());
+            pending.insert(event.process, load.part_of(&event).unwrap());
         } else if event.kind == EventKind::Ok {
-            *successes.get_mut(asked[&event.process]).unwrap() += 1;
+            *successes.get_mut(pending[&event.process]).unwrap() += 1;
         }
     }
     successes
 }
 
-/// The workloads of a mix in which something was wrong.
+/// Returns the workloads that have a consistency or durability violation.
 fn violated(verdict: &Path) -> BTreeSet<String> {
     let verdict: Value = serde_json::from_str(&fs::read_to_string(verdict).unwrap()).unwrap();
-    let axes = ["consistency", "durability"].map(|axis| verdict[axis]["findings"].as_array());
-    let findings = axes.into_iter().flatten().flatten();
-    let wrong = findings.filter(|finding| finding["validity"] == "invalid");
-    let summaries = wrong.map(|finding| finding["summary"].as_str().unwrap());
-    let names = summaries.map(|summary| summary.split(": ").next().unwrap().to_owned());
+    let categories =
+        ["consistency", "durability"].map(|category| verdict[category]["findings"].as_array());
+    let findings = categories.into_iter().flatten().flatten();
+    let invalid = findings.filter(|finding| finding["validity"] == "invalid");
+    let names = invalid.map(|finding| finding["workload"].as_str().unwrap().to_owned());
     names.collect()
 }
 
-/// Two workers a node ask for all that the system serves, at once: nothing may be wrong with that,
-/// but in workloads of which that is `known`, and nothing may be left out. `word` is what
-/// `ORDEAL_REQUIRE` calls the system.
-fn assert_served(word: &str, known: &[&str]) {
+/// Runs all workloads of `system` together, with two workers per node and no faults. Asserts that
+/// each workload has a successful operation, and that only the `known` ones have violations.
+/// `system` is also the name for `ORDEAL_REQUIRE`.
+fn assert_served(system: &str, known: &[&str]) {
     let results = Results::new();
-    let place = results.path().join(word);
-    let mut new = ordeal(&["target", "new", "--like", word]);
-    assert!(new.arg(&place).output().unwrap().status.success());
-    // Replicas need that long after a fault, and there is none.
-    let description = fs::read_to_string(place.join("target.toml")).unwrap();
-    let description = description.replace("settle = \"15s\"", "settle = \"1s\"");
-    fs::write(place.join("target.toml"), &description).unwrap();
+    let directory = results.path().join(system);
+    let mut new = ordeal(&["target", "new", "--like", system]);
+    assert!(new.arg(&directory).output().unwrap().status.success());
+    // Without faults, replicas need little time to converge.
+    let description = fs::read_to_string(directory.join("target.toml")).unwrap();
+    let description = description.replace("settle_time = \"15s\"", "settle_time = \"1s\"");
+    fs::write(directory.join("target.toml"), &description).unwrap();
     let description: toml::Table = description.parse().unwrap();
     let served = description["workloads"].as_array().unwrap().iter();
     let shares = served.map(|name| format!("{} = 1", name.as_str().unwrap()));
@@ -64,70 +68,70 @@ fn assert_served(word: &str, known: &[&str]) {
     let mix = format!("shares = {{ {shares} }}\n");
     let path = results.path().join("mix.toml");
     fs::write(&path, &mix).unwrap();
-    let target = place.to_str().unwrap();
+    let target = directory.to_str().unwrap();
     let plan = ["--target", target, "--nodes", "3", "--nemesis", "none"];
     let work = ["--time", "4s", "--concurrency", "6", "--rate", "60"];
     let mixed = ["--workload", path.to_str().unwrap()];
     let room = room_for_a_cluster();
     let output = results.run(&[&plan[..], &work, &mixed, &["--seed", "1"]].concat());
     drop(room);
-    if let Some(line) = not_here(&output) {
-        return lacks(word, &line);
+    if is_not_installed(system, &output) {
+        return lacks(system, &stderr(&output));
     }
-    let said = stderr(&output) + &stdout(&output);
-    let is_right = match output.status.code() {
+    let printed = stderr(&output) + &stdout(&output);
+    let is_expected = match output.status.code() {
         Some(1) => {
             let violated = violated(&results.latest("verdict.json"));
             let is_known = |name: &String| known.contains(&name.as_str());
             !violated.is_empty() && violated.iter().all(is_known)
         }
-        // All is right, and less was asked for than planned.
-        Some(2) => said.contains("this machine was too busy"),
+        // No violation was found, but the machine was too busy to reach the planned rate.
+        Some(2) => is_overloaded(&results),
         code => code == Some(0),
     };
-    assert!(is_right, "{said}");
+    assert!(is_expected, "{printed}");
     let successes = successes(
         &toml::from_str(&mix).unwrap(),
         &results.latest("history.jsonl"),
     );
     let is_served = successes.values().all(|count| *count > 0);
-    assert!(is_served, "{successes:?}: {said}");
+    assert!(is_served, "{successes:?}: {printed}");
 }
 
 #[test]
-fn etcd_serves_all_its_workloads_at_once() {
+fn etcd_serves_all_its_workloads_together() {
     assert_served("etcd", &[]);
 }
 
 #[test]
-fn redis_serves_all_its_workloads_at_once() {
+fn redis_serves_all_its_workloads_together() {
     assert_served("redis", &[]);
 }
 
 #[test]
-fn nats_serves_all_its_workloads_at_once() {
-    // It takes two messages that name the same last message, which only one of them can follow:
-    // results/findings/2026-12-24-nats-lock-held-twice.
+fn nats_serves_all_its_workloads_together() {
+    // NATS accepts two messages that expect the same last sequence number, although only one can
+    // follow it. See results/findings/2026-12-24-nats-lock-held-twice.
     assert_served("nats", &["lock", "register"]);
 }
 
 #[test]
-fn postgres_serves_all_its_workloads_at_once() {
+fn postgres_serves_all_its_workloads_together() {
     assert_served("postgres", &[]);
 }
 
 #[test]
-fn zookeeper_serves_all_its_workloads_at_once() {
+fn zookeeper_serves_all_its_workloads_together() {
     assert_served("zookeeper", &[]);
 }
 
-/// What is to be seen on the four axes: consistency, durability, progress and coverage. A busy
-/// machine leaves some of them undecided, which `_` stands for.
+/// The expected validity of consistency, durability, progress and coverage. `_` matches any value,
+/// because a busy machine leaves some of them undecided.
 type ExpectedValidities = [&'static str; 4];
 
-/// Runs the plan; `word` is what `ORDEAL_REQUIRE` calls the system.
+/// Runs `plan` with `option` and checks the verdict. `system` is the name for `ORDEAL_REQUIRE`.
 fn assert_validities(
-    word: &str,
+    system: &str,
     plan: &str,
     option: &str,
     code: Option<i32>,
@@ -135,30 +139,30 @@ fn assert_validities(
 ) {
     let _room = room_for_a_cluster();
     let results = Results::new();
-    let place = env!("CARGO_MANIFEST_DIR");
-    let plan = format!("{place}/../results/plans/{plan}.toml");
+    let directory = env!("CARGO_MANIFEST_DIR");
+    let plan = format!("{directory}/../results/plans/{plan}.toml");
     let output = results.run(&[&plan, "--option", option, "--seed", "1"]);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    if let Some(line) = not_here(&output) {
-        return lacks(word, &line);
+    let printed = format!("{}\n{}", stderr(&output), stdout(&output));
+    if is_not_installed(system, &output) {
+        return lacks(system, &stderr(&output));
     }
     let verdict = fs::read_to_string(results.latest("verdict.json"));
-    let verdict: Value = serde_json::from_str(&verdict.expect(&said)).unwrap();
-    for (axis, wanted) in ["consistency", "durability", "progress", "coverage"]
+    let verdict: Value = serde_json::from_str(&verdict.expect(&printed)).unwrap();
+    for (category, wanted) in ["consistency", "durability", "progress", "coverage"]
         .iter()
         .zip(expected)
     {
-        let validity = &verdict[axis]["validity"];
+        let validity = &verdict[category]["validity"];
         assert!(
             wanted == "_" || validity == wanted,
-            "{axis} is {validity}: {said}"
+            "{category} is {validity}: {printed}"
         );
     }
-    assert!(code.is_none() || output.status.code() == code, "{said}");
+    assert!(code.is_none() || output.status.code() == code, "{printed}");
 }
 
 #[test]
-fn etcd_is_convicted_of_stale_reads_where_they_are_asked_for() {
+fn etcd_reads_are_stale_only_if_serializable() {
     let plan = "etcd-serializable-reads";
     let expected = ["invalid", "_", "_", "_"];
     assert_validities("etcd", plan, "reads=serializable", Some(1), expected);
@@ -167,19 +171,19 @@ fn etcd_is_convicted_of_stale_reads_where_they_are_asked_for() {
 }
 
 #[test]
-fn redis_loses_acknowledged_writes_with_a_fail_over() {
+fn redis_loses_acknowledged_writes_on_failover() {
     let expected = ["_", "invalid", "_", "_"];
     assert_validities("redis", "redis-fail-over", "wait=0", Some(1), expected);
 }
 
 #[test]
-fn nats_loses_what_it_did_not_sync_when_all_nodes_lose_power() {
+fn nats_loses_unsynced_writes_on_power_loss() {
     let expected = ["_", "invalid", "_", "_"];
     assert_validities("nats", "nats-power-loss", "sync=default", Some(1), expected);
 }
 
 #[test]
-fn postgres_keeps_what_a_majority_has_on_disk_when_all_nodes_lose_power() {
+fn postgres_keeps_flushed_writes_on_power_loss() {
     let expected = ["valid", "valid", "_", "_"];
     assert_validities(
         "postgres",
@@ -191,7 +195,7 @@ fn postgres_keeps_what_a_majority_has_on_disk_when_all_nodes_lose_power() {
 }
 
 #[test]
-fn zookeeper_does_not_start_without_its_first_snapshot() {
+fn zookeeper_cannot_restart_without_its_first_snapshot() {
     let expected = ["valid", "valid", "invalid", "_"];
     let plan = "zookeeper-power-loss";
     assert_validities("zookeeper", plan, "snapshots=unsynced", Some(3), expected);

@@ -1,90 +1,101 @@
-//! What is accepted, what is refused, and with which words.
+//! Tests of plan validation and of renamed keys.
 
 use super::*;
 use crate::fuzz::{fuzz, kept};
 use crate::plan::{SCENARIOS, layer};
 use crate::target::NodeSpec;
+use crate::target::system::Protocol;
 use ordeal_workloads::WorkloadName;
 use std::net::Ipv4Addr;
 
-fn plan(toml: &str) -> Result<Plan, PlanError> {
-    let draft: Draft = toml::from_str(toml).unwrap();
-    draft.validate(&Targets::default(), || 7)
+fn draft(toml: &str) -> Draft {
+    toml::from_str(toml).unwrap()
 }
 
-fn refused(toml: &str) -> String {
-    plan(toml).unwrap_err().to_string()
+fn plan(toml: &str) -> Result<Plan, PlanError> {
+    draft(toml).validate(&Targets::default(), || 7)
+}
+
+/// Validates the plan `file` under `flags`, which are given as TOML.
+fn over(flags: &str, file: &str) -> Result<Plan, PlanError> {
+    let result = layer::over(draft(flags), draft(file), &Targets::default(), || 7);
+    result.map(|(plan, _)| plan)
+}
+
+/// Returns the key and the minimum of an out-of-range error.
+fn out_of_range(result: Result<Plan, PlanError>) -> (&'static str, String) {
+    match result {
+        Err(PlanError::OutOfRange { key, min, .. }) => (key, min),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[test]
-fn a_stored_plan_reads_back_as_itself() {
+fn stored_plan_validates_to_itself() {
     let stored = plan("seed = 42").unwrap();
     assert!(!stored.schedule.faults.is_empty());
     assert_eq!(plan(&stored.to_toml()).unwrap(), stored);
 }
 
 #[test]
-fn the_same_seed_gives_the_same_plan_byte_for_byte() {
-    let bytes = |seed: u64| plan(&format!("seed = {seed}")).unwrap().to_toml();
-    assert_eq!(bytes(42), bytes(42));
-    assert_ne!(bytes(42), bytes(43));
+fn same_seed_gives_identical_plan_text() {
+    let text = |seed: u64| plan(&format!("seed = {seed}")).unwrap().to_toml();
+    assert_eq!(text(42), text(42));
+    assert_ne!(text(42), text(43));
 }
 
 #[test]
-fn what_cannot_be_is_refused_in_words() {
-    for (toml, says) in [
-        (
-            "nodes = 0",
-            "nodes = 0 is out of bounds: it must be from 1 to 50",
-        ),
-        ("nodes = 2000", "nodes = 2000 is out of bounds"),
-        (
-            "time = '500ms'",
-            "time = 500ms is out of bounds: it must be from 1s to 1day",
-        ),
-        ("time = '9000h'", "is out of bounds"),
-        ("rate = 0", "rate = 0 is out of bounds"),
-        (
-            "concurrency = 1000",
-            "concurrency = 1000 is out of bounds: it must be from 1 to 999",
-        ),
-        (
-            "workload = 'casino'",
-            "there is no workload \"casino\"; there are: register, set, append, ",
-        ),
-        (
-            "target = 'paxos'",
-            "there is no target \"paxos\"; there are: raft",
-        ),
-        ("nemesis = 'storm'", "there is no nemesis \"storm\""),
-        (
-            "nemesis = 'lying-fsync'",
-            "the faults may destroy 5 of 5 disks, and a cluster of this size can be expected \
-             to survive the loss of 2; add --unsurvivable",
-        ),
-        (
-            "network = 'token-ring'",
-            "`token-ring` is no network: use auto, iptables or switch",
-        ),
-        (
-            "disk = 'floppy'",
-            "`floppy` makes no disks ill: use auto, fuse or seccomp",
-        ),
-        (
-            "defects = ['fast']",
-            "there is no defect \"fast\"; there are: ",
-        ),
-        ("format = 9", "the plan has format 9"),
-        ("node_binary = '/nowhere'", "cannot run /nowhere as a node"),
-        ("node_binary = '/etc/passwd'", "it is not executable"),
+fn invalid_settings_are_rejected() {
+    let plans = [
+        "nodes = 0",
+        "nodes = 2000",
+        "time = '500ms'",
+        "time = '9000h'",
+        "rate = 0",
+        "concurrency = 1000",
+        "op_timeout = '0s'",
+        "nemesis = 'lying-fsync'",
+        "format = 9",
+        "node_binary = '/nowhere'",
+        "node_binary = '/etc/passwd'",
+        "node_binary = '/etc'",
+        "target = 'etcd'; node_binary = '/bin/sh'",
+        "target = 'postgres'; nemesis = 'bit-flip'",
+        "target = 'nats'; workload = 'bank'",
+        "options.reads = 'local'",
+        "workload = 'queue'; readers = 2",
+        "workload = 'queue'; stop_on_violation = true",
+        "workload = 'set'; mix.shares.queue = 1",
+        "target = 'etcd'; fault = [{ id = 1, at_ms = 1, for_ms = 1, fault = 'step-down' }]",
+        "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'kill n2' }, \
+         { id = 2, at_ms = 20, for_ms = 9, fault = 'damage n1: wipe' }]",
+    ];
+    let errors = plans.map(|toml| {
+        let error = plan(&toml.replace("; ", "\n")).expect_err(toml);
+        format!("{toml} => {error}")
+    });
+    insta::assert_snapshot!(errors.join("\n"));
+}
+
+#[test]
+fn unknown_names_are_rejected() {
+    for (toml, name) in [
+        ("workload = 'casino'", "casino"),
+        ("target = 'paxos'", "paxos"),
+        ("nemesis = 'storm'", "storm"),
+        ("defects = ['fast']", "fast"),
     ] {
-        let error = refused(toml);
-        assert!(error.contains(says), "{toml}: {error}");
+        let error = plan(toml).unwrap_err();
+        assert!(matches!(error, PlanError::Name(_)), "{error}");
+        assert!(error.to_string().contains(name), "{error}");
     }
+    let network = plan("network = 'token-ring'");
+    assert!(matches!(network, Err(PlanError::Network(_))));
+    assert!(matches!(plan("disk = 'floppy'"), Err(PlanError::Disk(_))));
 }
 
 #[test]
-fn a_script_that_makes_nodes_forget_too_close_to_another_fault_is_refused() {
+fn scenario_rejects_data_loss_near_another_fault() {
     let steps = |between: &str| {
         format!(
             "nodes = 3\n[scenario]\nname = 'close'\nsummary = 'close'\n\
@@ -93,31 +104,23 @@ fn a_script_that_makes_nodes_forget_too_close_to_another_fault_is_refused() {
              [[scenario.step]]\ninject = 'damage n1: wipe'\n"
         )
     };
-    let error = refused(&steps(""));
-    let says = "step 3, `damage n1: wipe`, makes a node forget what it acknowledged, and step 1, \
-                `kill n2`, may keep others from having it";
-    assert!(
-        error.contains(says) && error.contains("`wait = \"4s\"`"),
-        "{error}"
-    );
+    let close = parse(&steps(""), Path::new("close.toml")).unwrap();
+    insta::assert_snapshot!(close.validate(&Targets::default(), || 7).unwrap_err());
     plan(&steps("[[scenario.step]]\nwait = '4s'\n")).unwrap();
     plan(&format!("unsurvivable = true\n{}", steps(""))).unwrap();
 }
 
 #[test]
-fn an_unknown_key_in_a_file_is_named_with_its_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("plan.toml");
-    std::fs::write(&path, "seed = 1\nnodez = 5\n").unwrap();
-    let error = read(&path).unwrap_err().to_string();
-    assert!(
-        error.contains("nodez") && error.contains("line 2"),
-        "{error}"
-    );
+fn unknown_key_is_reported_without_old_names() {
+    let error = parse("seed = 1\nnodez = 5\n", Path::new("plan.toml")).unwrap_err();
+    let message = error.to_string();
+    let mut aliases = HIDDEN_KEYS.aliases.iter();
+    assert!(aliases.all(|alias| message.contains(alias.new) && !message.contains(alias.old)));
+    insta::assert_snapshot!(message);
 }
 
 #[test]
-fn a_defect_chooses_the_attack_that_finds_it_unless_told_otherwise() {
+fn defect_recipe_fills_only_unset_settings() {
     let plan_of = |more: &str| plan(&format!("defects = ['ack_on_append']\n{more}")).unwrap();
     assert_eq!(plan_of("").workload, WorkloadName::SET);
     assert_eq!(plan_of("").nemesis, Nemesis::IsolateLeader);
@@ -125,127 +128,148 @@ fn a_defect_chooses_the_attack_that_finds_it_unless_told_otherwise() {
         plan_of("workload = 'register'").workload,
         WorkloadName::REGISTER
     );
-    let hidden = plan("defects = ['no_log_check_in_vote']").unwrap();
-    assert_eq!(hidden.node_flags, ["--pre-vote=off", "--check-quorum=off"]);
-    assert_eq!(plan(&hidden.to_toml()).unwrap(), hidden);
-    let told = plan("defects = ['no_log_check_in_vote']\nnode_flags = []").unwrap();
-    assert!(told.node_flags.is_empty());
-}
-
-/// What flags make of a file: its faults, or the refusal.
-fn over(flags: Draft, file: &str) -> Result<Plan, String> {
-    let file = toml::from_str(file).unwrap();
-    let made = layer::over(flags, file, &Targets::default(), || 7);
-    made.map(|(plan, _)| plan)
-        .map_err(|error| error.to_string())
-}
-
-const OWN: &str = "nodes = 5\ntime = '12s'\nnemesis = 'mixed'\nseed = 1\n\
-                   [[fault]]\nid = 1\nat_ms = 7000\nfor_ms = 2000\nfault = 'kill n4'\n";
-
-#[test]
-fn the_faults_of_a_file_stay_whatever_flags_say() {
-    let flags = |text: &str| toml::from_str::<Draft>(text).unwrap();
-    let own = over(Draft::default(), OWN).unwrap().schedule;
-    assert_eq!(own.faults.len(), 1);
-    for text in [
-        "time = '20s'",
-        "seed = 2",
-        "nodes = 7",
-        "nemesis = 'mixed'",
-        "rate = 50",
-    ] {
-        let plan = over(flags(text), OWN).unwrap();
-        assert_eq!(plan.schedule, own, "{text}");
-    }
-    assert_eq!(over(flags("seed = 2"), OWN).unwrap().seed, 2);
-    for (text, words) in [
-        (
-            "nemesis = 'kill'",
-            ["--nemesis kill contradicts", "has a fault of its own"],
-        ),
-        ("nodes = 3", ["--nodes 3 contradicts", "n4"]),
-        (
-            "time = '8s'\nseed = 3",
-            ["--time 8s contradicts", "heals at 9000 ms"],
-        ),
-    ] {
-        let error = over(flags(text), OWN).unwrap_err();
-        for word in words.iter().chain(&["remove the plan's [[fault]] tables"]) {
-            assert!(error.contains(word), "{text}: {error}");
-        }
-    }
-    // What is wrong without flags is no flag's fault.
-    let wrong = OWN.replace("n4", "n9");
-    let error = over(flags("time = '20s'"), &wrong).unwrap_err();
-    assert!(!error.contains("--time") && error.contains("n9"), "{error}");
+    let masked = plan("defects = ['no_log_check_in_vote']").unwrap();
+    assert_eq!(masked.node_flags, ["--pre-vote=off", "--check-quorum=off"]);
+    assert_eq!(plan(&masked.to_toml()).unwrap(), masked);
+    let explicit = plan("defects = ['no_log_check_in_vote']\nnode_flags = []").unwrap();
+    assert!(explicit.node_flags.is_empty());
 }
 
 #[test]
-fn a_file_without_faults_has_them_drawn_for_the_flags() {
-    let flags = |text: &str| toml::from_str::<Draft>(text).unwrap();
-    for file in ["seed = 1", "seed = 1\nfault = []"] {
-        let drawn = over(flags("nemesis = 'kill'"), file).unwrap();
-        assert!(!drawn.schedule.faults.is_empty(), "{file}");
-    }
-    assert!(
-        !over(flags("time = '20s'"), "seed = 1")
-            .unwrap()
-            .schedule
-            .faults
-            .is_empty()
-    );
-    let none = over(flags("time = '20s'"), "seed = 1\nfault = []").unwrap();
-    assert!(none.schedule.faults.is_empty(), "an empty schedule is one");
-}
-
-#[test]
-fn the_steps_of_a_scenario_stay_whatever_flags_say() {
-    let file = "nodes = 3\n[scenario]\nname = 'x'\nsummary = 'x'\n\
-                [[scenario.step]]\ninject = 'kill n3'\n[[scenario.step]]\nwait = '5s'\n";
-    let flags = |text: &str| toml::from_str::<Draft>(text).unwrap();
-    assert!(over(flags("time = '20s'\nnemesis = 'none'"), file).is_ok());
-    for (text, words) in [
-        (
-            "nemesis = 'kill'",
-            "--nemesis kill contradicts the plan: it has steps of its own",
-        ),
-        ("nodes = 2", "--nodes 2 contradicts the plan"),
-        ("time = '2s'", "--time 2s contradicts the plan"),
-    ] {
-        let error = over(flags(text), file).unwrap_err();
-        assert!(error.contains(words), "{text}: {error}");
-        assert!(error.contains("or change the plan's steps"), "{error}");
-    }
-}
-
-#[test]
-fn nodes_have_all_the_time_to_come_back_that_their_target_grants_them() {
+fn recovery_bound_covers_the_restart_timeout() {
     let bound = |toml: &str| plan(toml).unwrap().recovery_bound;
     assert_eq!(bound(""), Span::from_secs(15));
-    // A JVM on a busy machine.
+    // ZooKeeper has a restart timeout of 30 s.
     assert_eq!(bound("target = 'zookeeper'"), Span::from_secs(35));
-    let own = "target = 'zookeeper'\nrecovery_bound = '9s'";
-    assert_eq!(bound(own), Span::from_secs(9));
+    let explicit = "target = 'zookeeper'\nrecovery_bound = '9s'";
+    assert_eq!(bound(explicit), Span::from_secs(9));
 }
 
 #[test]
-fn a_system_has_as_many_nodes_as_it_needs() {
-    let error = refused("target = 'nats'\nworkload = 'set'\nnodes = 1");
-    let says = "nodes = 1 is out of bounds: it must be from 2 to 50";
-    assert_eq!(error, says);
+fn target_sets_the_minimum_cluster_size() {
+    let result = plan("target = 'nats'\nworkload = 'set'\nnodes = 1");
+    assert_eq!(out_of_range(result), ("nodes", "2".to_owned()));
 }
 
 #[test]
-fn a_plan_tells_what_is_asked_of_registers_that_have_no_compare_and_set() {
-    let plain = plan("target = 'etcd'\nworkload = 'register'\nseed = 1").unwrap();
-    let without = "tells_leader = true\nwithout = [\"cas\"]";
-    let stored = plain.to_toml().replace("tells_leader = true", without);
-    let told = |plan: &Plan| plan.to_string().contains("compare-and-set");
-    assert!(told(&plain) && !told(&plan(&stored).unwrap()), "{stored}");
+fn replica_option_raises_the_cluster_size() {
+    let redis = |wait: u32, nodes: &str| {
+        plan(&format!(
+            "target = 'redis'\noptions.wait = '{wait}'\n{nodes}"
+        ))
+    };
+    for (wait, nodes, expected) in [
+        (0, "nodes = 1", 1),
+        (2, "nodes = 3", 3),
+        (1, "", 5),
+        (6, "", 7),
+    ] {
+        assert_eq!(redis(wait, nodes).unwrap().nodes, expected);
+    }
+    assert_eq!(
+        out_of_range(redis(2, "nodes = 2")),
+        ("nodes", "3".to_owned())
+    );
 }
 
-/// Plans as people write them, and as they are stored.
+/// Returns a plan with an embedded description that has the extra `keys`.
+fn with_system(keys: &str) -> String {
+    format!(
+        "[system]\nname = 'kv'\nworkloads = ['register']\nport = 80\ncommand = ['kv', '{{id}}']\n\
+         client.command = ['client']\n{keys}\n"
+    )
+}
+
+#[test]
+fn description_can_disable_compare_and_set() {
+    assert!(plan(&with_system("")).unwrap().has_cas());
+    let unsupported = with_system("client.unsupported = ['cas']");
+    assert!(!plan(&unsupported).unwrap().has_cas());
+}
+
+/// The description in a plan may have been edited by hand.
+#[test]
+fn embedded_description_is_validated() {
+    let edited = with_system("").replace("{id}", "{idd}");
+    let errors = [edited, with_system("client.at_once = 0")]
+        .map(|file| over("seed = 1", &file).unwrap_err().to_string());
+    assert!(errors[0].contains("{idd}") && errors[1].contains("at_once"));
+    insta::assert_snapshot!(errors.join("\n"));
+}
+
+#[test]
+fn protocol_survives_flags_and_storage() {
+    for (keys, protocol) in [
+        ("", Protocol::V1),
+        ("client.tells_leader = true", Protocol::V1),
+        ("client.reports_leader = true", Protocol::V2),
+        ("settle_time = '1s'", Protocol::V2),
+        ("settle_time = '1s'\nclient.protocol = 1", Protocol::V1),
+        ("client.protocol = 2", Protocol::V2),
+    ] {
+        let first = over("nodes = 3", &with_system(keys)).unwrap();
+        let second = over("rate = 9", &first.to_toml()).unwrap();
+        let stored: Plan = toml::from_str(&second.to_toml()).unwrap();
+        assert_eq!(stored.system.unwrap().client.protocol(), protocol, "{keys}");
+    }
+}
+
+/// `released.toml` is the output of `ordeal run --dry-run` in a released version.
+#[test]
+fn old_style_target_is_stored_as_released() {
+    let released = include_str!("released.toml");
+    let mut draft = draft(released);
+    // Generate the exclusions again, but keep the faults, which a later planner may change.
+    let faults = draft.fault.take().unwrap();
+    let mut plan = draft.validate(&Targets::default(), || 7).unwrap();
+    plan.schedule = Schedule { faults };
+    assert_eq!(plan.to_toml(), released);
+}
+
+#[test]
+fn renamed_keys_accept_either_spelling_but_not_both() {
+    let values = ["3", "'20s'", "{ clock = 'unavailable' }", "true"];
+    let base = "fault = []\nconcurrency = 1\n";
+    let stored = |line: &str| plan(&format!("{base}{line}")).unwrap().to_toml();
+    let mut errors = Vec::new();
+    for (alias, value) in HIDDEN_KEYS.aliases.iter().zip(values) {
+        let [old, new] = [alias.old, alias.new].map(|key| format!("{key} = {value}\n"));
+        assert_ne!(stored(&old), stored(""), "{old}");
+        assert_eq!(stored(&new), stored(&old), "{new}");
+        assert!(stored(&new).contains(alias.old) && !stored(&new).contains(alias.new));
+        let edited = stored(&new).replace(alias.old, alias.new);
+        assert_eq!(
+            toml::from_str::<Plan>(&edited).unwrap().to_toml(),
+            stored(&old)
+        );
+        assert!(toml::to_string(&draft(&new)).unwrap().contains(alias.old));
+        let error = toml::from_str::<Draft>(&format!("{old}{new}")).unwrap_err();
+        assert!(error.message().contains(alias.old) && error.message().contains(alias.new));
+        errors.push(error.message().to_owned());
+    }
+    assert_eq!(errors.len(), HIDDEN_KEYS.aliases.len());
+    insta::assert_snapshot!(errors.join("\n"));
+}
+
+#[test]
+fn range_errors_name_the_key_as_spelled() {
+    for (flags, file, key) in [
+        ("", "patient = 5000", "patient"),
+        ("", "long_timeout_clients = 5000", "long_timeout_clients"),
+        (
+            "long_timeout_clients = 5000",
+            "patient = 1",
+            "long_timeout_clients",
+        ),
+        ("patient = 5000", "long_timeout_clients = 1", "patient"),
+        ("", "whole_read_timeout = '0s'", "whole_read_timeout"),
+        ("", "full_read_timeout = '0s'", "full_read_timeout"),
+    ] {
+        assert_eq!(out_of_range(over(flags, file)).0, key);
+    }
+}
+
+/// Returns sample plans, both hand-written and stored.
 fn samples() -> Vec<String> {
     let scenarios = SCENARIOS.iter().map(|(_, text)| (*text).to_owned());
     let written = [
@@ -253,7 +277,9 @@ fn samples() -> Vec<String> {
         "target = 'etcd'\nseed = 3\nnemesis = 'kill'\n[options]\nreads = 'serializable'\n",
         "node_flags = ['--pre-vote=off']\ndefects = ['vote_for_everybody']\nop_timeout = '500ms'\n",
         "directories = 'strict'\ntcp_backoff = 'kernel'\nunsurvivable = true\nreaders = 2\n",
-        OWN,
+        "long_timeout_clients = 2\nfull_read_timeout = '20s'\nadmin_commands = false\n",
+        "nodes = 5\ntime = '12s'\n[[fault]]\nid = 1\nat_ms = 7000\nfor_ms = 2000\n\
+         fault = 'kill n4'\n",
     ];
     let written = written.map(str::to_owned);
     let stored = ["seed = 42", written[0].as_str(), written[1].as_str()];
@@ -296,11 +322,8 @@ fn plans_fuzzed() {
 }
 
 #[test]
-fn a_draft_over_another_keeps_all_that_it_says() {
-    let mut drafts: Vec<Draft> = samples()
-        .iter()
-        .map(|text| toml::from_str(text).unwrap())
-        .collect();
+fn merging_drafts_keeps_every_setting() {
+    let mut drafts: Vec<Draft> = samples().iter().map(|text| draft(text)).collect();
     drafts.push(Draft {
         seed: Some(u64::MAX),
         ..Draft::default()
@@ -309,40 +332,11 @@ fn a_draft_over_another_keeps_all_that_it_says() {
         assert_eq!(draft.clone().or(Draft::default()), draft);
         assert_eq!(Draft::default().or(draft.clone()), draft);
     }
-    let file: Draft = toml::from_str("seed = 1\nreaders = 2\nnode_flags = ['--a']").unwrap();
-    let flags: Draft = toml::from_str("concurrency = 3\nnode_flags = []").unwrap();
-    let both = flags.or(file);
+    let file = draft("seed = 1\nreaders = 2\nnode_flags = ['--a']");
+    let merged = draft("concurrency = 3\nnode_flags = []").or(file);
     assert_eq!(
-        (both.seed, both.concurrency, both.readers),
+        (merged.seed, merged.concurrency, merged.readers),
         (Some(1), Some(3), None)
     );
-    assert_eq!(both.node_flags, Some(Vec::new()));
-}
-
-/// A plan takes a description along, and may be changed by hand.
-#[test]
-fn a_description_in_a_plan_is_checked_as_one_in_a_file() {
-    let stored = plan("target = 'etcd'\nseed = 1\nnemesis = 'none'")
-        .unwrap()
-        .to_toml();
-    let told = refused(&stored.replace("--name=n{id}", "--name=n{idd}"));
-    assert!(told.contains("there is nothing called {idd}"), "{told}");
-}
-
-#[test]
-fn a_run_has_a_node_more_than_an_option_wants_replicas() {
-    let nodes = |wait: &str, nodes| {
-        let draft = Draft {
-            target: Some("redis".to_owned()),
-            options: Some([("wait".to_owned(), wait.to_owned())].into()),
-            nodes,
-            ..Draft::default()
-        };
-        let plan = draft.validate(&Targets::default(), || 7);
-        plan.map_or_else(|error| error.to_string(), |plan| plan.nodes.to_string())
-    };
-    assert_eq!([nodes("0", Some(1)), nodes("2", Some(3))], ["1", "3"]);
-    assert_eq!([nodes("1", None), nodes("6", None)], ["5", "7"]);
-    let words = "nodes = 2 is out of bounds: it must be from 3 to 50";
-    assert_eq!(nodes("2", Some(2)), words);
+    assert_eq!(merged.node_flags, Some(Vec::new()));
 }

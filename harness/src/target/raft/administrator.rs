@@ -1,7 +1,7 @@
-//! Orders to the bundled node, over its port for administrators.
+//! Admin commands for the bundled node, sent to its admin port.
 
 use super::super::{Administrator, Boxed, OrderFailure};
-use super::{answer, reason, send};
+use super::{error_message, fetch_json, send};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::lever::{Order, OrderKind, Standing};
 use serde_json::{Value, json};
@@ -9,17 +9,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use target_node::protocol::{NodeId, Role, Status};
 
-/// What the last flag of that name says: `--name=value`, or `--name value`.
+/// Returns the value of the last occurrence of the flag `name`, given as `--name=value` or as
+/// `--name value`.
 pub(super) fn flag_value<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
-    let value = |(place, flag)| match str::strip_prefix(flag, name)? {
-        "" => flags.get(place + 1).map(String::as_str),
+    let value = |(index, flag)| match str::strip_prefix(flag, name)? {
+        "" => flags.get(index + 1).map(String::as_str),
         value => value.strip_prefix('='),
     };
-    let words = flags.iter().map(String::as_str).enumerate();
-    words.filter_map(value).next_back()
+    let args = flags.iter().map(String::as_str).enumerate();
+    args.filter_map(value).next_back()
 }
 
-/// All, where nodes agree by Raft; the other modes of replication take none of these.
+/// Returns the admin commands that nodes started with `flags` support: all of them under Raft, and
+/// none in the other replication modes.
 pub(super) fn orders(flags: &[String]) -> BTreeSet<OrderKind> {
     match flag_value(flags, "--replication") {
         None | Some("raft") => OrderKind::ALL.into(),
@@ -41,8 +43,10 @@ impl Administrator for RaftAdministrator {
             let request = self.http.post(url).timeout(self.deadline).json(&body);
             match send(request).await {
                 Ok(_) => Ok(()),
-                Err(why) if why.outcome.is_info() => Err(OrderFailure::Unclear(reason(why))),
-                Err(why) => Err(OrderFailure::Refused(reason(why))),
+                Err(reply) if reply.outcome.is_info() => {
+                    Err(OrderFailure::Unclear(error_message(reply)))
+                }
+                Err(reply) => Err(OrderFailure::Refused(error_message(reply))),
             }
         })
     }
@@ -50,14 +54,14 @@ impl Administrator for RaftAdministrator {
     fn standing(&mut self) -> Boxed<'_, Result<Standing, String>> {
         Box::pin(async move {
             let request = self.http.get(format!("{}/status", self.base));
-            // One that starts or ends says so in the place of its status.
-            let status = answer(request.timeout(self.deadline)).await;
-            Ok(standing(&status.map_err(reason)?))
+            // A node that is starting or stopping returns an error instead of its status.
+            let status = fetch_json(request.timeout(self.deadline)).await;
+            Ok(convert_status(&status.map_err(error_message)?))
         })
     }
 }
 
-/// Where an order goes, and what it says there.
+/// Returns the API path and the JSON body of an admin command.
 fn request(order: &Order) -> (&'static str, Value) {
     match order {
         Order::AddLearner(node) => ("cluster/add-learner", json!({ "id": node.0 })),
@@ -75,7 +79,7 @@ fn request(order: &Order) -> (&'static str, Value) {
     }
 }
 
-fn standing(status: &Status) -> Standing {
+fn convert_status(status: &Status) -> Standing {
     Standing {
         leads: status.role == Role::Leader,
         term: status.term,
@@ -90,7 +94,7 @@ fn standing(status: &Status) -> Standing {
     }
 }
 
-/// Every id of ours is one of a node of ours.
+/// Converts Raft IDs to nodes. The harness uses each node's number as its ID.
 fn nodes(ids: &[NodeId]) -> BTreeSet<Node> {
     let ids = ids.iter().filter_map(|id| u16::try_from(*id).ok());
     ids.map(Node).collect()
@@ -101,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_raft_takes_orders_of_these_kinds() {
+    fn only_raft_mode_supports_admin_commands() {
         let orders = |flags: &[&str]| {
             let flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
             orders(&flags)

@@ -1,4 +1,4 @@
-//! What is known of the node's seeded defects.
+//! Background information on the seeded defects of the bundled node.
 
 use crate::target::DefectNotes;
 use target_node::defect::SeededDefect;
@@ -7,54 +7,65 @@ pub(super) fn notes(defect: SeededDefect) -> DefectNotes {
     DefectNotes {
         is_tier_1: defect.tier() == 1,
         origin: defect.origin(),
-        hides: hides(defect),
+        hides: reason_missed(defect),
     }
 }
 
-/// Why ordinary runs miss it, always or often.
-fn hides(defect: SeededDefect) -> Option<&'static str> {
+/// Returns the reason why default runs often or always miss `defect`.
+fn reason_missed(defect: SeededDefect) -> Option<&'static str> {
     use SeededDefect as D;
     Some(match defect {
         D::CommitWithoutMin => {
-            "this node's leaders hardly ever send an append that ends before the first conflict"
+            "the bundled leader rarely sends an append that ends before the first conflict"
         }
-        D::NoJitter => "the ticks of real processes are out of step, so somebody wins all the same",
+        D::NoJitter => "real processes do not tick in lockstep, so some candidate wins anyway",
         D::WipedNodeRejoins => {
-            "it needs a wiped disk while another node is behind, which no run survives"
+            "needs a wiped disk while another node lags, which even a correct cluster does not \
+             survive"
         }
-        D::SoleVoterReadsEarly => "it needs a cluster of one",
+        D::SoleVoterReadsEarly => "needs a single-node cluster",
         D::CorruptionEndsLog => {
-            "a bit must flip in the log behind the newest snapshot, and none before it"
+            "needs a bit flip in the log after the latest snapshot, and none before it"
         }
-        D::ConfchangeNoNoop => "two new leaders must change the members at once: scenario `s13`",
+        D::ConfchangeNoNoop => {
+            "needs concurrent membership changes by two new leaders; see scenario `s13`"
+        }
         D::ConfCampaignUnapplied => {
-            "a candidate must be two changes behind: scenario `old-majority`"
+            "needs a candidate that is two membership changes behind; see scenario `old-majority`"
         }
         D::LogCheckIndexOnly | D::LogCheckEachPart => {
-            "a deposed leader must campaign while its log is still the longer one"
+            "needs a deposed leader that campaigns while its log is still the longest"
         }
-        D::StaleVoteCounted => "late votes must decide the same candidate's next election",
+        D::StaleVoteCounted => "needs delayed votes that decide the same candidate's next election",
         D::StaleAckCounted => {
-            "a node must lead twice, with its log cut in between, and then get an old answer"
+            "needs a node that is leader twice, has its log truncated in between, and then \
+             receives a stale acknowledgment"
         }
         D::SnapshotDropsTail => {
-            "a snapshot must arrive whose last entry the follower has, uncommitted"
+            "needs a snapshot whose last entry the follower already has but has not committed"
         }
-        D::ChunksAsTheyCome => "a chunk must come twice while a snapshot of several is on its way",
+        D::ChunksAsTheyCome => "needs a duplicated chunk during a multi-chunk snapshot transfer",
         D::ShutdownErrorLies => {
-            "a leader must be stopped with a write in its log that is then committed and read"
+            "needs a leader that stops with a logged write that is later committed and read"
         }
         D::ChecksumIgnored => {
-            "a bit must flip in an entry behind the newest snapshot, and in no record's frame"
+            "needs a bit flip in an entry after the latest snapshot, and none in a record frame"
         }
         D::TornTailAccepted => {
-            "a power loss must keep the header of the last entry and lose a sector of its bytes"
+            "needs a power loss that keeps the last entry's header but loses a sector of its \
+             payload"
         }
-        D::NoVotersAccepted => "no fault gives an order that makes no sense",
-        D::JointLostOnRestart => "a node must restart before a snapshot covers the change",
-        D::LeaderLeavesEarly => "a leader must remove itself where changes take effect at once",
-        D::CommitPriorTerm => "a majority must get an old entry without the new leader's first one",
-        D::ConfigNotRolledBack => "a change must be cut from the log of a node that stays up",
+        D::NoVotersAccepted => "no fault sends an invalid admin command",
+        D::JointLostOnRestart => "needs a restart before a snapshot covers the membership change",
+        D::LeaderLeavesEarly => {
+            "needs a leader that removes itself while membership changes take effect on append"
+        }
+        D::CommitPriorTerm => {
+            "needs an old entry that reaches a majority without the new leader's first entry"
+        }
+        D::ConfigNotRolledBack => {
+            "needs a membership change that is truncated from the log of a running node"
+        }
         _ => return None,
     })
 }

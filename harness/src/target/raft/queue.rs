@@ -1,6 +1,6 @@
-//! A queue of the bundled node: a list, of which an element is taken by writing the rest of it, if
-//! nobody has changed it since. A long text stands under a key of its own, and has its name in the
-//! list.
+//! The queue workload on the bundled node. The queue is a list under one key. A dequeue reads the
+//! list and writes back the remainder, provided that the key has not changed. A large value is
+//! stored under its own key, and the list contains its name:
 //!
 //! ```text
 //!   queue  [16, "17:25000", 18]        queue/17:25000  "17:25000:kgepbd…"
@@ -8,24 +8,24 @@
 
 use super::requests::{equal, ok, read};
 use super::{RaftClient, get, register};
-use crate::target::system::integer;
-use crate::target::{Completion, Reply};
+use crate::target::Reply;
+use crate::target::system::ForeignValues;
 use ordeal_checker::history::Outcome;
 use serde_json::{Value, json};
-use target_node::protocol::{AppendRequest, AppendResponse, GetResponse, GuardTarget, MicroOp};
+use target_node::protocol::{GetResponse, GuardTarget, MicroOp};
 
-/// The key that holds the queue.
+/// The key that holds the queue's list.
 const QUEUE: &str = "queue";
-/// How often it is tried to be the first.
-const TRIES: usize = 5;
+/// The number of consecutive write conflicts after which a dequeue gives up.
+const ATTEMPTS_MAX: usize = 5;
 
-/// The key of a long text, by its name in the list.
-fn key_of_text(name: &str) -> String {
+/// Returns the key of the large value that the list refers to as `name`.
+fn large_value_key(name: &str) -> String {
     format!("{QUEUE}/{name}")
 }
 
-/// The number that a long text begins with.
-fn number_of(name: &str) -> Value {
+/// Returns the integer that a large value represents, which is the first field of its `name`.
+fn large_value_number(name: &str) -> Value {
     let (number, _) = name.split_once(':').unwrap_or((name, ""));
     number
         .parse::<i64>()
@@ -33,108 +33,107 @@ fn number_of(name: &str) -> Value {
 }
 
 impl RaftClient {
-    /// Puts in a number, or the text that stands for one.
-    pub(super) async fn enqueue(&self, element: Value) -> Result<Reply, Completion> {
+    /// Enqueues an integer, or the large value that represents one.
+    pub(super) async fn enqueue(&self, element: Value) -> Result<Reply, Reply> {
         let name = element.as_str().and_then(|text| text.rsplit_once(':'));
         if let Some((name, _)) = name {
             let append = MicroOp::Append {
                 key: QUEUE.to_owned(),
                 element: json!(name),
             };
-            let key = key_of_text(name);
+            let key = large_value_key(name);
             let write = MicroOp::Write {
                 key,
                 value: element,
             };
-            let answer = self.transact(Vec::new(), vec![append, write]).await?;
-            return Ok(ok(Value::Null, &answer.meta));
+            let response = self.transact(Vec::new(), vec![append, write]).await?;
+            return Ok(ok(Value::Null, &response.meta));
         }
-        let request = AppendRequest {
-            key: QUEUE.to_owned(),
-            element,
-            ..AppendRequest::default()
-        };
-        let answer: AppendResponse = self.post("kv/append", &request).await?;
-        Ok(ok(Value::Null, &answer.meta))
+        self.append(QUEUE, element).await
     }
 
-    /// The first elements of the queue, so many at most: in several steps where many long texts are
-    /// among them. Where somebody was faster nothing has changed, and it is tried again.
-    pub(super) async fn take(&self, most: usize) -> Reply {
-        let in_answer = |elements| in_answer(elements, most);
-        let (mut taken, mut tries) = (Vec::new(), 0);
-        while tries < TRIES {
-            let seen: Result<GetResponse, Completion> = self.post("kv/get", &get(QUEUE)).await;
+    /// Removes up to `limit` elements from the head of the queue, using several transactions if
+    /// there are many large values. A transaction that conflicts with another client changes
+    /// nothing and is retried.
+    pub(super) async fn take(&self, limit: usize) -> Reply {
+        let to_result = |elements| to_result(elements, limit);
+        let mut foreign = ForeignValues::default();
+        let (mut taken, mut attempts) = (Vec::new(), 0);
+        while attempts < ATTEMPTS_MAX {
+            let seen: Result<GetResponse, Reply> = self.post("kv/get", &get(QUEUE)).await;
             let seen = match seen {
                 Ok(seen) => seen,
-                Err(completion) => {
-                    return interrupted(completion.harmless_if(true).into(), taken, most);
+                Err(reply) => {
+                    return interrupted(reply.harmless_if(true), taken, limit);
                 }
             };
             let mut list = match seen.value {
                 Some(Value::Array(list)) => list,
                 _ => Vec::new(),
             };
-            let rest = list.split_off(at_once(&list, most));
+            let rest = list.split_off(batch_size(&list, limit));
             if seen.mod_index == 0 || list.is_empty() {
-                return ok(in_answer(taken), &seen.meta);
+                return foreign.annotate(ok(to_result(taken), &seen.meta));
             }
-            let same = equal(QUEUE.to_owned(), GuardTarget::ModIndex(seen.mod_index));
-            let is_all = most == 1 || rest.is_empty();
+            let unchanged = equal(QUEUE.to_owned(), GuardTarget::ModIndex(seen.mod_index));
+            let is_complete = limit == 1 || rest.is_empty();
             let write = MicroOp::Write {
                 key: QUEUE.to_owned(),
                 value: Value::Array(rest),
             };
-            let keys = list.iter().filter_map(Value::as_str).map(key_of_text);
-            let texts = keys.flat_map(|key| [read(key.clone()), MicroOp::Delete { key }]);
-            let steps = [write].into_iter().chain(texts).collect();
-            match self.transact(vec![same], steps).await {
-                Ok(answer) if answer.succeeded => {
-                    taken.extend(whole(list, &answer.ops));
-                    if is_all {
-                        return ok(in_answer(taken), &answer.meta);
+            let keys = list.iter().filter_map(Value::as_str).map(large_value_key);
+            let values = keys.flat_map(|key| [read(key.clone()), MicroOp::Delete { key }]);
+            let steps = [write].into_iter().chain(values).collect();
+            match self.transact(vec![unchanged], steps).await {
+                Ok(response) if response.succeeded => {
+                    taken.extend(resolve_large_values(list, &response.ops, &mut foreign));
+                    if is_complete {
+                        return foreign.annotate(ok(to_result(taken), &response.meta));
                     }
-                    tries = 0;
+                    attempts = 0;
                 }
-                Ok(_) => tries += 1,
-                Err(completion) => {
-                    let reply = Reply::from(completion);
+                Ok(_) => attempts += 1,
+                Err(reply) => {
                     if reply.outcome.is_info() {
                         taken.extend(list.into_iter().map(|element| match element {
-                            Value::String(name) => number_of(&name),
+                            Value::String(name) => large_value_number(&name),
                             number => number,
                         }));
                     }
-                    return interrupted(reply, taken, most);
+                    return interrupted(reply, taken, limit);
                 }
             }
         }
-        let reply = Reply::fail("CONTENDED", "others were faster each time");
-        interrupted(reply, taken, most)
+        let reply = Reply::fail(
+            "every attempt conflicted with another client",
+            "others were faster each time",
+        );
+        interrupted(reply, taken, limit)
     }
 }
 
-/// One element, or the list of all.
-fn in_answer(mut elements: Vec<Value>, most: usize) -> Value {
-    match most {
+/// Returns the result of a dequeue (one element) if `limit` is 1, or else of a drain (a list).
+fn to_result(mut elements: Vec<Value>, limit: usize) -> Value {
+    match limit {
         1 => elements.pop().unwrap_or_default(),
         _ => Value::Array(elements),
     }
 }
 
-/// So many long texts are taken in one step: each needs two operations of a transaction, which has
-/// 128 at the most.
-const TEXTS_MAX: usize = 60;
+/// The most large values that one transaction removes. Each needs two operations, and a transaction
+/// may have at most 128.
+const LARGE_VALUES_MAX: usize = 60;
 
-/// How many of the first elements are taken at once.
-fn at_once(list: &[Value], most: usize) -> usize {
-    let texts = list.iter().enumerate().filter(|(_, one)| one.is_string());
-    let end = texts.map(|(place, _)| place).nth(TEXTS_MAX);
-    end.unwrap_or(list.len()).min(most)
+/// Returns how many elements from the head of `list` one transaction removes.
+fn batch_size(list: &[Value], limit: usize) -> usize {
+    let values = list.iter().enumerate().filter(|(_, one)| one.is_string());
+    let end = values.map(|(index, _)| index).nth(LARGE_VALUES_MAX);
+    end.unwrap_or(list.len()).min(limit)
 }
 
-/// The reply that ends it where these were taken, or may have been: not all of it has failed then.
-fn interrupted(reply: Reply, taken: Vec<Value>, most: usize) -> Reply {
+/// Returns the reply for a dequeue or drain that ended with the error `reply`. If some elements
+/// were or may have been removed, the outcome is `info`, and the reply lists them.
+fn interrupted(reply: Reply, taken: Vec<Value>, limit: usize) -> Reply {
     if taken.is_empty() {
         return reply;
     }
@@ -144,23 +143,24 @@ fn interrupted(reply: Reply, taken: Vec<Value>, most: usize) -> Reply {
     };
     Reply {
         outcome,
-        taken: Some(in_answer(taken, most)),
+        taken: Some(to_result(taken, limit)),
         ..reply
     }
 }
 
-/// The elements, with what was read of each that is a long text: a number that nobody has put in
-/// where that is not whole.
-fn whole(elements: Vec<Value>, done: &[MicroOp]) -> Vec<Value> {
-    let mut texts = done.iter().filter_map(|op| match op {
+/// Replaces the name of each large value in `elements` with the integer that the value, as read in
+/// `ops`, represents. A corrupted value becomes an integer that no client enqueued.
+fn resolve_large_values(
+    elements: Vec<Value>,
+    ops: &[MicroOp],
+    foreign: &mut ForeignValues,
+) -> Vec<Value> {
+    let mut values = ops.iter().filter_map(|op| match op {
         MicroOp::Read { value, .. } => Some(value.clone().unwrap_or_default()),
         _ => None,
     });
     let elements = elements.into_iter().map(|element| match element {
-        Value::String(_) => {
-            let text = texts.next().unwrap_or_default();
-            json!(register::number(&text).unwrap_or_else(|| integer(&text)))
-        }
+        Value::String(_) => register::decode(values.next().unwrap_or_default(), foreign),
         number => number,
     });
     elements.collect()
@@ -169,24 +169,27 @@ fn whole(elements: Vec<Value>, done: &[MicroOp]) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_workloads::text;
+    use ordeal_workloads::large_value;
 
     #[test]
-    fn no_step_takes_more_long_texts_than_a_transaction_has_room_for() {
+    fn batch_fits_in_one_transaction() {
         let mut list = vec![json!(1); 1000];
-        assert_eq!((at_once(&list, usize::MAX), at_once(&list, 1)), (1000, 1));
+        assert_eq!(
+            (batch_size(&list, usize::MAX), batch_size(&list, 1)),
+            (1000, 1)
+        );
         for text in list.iter_mut().skip(1).step_by(2) {
             *text = json!("17:500");
         }
-        let first = at_once(&list, usize::MAX);
-        let texts = list[..first].iter().filter(|one| one.is_string()).count();
-        assert_eq!(texts, TEXTS_MAX);
-        assert_eq!(at_once(&list[first..], usize::MAX), 2 * TEXTS_MAX);
+        let first = batch_size(&list, usize::MAX);
+        let values = list[..first].iter().filter(|one| one.is_string()).count();
+        assert_eq!(values, LARGE_VALUES_MAX);
+        assert_eq!(batch_size(&list[first..], usize::MAX), 2 * LARGE_VALUES_MAX);
     }
 
     #[test]
-    fn who_was_interrupted_has_not_failed_where_something_was_taken() {
-        let failed = || Reply::fail("REFUSED", "nobody there");
+    fn partial_drain_is_indeterminate() {
+        let failed = || Reply::fail("connection refused", "nobody there");
         assert!(!interrupted(failed(), Vec::new(), 9).outcome.is_info());
         let partly = interrupted(failed(), vec![json!(4)], 9);
         assert!(partly.outcome.is_info());
@@ -194,19 +197,22 @@ mod tests {
     }
 
     #[test]
-    fn an_element_whose_text_is_damaged_is_one_that_nobody_has_put_in() {
-        let texts = (1..).filter_map(|number| Some((number, text::of(number, 500)?)));
-        let [(one, whole_text), (other, cut)] =
-            texts.take(2).collect::<Vec<_>>().try_into().unwrap();
+    fn corrupted_large_value_becomes_an_unexpected_element() {
+        let values = (1..).filter_map(|number| Some((number, large_value::encode(number, 500)?)));
+        let [(one, intact), (other, truncated)] =
+            values.take(2).collect::<Vec<_>>().try_into().unwrap();
         let name = |text: &str| json!(text.rsplit_once(':').unwrap().0);
-        let elements = vec![json!(5), name(&whole_text), name(&cut)];
-        assert_eq!(number_of(elements[2].as_str().unwrap()), json!(other));
+        let elements = vec![json!(5), name(&intact), name(&truncated)];
+        assert_eq!(
+            large_value_number(elements[2].as_str().unwrap()),
+            json!(other)
+        );
         let seen = |text: &str| MicroOp::Read {
             key: String::new(),
             value: Some(json!(text)),
         };
-        let done = [seen(&whole_text), seen(&cut[..cut.len() - 1])];
-        let taken = whole(elements, &done);
+        let ops = [seen(&intact), seen(&truncated[..truncated.len() - 1])];
+        let taken = resolve_large_values(elements, &ops, &mut ForeignValues::default());
         assert_eq!(taken[..2], [json!(5), json!(one)]);
         assert!(taken[2].as_i64().unwrap() < 0, "{taken:?}");
     }

@@ -1,74 +1,65 @@
-//! Registers of the bundled node. Some numbers are long texts there, which are compared when they
-//! are read.
+//! The register workload on the bundled node. Some integers are stored as large values, which are
+//! verified when they are read back.
 
-use super::super::system::integer;
+use super::requests::ok;
 use super::{RaftClient, get};
-use crate::target::Completion;
-use ordeal_workloads::text::number_in;
-use ordeal_workloads::{Key, Ret};
+use crate::target::Reply;
+use crate::target::system::ForeignValues;
+use ordeal_workloads::Key;
+use ordeal_workloads::large_value;
 use serde_json::Value;
 use target_node::protocol::{CasRequest, CasResponse, GetResponse, PutRequest, PutResponse};
 
-/// So much of a value that nobody wrote is shown.
-const SHOWN_MAX: usize = 80;
-
+/// Returns the key under which the node stores the register `key`.
 pub(super) fn name(key: Key) -> String {
     format!("register/{}", key.0)
 }
 
-/// The number that was written as this, or as a text that is all there.
-pub(super) fn number(held: &Value) -> Option<i64> {
-    held.as_i64().or_else(|| number_in(held.as_str()?))
+/// Returns the integer that `stored` represents: the integer itself, that of an intact large value,
+/// or else a placeholder, which is noted in `foreign`.
+pub(super) fn decode(stored: Value, foreign: &mut ForeignValues) -> Value {
+    let mut value = stored
+        .as_str()
+        .and_then(large_value::decode)
+        .map_or(stored, Value::from);
+    foreign.replace([&mut value]);
+    value
 }
 
 impl RaftClient {
-    /// What nobody can have written is no failure: it is what the node said, and stands as a number
-    /// that nobody writes.
-    pub(super) async fn look(&self, key: Key) -> Completion {
-        let mut foreign = String::new();
-        let seen = |answer: GetResponse| {
-            let value = answer.value.map(|held| {
-                number(&held).unwrap_or_else(|| {
-                    let (stands, shown) = (integer(&held), held.to_string());
-                    let shown: String = shown.chars().take(SHOWN_MAX).collect();
-                    foreign = format!("{shown} stands as {stands}");
-                    stands
-                })
-            });
-            Some((Ret::Value(value), answer.meta))
+    /// Reads a register. If the node returns a value that no client can have written, the read is
+    /// still ok: its result is a negative integer, which the checker then reports.
+    pub(super) async fn read_register(&self, key: Key) -> Result<Reply, Reply> {
+        let response: GetResponse = self.post("kv/get", &get(name(key))).await?;
+        let Some(stored) = response.value else {
+            return Ok(ok(Value::Null, &response.meta));
         };
-        let completion = self.done("get", &get(name(key)), seen).await;
-        if foreign.is_empty() {
-            completion
-        } else {
-            Completion {
-                code: foreign,
-                ..completion
-            }
-        }
+        let mut foreign = ForeignValues::default();
+        let value = decode(stored, &mut foreign);
+        Ok(foreign.annotate(ok(value, &response.meta)))
     }
 
-    /// Sets it to a number, or to the text that stands for one.
-    pub(super) async fn write(&self, key: Key, value: Value) -> Completion {
+    /// Sets a register to an integer, or to the large value that represents one.
+    pub(super) async fn write_register(&self, key: Key, value: Value) -> Result<Reply, Reply> {
         let request = PutRequest {
             key: name(key),
             value,
             ..PutRequest::default()
         };
-        let done = |answer: PutResponse| Some((Ret::Written, answer.meta));
-        self.done("put", &request, done).await
+        let response: PutResponse = self.post("kv/put", &request).await?;
+        Ok(ok(Value::Null, &response.meta))
     }
 
-    /// Sets it if it holds what is expected.
-    pub(super) async fn swap(&self, key: Key, expect: &Value, new: Value) -> Completion {
+    /// Sets a register to `new` if it holds `expect`. A null `expect` matches an absent key.
+    pub(super) async fn cas(&self, key: Key, expect: &Value, new: Value) -> Result<Reply, Reply> {
         let request = CasRequest {
             key: name(key),
             expect: Some(expect.clone()).filter(|expect| !expect.is_null()),
             value: new,
             ..CasRequest::default()
         };
-        let done = |answer: CasResponse| Some((Ret::Swapped(answer.succeeded), answer.meta));
-        self.done("cas", &request, done).await
+        let response: CasResponse = self.post("kv/cas", &request).await?;
+        Ok(ok(response.succeeded, &response.meta))
     }
 }
 
@@ -78,31 +69,31 @@ mod tests {
     use crate::target::{Raft, Target as _};
     use axum::routing::post;
     use axum::{Json, Router};
-    use ordeal_workloads::{Op, Request, text};
+    use ordeal_workloads::Request;
     use serde_json::json;
     use std::sync::{Arc, Mutex};
     use std::time::Duration;
 
-    /// A node with one register; where it listens.
-    async fn node(held: Arc<Mutex<Value>>) -> std::net::SocketAddr {
+    /// Starts a fake node whose only register is `stored`, and returns its address.
+    async fn start_node(stored: Arc<Mutex<Value>>) -> std::net::SocketAddr {
         let meta = json!({"node": 1, "term": 1, "index": 1});
-        let answer = move |Json(asked): Json<Value>| {
-            let mut held = held.lock().unwrap();
-            let current = held.clone();
-            // Who expects something compares and sets, who has a value sets, others read.
-            let is_expected = asked.get("expect").is_none_or(|expect| *expect == current);
-            if let Some(new) = asked.get("value").filter(|_| is_expected) {
-                *held = new.clone();
+        let handle = move |Json(request): Json<Value>| {
+            let mut stored = stored.lock().unwrap();
+            let current = stored.clone();
+            // A request with `expect` is a cas, one with only `value` a write, any other a read.
+            let matches = request.get("expect").is_none_or(|old| *old == current);
+            if let Some(new) = request.get("value").filter(|_| matches) {
+                *stored = new.clone();
             }
-            let answer = json!({
+            let response = json!({
                 "found": true, "value": current, "create_index": 1, "mod_index": 1, "version": 1,
-                "succeeded": is_expected, "current": current, "meta": meta,
+                "succeeded": matches, "current": current, "meta": meta,
             });
-            async move { Json(answer) }
+            async move { Json(response) }
         };
         let routes = ["get", "put", "cas"].into_iter();
         let routes = routes.fold(Router::new(), |routes, name| {
-            routes.route(&format!("/v1/kv/{name}"), post(answer.clone()))
+            routes.route(&format!("/v1/kv/{name}"), post(handle.clone()))
         });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -111,39 +102,41 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_text_is_the_number_that_it_stands_for_where_it_is_whole() {
-        let held = Arc::new(Mutex::new(json!(1)));
-        let address = node(held.clone()).await;
-        let mut client = Raft.client(address, Duration::from_secs(30)).unwrap();
-        let key = Key(3);
+    async fn only_intact_large_values_read_back_as_their_integer() {
+        let stored = Arc::new(Mutex::new(json!(1)));
+        let address = start_node(stored.clone()).await;
+        let client = Raft.connect(address, Duration::from_secs(30));
+        let mut client = client.await.unwrap();
         let longest = 20_000;
-        let is_long = |number: &i64| text::of(*number, longest).is_some();
-        let number = (17..).find(is_long).unwrap();
-        let ask = |f, value: Value| Request {
+        let is_large = |number: &i64| large_value::encode(*number, longest).is_some();
+        let number = (17..).find(is_large).unwrap();
+        let request = |f, value: Value| Request {
             longest,
-            ..Request::of(f, key, value)
+            ..Request::of(f, Key(3), value)
         };
-        client.invoke_request(&ask("write", json!(number))).await;
-        let whole = held.lock().unwrap().clone();
-        assert_eq!(whole, json!(text::of(number, longest)));
-        let read = Op::Read { key };
-        let seen = client.invoke(&read).await;
-        assert_eq!(seen.outcome.ok(), Some(&Ret::Value(Some(number))));
+        let write = request("write", json!(number));
+        client.invoke_request(&write).await;
+        let intact = stored.lock().unwrap().clone();
+        assert_eq!(intact, json!(large_value::encode(number, longest)));
+        let read = request("read", Value::Null);
+        let reply = client.invoke_request(&read).await;
+        assert_eq!(reply.outcome.ok(), Some(&json!(number)));
 
-        let cut = whole.as_str().unwrap().split_at(20).0.to_owned();
-        *held.lock().unwrap() = json!(cut);
-        let seen = client.invoke(&read).await;
-        let value = seen.outcome.ok().cloned();
-        assert!(matches!(value, Some(Ret::Value(Some(..0)))), "{value:?}");
-        assert!(seen.code.contains("stands as -"), "{}", seen.code);
+        let truncated = &intact.as_str().unwrap()[..20];
+        *stored.lock().unwrap() = json!(truncated);
+        let reply = client.invoke_request(&read).await;
+        let value = reply.outcome.ok().and_then(Value::as_i64);
+        assert!(matches!(value, Some(..0)), "{value:?}");
+        let error = reply.error().unwrap();
+        assert_eq!(error.code, "FOREIGN_VALUE");
+        assert!(error.message.contains(truncated), "{}", error.message);
 
-        *held.lock().unwrap() = whole;
+        *stored.lock().unwrap() = intact;
         for (expect, swapped) in [(16, false), (number, true), (number, false)] {
-            let done = client
-                .invoke_request(&ask("cas", json!([expect, 18])))
-                .await;
-            assert_eq!(done.outcome.ok(), Some(&json!(swapped)));
+            let cas = request("cas", json!([expect, 18]));
+            let reply = client.invoke_request(&cas).await;
+            assert_eq!(reply.outcome.ok(), Some(&json!(swapped)));
         }
-        assert_eq!(*held.lock().unwrap(), json!(18));
+        assert_eq!(*stored.lock().unwrap(), json!(18));
     }
 }

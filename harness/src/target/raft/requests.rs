@@ -1,25 +1,29 @@
-//! What the bundled node is asked beyond registers and a set, in its own operations.
+//! Maps the requests of all workloads to the API of the bundled node.
 //!
-//! ```text
-//!   txn       one transaction                      transfer   read both, then write both if they
-//!   acquire   write, if the key is absent                     are what was read
-//!   release   delete, if it is its holder's        generate   add 1, and take the sum
-//!   add-once  the same write twice, in a session
-//! ```
+//! | request | implementation |
+//! |---|---|
+//! | `txn` | one transaction |
+//! | `transfer` | read both accounts, then write both if they are unchanged |
+//! | `acquire` | write the key if it is absent |
+//! | `release` | delete the key if it names the holder |
+//! | `generate` | increment a counter and return the new value |
+//! | `add-once` | send the same write twice in one session |
 
-use super::{RaftClient, register};
-use crate::target::{Completion, Reply};
-use ordeal_workloads::{ACCOUNTS, FIRST_BALANCE, Key, Op, Request};
+use super::{RaftClient, SET, get, register, unexpected_response};
+use crate::target::Reply;
+use ordeal_workloads::{ACCOUNTS, INITIAL_BALANCE, Key, Request};
 use serde_json::{Map, Value, json};
+use std::time::Instant;
 use target_node::protocol::{
-    AddRequest, AddResponse, ChangesRequest, ChangesResponse, Compare, Guard, GuardTarget, Meta,
-    MicroOp, TransactionRequest, TransactionResponse,
+    AddRequest, AddResponse, AppendRequest, AppendResponse, ChangesRequest, ChangesResponse,
+    Compare, GetResponse, Guard, GuardTarget, Meta, MicroOp, TransactionRequest,
+    TransactionResponse,
 };
 
-/// The key whose number is the last id.
+/// The key of the counter that holds the last generated ID.
 const IDS: &str = "ids";
 
-/// A reply that has its place in the log.
+/// Returns an ok reply with the term and log index from `meta`.
 pub(super) fn ok(result: impl Into<Value>, meta: &Meta) -> Reply {
     Reply {
         term: Some(meta.term),
@@ -44,8 +48,13 @@ fn account(number: u64) -> String {
     format!("account/{number}")
 }
 
-/// What a request is to this node.
+/// A workload request that the bundled node supports.
 enum NodeRequest<'a> {
+    Read(Key),
+    Write(Key, Value),
+    Cas(Key, Value),
+    AddToSet(&'a Value),
+    ReadSet,
     Transaction(&'a Value),
     Add(Key, i64),
     Generate,
@@ -60,10 +69,15 @@ enum NodeRequest<'a> {
 }
 
 impl<'a> NodeRequest<'a> {
-    /// Nothing where the node has nothing of the kind.
-    fn of(request: &'a Request) -> Option<Self> {
+    /// Returns `None` if the bundled node does not support `request`.
+    fn parse(request: &'a Request) -> Option<Self> {
         let value = &request.value;
         Some(match (request.f, request.key) {
+            ("read", Some(key)) => Self::Read(key),
+            ("write", Some(key)) => Self::Write(key, request.stored()),
+            ("cas", Some(key)) => Self::Cas(key, request.stored()),
+            ("add", None) => Self::AddToSet(value),
+            ("read-set", None) => Self::ReadSet,
             ("txn", _) => Self::Transaction(value),
             ("add", Some(key)) => Self::Add(key, value.as_i64().unwrap_or(0)),
             ("generate", _) => Self::Generate,
@@ -79,41 +93,55 @@ impl<'a> NodeRequest<'a> {
             _ => return None,
         })
     }
+
+    /// Returns true for operations on a register or the set, which are one HTTP request each.
+    fn is_basic(&self) -> bool {
+        matches!(
+            self,
+            Self::Read(_) | Self::Write(..) | Self::Cas(..) | Self::AddToSet(_) | Self::ReadSet
+        )
+    }
 }
 
-/// What a node must have to serve a request.
+/// The capability that a replication mode needs to serve a request. Each includes the previous
+/// ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Capability {
-    /// Registers that are read and written.
+    /// Reads and writes of single keys.
     Registers,
-    /// What becomes of one key may depend on what it holds.
+    /// Updates of a single key that depend on its current value.
     Conditions,
-    /// One order of all that happens.
-    Order,
+    /// A total order of all operations.
+    TotalOrder,
 }
 
 impl Capability {
-    /// Nothing where no node serves that.
+    /// Returns the capability that `request` needs, or `None` if no mode supports it.
     pub(super) fn for_request(request: &Request) -> Option<Self> {
-        match request.op() {
-            // Clients get along where no compare-and-set succeeds.
-            Some(Op::Read { .. } | Op::Write { .. } | Op::Cas { .. }) => Some(Self::Registers),
-            Some(Op::Add { .. } | Op::ReadSet) => Some(Self::Conditions),
-            None => NodeRequest::of(request).map(|asked| match asked {
-                NodeRequest::Add(..) | NodeRequest::Generate => Self::Conditions,
-                _ => Self::Order,
-            }),
-        }
+        use NodeRequest as R;
+        Some(match NodeRequest::parse(request)? {
+            // The register workload is still useful if every compare-and-set is rejected.
+            R::Read(_) | R::Write(..) | R::Cas(..) => Self::Registers,
+            R::AddToSet(_) | R::ReadSet | R::Add(..) | R::Generate => Self::Conditions,
+            _ => Self::TotalOrder,
+        })
     }
 }
 
 impl RaftClient {
-    /// Whatever is no operation on a register or the set.
-    pub(super) async fn other(&self, request: &Request) -> Reply {
-        let Some(asked) = NodeRequest::of(request) else {
-            return Reply::fail("UNSERVED", format!("this node has no {}", request.f));
+    /// Performs `request`. `Err` is a `fail` or `info` reply.
+    pub(super) async fn execute(&mut self, request: &Request) -> Result<Reply, Reply> {
+        let Some(request) = NodeRequest::parse(request) else {
+            let reason = format!("the bundled node does not support `{}`", request.f);
+            return Err(Reply::fail("UNSERVED", reason));
         };
-        let replied = match asked {
+        self.until = (!request.is_basic()).then(|| Instant::now() + self.deadline * 9 / 10);
+        match request {
+            NodeRequest::Read(key) => self.read_register(key).await,
+            NodeRequest::Write(key, value) => self.write_register(key, value).await,
+            NodeRequest::Cas(key, pair) => self.cas(key, &pair[0], pair[1].clone()).await,
+            NodeRequest::AddToSet(element) => self.append(SET, element.clone()).await,
+            NodeRequest::ReadSet => self.read_set().await,
             NodeRequest::Transaction(steps) => self.transaction(steps).await,
             NodeRequest::Add(key, delta) => {
                 let sum = self.add(register::name(key), delta).await;
@@ -127,31 +155,50 @@ impl RaftClient {
             NodeRequest::Transfer(transfer) => self.transfer(transfer).await,
             NodeRequest::Balances => self.balances().await,
             NodeRequest::Enqueue(element) => self.enqueue(element).await,
-            NodeRequest::Take(most) => return self.take(most).await,
+            NodeRequest::Take(limit) => Ok(self.take(limit).await),
             NodeRequest::AddOnce(element) => self.add_once(element).await,
             NodeRequest::Acquire(key, holder) => self.acquire(key, holder).await,
             NodeRequest::Release(key, holder) => self.release(key, holder).await,
-        };
-        replied.unwrap_or_else(Reply::from)
+        }
     }
 
-    /// All that a register has held.
-    async fn changes(&self, key: Key) -> Result<Reply, Completion> {
+    /// Appends `element` to the list under `key`.
+    pub(super) async fn append(&self, key: &str, element: Value) -> Result<Reply, Reply> {
+        let request = AppendRequest {
+            key: key.to_owned(),
+            element,
+            ..AppendRequest::default()
+        };
+        let response: AppendResponse = self.post("kv/append", &request).await?;
+        Ok(ok(Value::Null, &response.meta))
+    }
+
+    async fn read_set(&self) -> Result<Reply, Reply> {
+        let response: GetResponse = self.post("kv/get", &get(SET)).await?;
+        let elements = response.value.unwrap_or_else(|| json!([]));
+        match serde_json::from_value::<Vec<i64>>(elements) {
+            Ok(elements) => Ok(ok(elements, &response.meta)),
+            Err(_) => Err(unexpected_response("the set is not a list of integers")),
+        }
+    }
+
+    /// Returns every value that a register has held, in order.
+    async fn changes(&self, key: Key) -> Result<Reply, Reply> {
         let request = ChangesRequest {
             key: register::name(key),
             consistency: None,
         };
-        let answer: ChangesResponse = self.post("kv/changes", &request).await?;
-        match answer.values {
-            Some(values) => Ok(ok(values, &answer.meta)),
-            None => Err(Completion::fail(
+        let response: ChangesResponse = self.post("kv/changes", &request).await?;
+        match response.values {
+            Some(values) => Ok(ok(values, &response.meta)),
+            None => Err(Reply::fail(
                 "FORGOTTEN",
-                "the node does not know all changes",
+                "the node does not have the register's complete history",
             )),
         }
     }
 
-    async fn add(&self, key: String, delta: i64) -> Result<AddResponse, Completion> {
+    async fn add(&self, key: String, delta: i64) -> Result<AddResponse, Reply> {
         let request = AddRequest {
             key,
             delta,
@@ -164,29 +211,28 @@ impl RaftClient {
         &self,
         guards: Vec<Guard>,
         then: Vec<MicroOp>,
-    ) -> Result<TransactionResponse, Completion> {
+    ) -> Result<TransactionResponse, Reply> {
         let request = TransactionRequest {
             guards,
             then,
             ..TransactionRequest::default()
         };
-        let answer: TransactionResponse = self.post("txn", &request).await?;
-        let asked = if answer.succeeded || request.guards.is_empty() {
+        let response: TransactionResponse = self.post("txn", &request).await?;
+        let requested = if response.succeeded || request.guards.is_empty() {
             &request.then
         } else {
             &request.otherwise
         };
-        if answers(asked, &answer.ops) {
-            Ok(answer)
+        if echoes(requested, &response.ops) {
+            Ok(response)
         } else {
-            Err(Completion::info(
-                "UNEXPECTED_ANSWER",
-                "the answer to another transaction",
+            Err(unexpected_response(
+                "the response belongs to a different transaction",
             ))
         }
     }
 
-    async fn transaction(&self, steps: &Value) -> Result<Reply, Completion> {
+    async fn transaction(&self, steps: &Value) -> Result<Reply, Reply> {
         let steps = steps.as_array().into_iter().flatten();
         let steps: Vec<Value> = steps.cloned().collect();
         let named = steps
@@ -194,10 +240,13 @@ impl RaftClient {
             .map(|step| json!([step[0], format!("txn/{}", step[1]), step[2]]));
         let ops = serde_json::from_value(named.collect());
         let ops: Vec<MicroOp> = ops.map_err(|error| {
-            Completion::fail("UNSERVED", format!("no transaction of this node: {error}"))
+            Reply::fail(
+                "the bundled node does not support this transaction: {error}",
+                format!("no transaction of this node: {error}"),
+            )
         })?;
-        let answer = self.transact(Vec::new(), ops).await?;
-        let seen = answer.ops.into_iter().map(|op| match op {
+        let response = self.transact(Vec::new(), ops).await?;
+        let seen = response.ops.into_iter().map(|op| match op {
             MicroOp::Read { value, .. } => value,
             _ => None,
         });
@@ -205,34 +254,35 @@ impl RaftClient {
             Some(seen) => json!([step[0], step[1], seen]),
             None => step,
         });
-        Ok(ok(Value::from_iter(done), &answer.meta))
+        Ok(ok(Value::from_iter(done), &response.meta))
     }
 
-    /// What the accounts hold, each as it was at the same moment.
-    async fn balances(&self) -> Result<Reply, Completion> {
+    /// Reads all account balances in one transaction.
+    async fn balances(&self) -> Result<Reply, Reply> {
         let reads = (0..ACCOUNTS).map(|number| read(account(number)));
-        let answer = self.transact(Vec::new(), reads.collect()).await?;
-        let balances = (0..ACCOUNTS).zip(&answer.ops).map(|(number, op)| {
-            let balance = balance(op).cloned().unwrap_or(json!(FIRST_BALANCE));
+        let response = self.transact(Vec::new(), reads.collect()).await?;
+        let balances = (0..ACCOUNTS).zip(&response.ops).map(|(number, op)| {
+            let balance = balance(op).cloned().unwrap_or(json!(INITIAL_BALANCE));
             (number.to_string(), balance)
         });
-        Ok(ok(balances.collect::<Map<_, _>>(), &answer.meta))
+        Ok(ok(balances.collect::<Map<_, _>>(), &response.meta))
     }
 
-    async fn transfer(&self, transfer: &Value) -> Result<Reply, Completion> {
+    async fn transfer(&self, transfer: &Value) -> Result<Reply, Reply> {
         let number = |name: &str| transfer[name].as_u64().unwrap_or(0);
         let amount = transfer["amount"].as_i64().unwrap_or(0);
         let accounts = [account(number("from")), account(number("to"))];
         let reads = accounts.clone().map(read).to_vec();
-        // Nothing has changed yet, however that ends.
+        // The first transaction only reads, so any error in it is a definite failure.
         let seen = self.transact(Vec::new(), reads).await;
-        let seen = seen.map_err(|completion| completion.harmless_if(true))?;
+        let seen = seen.map_err(|reply| reply.harmless_if(true))?;
         let (mut guards, mut writes) = (Vec::new(), Vec::new());
         for ((key, op), moved) in accounts.into_iter().zip(&seen.ops).zip([-amount, amount]) {
             let found = balance(op);
-            let is = found.and_then(Value::as_i64).unwrap_or(FIRST_BALANCE);
-            if is + moved < 0 {
-                return Err(Completion::fail("TOO_LITTLE", format!("{key} has {is}")));
+            let current = found.and_then(Value::as_i64).unwrap_or(INITIAL_BALANCE);
+            if current + moved < 0 {
+                let reason = format!("insufficient funds: {key} has {current}");
+                return Err(Reply::fail("TOO_LITTLE", reason));
             }
             guards.push(equal(
                 key.clone(),
@@ -241,49 +291,55 @@ impl RaftClient {
                     None => GuardTarget::Version(0),
                 },
             ));
-            let value = json!(is + moved);
+            let value = json!(current + moved);
             writes.push(MicroOp::Write { key, value });
         }
-        let answer = self.transact(guards, writes).await?;
-        if answer.succeeded {
-            Ok(ok(Value::Null, &answer.meta))
+        let response = self.transact(guards, writes).await?;
+        if response.succeeded {
+            Ok(ok(Value::Null, &response.meta))
         } else {
-            Err(Completion::fail("CONTENDED", "another transfer came first"))
+            Err(Reply::fail(
+                "a concurrent transfer changed one of the accounts",
+                "another transfer came first",
+            ))
         }
     }
 
-    /// The place in the log is the token: it only grows.
-    async fn acquire(&self, key: Key, holder: &Value) -> Result<Reply, Completion> {
+    /// Acquires a lock. The fencing token is the log index of the write, which only increases.
+    async fn acquire(&self, key: Key, holder: &Value) -> Result<Reply, Reply> {
         let lock = format!("lock/{}", key.0);
         let free = equal(lock.clone(), GuardTarget::Version(0));
         let take = MicroOp::Write {
             key: lock,
             value: holder.clone(),
         };
-        let answer = self.transact(vec![free], vec![take]).await?;
-        if answer.succeeded {
-            Ok(ok(answer.meta.index, &answer.meta))
+        let response = self.transact(vec![free], vec![take]).await?;
+        if response.succeeded {
+            Ok(ok(response.meta.index, &response.meta))
         } else {
-            Err(Completion::fail("HELD", "somebody else has it"))
+            Err(Reply::fail(
+                "the lock is already held",
+                "somebody else has it",
+            ))
         }
     }
 
-    async fn release(&self, key: Key, holder: &Value) -> Result<Reply, Completion> {
+    async fn release(&self, key: Key, holder: &Value) -> Result<Reply, Reply> {
         let key = format!("lock/{}", key.0);
-        let own = equal(key.clone(), GuardTarget::Value(holder.clone()));
-        let answer = self
-            .transact(vec![own], vec![MicroOp::Delete { key }])
+        let is_holder = equal(key.clone(), GuardTarget::Value(holder.clone()));
+        let response = self
+            .transact(vec![is_holder], vec![MicroOp::Delete { key }])
             .await?;
-        let result = if answer.succeeded {
+        let result = if response.succeeded {
             Value::Null
         } else {
             json!(false)
         };
-        Ok(ok(result, &answer.meta))
+        Ok(ok(result, &response.meta))
     }
 }
 
-/// What a read has found.
+/// Returns the value that `op` read, if it is a read of an existing key.
 fn balance(op: &MicroOp) -> Option<&Value> {
     match op {
         MicroOp::Read { value, .. } => value.as_ref(),
@@ -291,13 +347,13 @@ fn balance(op: &MicroOp) -> Option<&Value> {
     }
 }
 
-/// Whether these are the operations that were asked for, but for what reads have found.
-fn answers(asked: &[MicroOp], done: &[MicroOp]) -> bool {
+/// Returns true if `done` repeats the `requested` operations, ignoring the results of reads.
+fn echoes(requested: &[MicroOp], done: &[MicroOp]) -> bool {
     let is_same = |pair: (&MicroOp, &MicroOp)| match pair {
         (MicroOp::Read { key, .. }, MicroOp::Read { key: read, .. }) => key == read,
-        (asked, done) => asked == done,
+        (requested, done) => requested == done,
     };
-    asked.len() == done.len() && asked.iter().zip(done).all(is_same)
+    requested.len() == done.len() && requested.iter().zip(done).all(is_same)
 }
 
 #[cfg(test)]
@@ -305,17 +361,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_answer_to_another_transaction_is_none() {
+    fn response_must_echo_the_transaction() {
         let ops = |ops| serde_json::from_value::<Vec<MicroOp>>(ops).unwrap();
-        let asked = ops(json!([["append", "x", 1], ["r", "x", null]]));
-        assert!(answers(
-            &asked,
+        let requested = ops(json!([["append", "x", 1], ["r", "x", null]]));
+        assert!(echoes(
+            &requested,
             &ops(json!([["append", "x", 1], ["r", "x", [1]]]))
         ));
-        assert!(!answers(
-            &asked,
+        assert!(!echoes(
+            &requested,
             &ops(json!([["r", "x", [1]], ["r", "x", [1]]]))
         ));
-        assert!(!answers(&asked, &asked[..1]));
+        assert!(!echoes(&requested, &requested[..1]));
     }
 }

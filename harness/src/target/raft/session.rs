@@ -1,37 +1,40 @@
-//! `add-once`: the same write twice, in a session of its own, with what clients do in between.
+//! The `add-once` operation: sends one write twice in a new session, with other session activity
+//! interleaved.
 
 use super::requests::ok;
 use super::{RaftClient, SET};
-use crate::target::{Completion, Reply};
+use crate::target::Reply;
 use serde_json::Value;
 use target_node::protocol::{
     AddRequest, AppendRequest, AppendResponse, OpenSessionRequest, SessionRequest, SessionResponse,
     SessionTurn,
 };
 
-/// The key of the other writes of a session, which nobody reads.
+/// The key for a session's additional write. No client reads it.
 const UNREAD: &str = "session/other";
-/// Sessions end while a run lasts, and live across a change of leaders.
+/// The session timeout: short enough that sessions expire during a run, and long enough that they
+/// survive a leader change.
 const TTL_MS: u64 = 3000;
 
-/// What else happens in the session.
+/// The other activity in the session, relative to the two copies of the write.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Interleaving {
     Nothing,
-    /// The next write overtakes both copies.
+    /// The session's next write is sent before both copies.
     NextFirst,
-    /// It comes between them.
+    /// The next write is sent between the two copies.
     NextBetween,
-    /// It also says that the first is answered: the second copy is a straggler.
+    /// The next write is sent between the two copies and acknowledges the first, so the second copy
+    /// looks like a delayed duplicate.
     Acknowledged,
     KeptAlive,
     Closed,
 }
 
 impl Interleaving {
-    /// Chosen by the element, so that a seed asks for the same again.
+    /// Derives the interleaving from `element`, so that the same seed produces the same requests.
     fn of(element: &Value) -> Self {
-        // A prime: elements are counted in steps.
+        // The modulus is prime because each worker's elements increase by a fixed stride.
         match element.as_u64().unwrap_or(0) % 7 {
             1 => Self::NextFirst,
             2 => Self::NextBetween,
@@ -44,16 +47,14 @@ impl Interleaving {
 }
 
 impl RaftClient {
-    /// However the first copy ended, the second is the same write.
-    pub(super) async fn add_once(&self, element: &Value) -> Result<Reply, Completion> {
+    /// Adds `element` to the set by sending the same write twice, regardless of the first outcome.
+    pub(super) async fn add_once(&self, element: &Value) -> Result<Reply, Reply> {
         let open = OpenSessionRequest {
             ttl_ms: Some(TTL_MS),
         };
-        let opened: Result<SessionResponse, Completion> = self.post("session/open", &open).await;
-        // Without a session nothing was added.
-        let id = opened
-            .map_err(|completion| completion.harmless_if(true))?
-            .session;
+        let opened: Result<SessionResponse, Reply> = self.post("session/open", &open).await;
+        // If no session was opened, the element was not added.
+        let id = opened.map_err(|reply| reply.harmless_if(true))?.session;
         let add = |retry| AppendRequest {
             key: SET.to_owned(),
             element: element.clone(),
@@ -70,23 +71,24 @@ impl RaftClient {
             between => (Interleaving::Nothing, between),
         };
         self.interleave(id, before).await;
-        let first: Result<AppendResponse, Completion> = self.post("kv/append", &add(false)).await;
+        let first: Result<AppendResponse, Reply> = self.post("kv/append", &add(false)).await;
         if first.is_ok() {
             self.interleave(id, between).await;
         }
-        let again: Result<AppendResponse, Completion> = self.post("kv/append", &add(true)).await;
-        let answer = match (first, again) {
-            (Ok(answer), _) | (_, Ok(answer)) => answer,
-            // Who does not know of the first one knows nothing by a second one that was refused.
+        let second: Result<AppendResponse, Reply> = self.post("kv/append", &add(true)).await;
+        let response = match (first, second) {
+            (Ok(response), _) | (_, Ok(response)) => response,
+            // If the first copy is indeterminate, a rejected second copy does not make it a
+            // failure.
             (Err(first), Err(_)) if first.outcome.is_info() => return Err(first),
-            (_, Err(again)) => return Err(again),
+            (_, Err(second)) => return Err(second),
         };
-        Ok(ok(Value::Null, &answer.meta))
+        Ok(ok(Value::Null, &response.meta))
     }
 
-    async fn interleave(&self, id: u64, what: Interleaving) {
+    async fn interleave(&self, id: u64, interleaving: Interleaving) {
         let session = SessionRequest { session: id };
-        let acked_below = 1 + u64::from(what == Interleaving::Acknowledged);
+        let acked_below = 1 + u64::from(interleaving == Interleaving::Acknowledged);
         let next = AddRequest {
             key: UNREAD.to_owned(),
             delta: 1,
@@ -97,8 +99,8 @@ impl RaftClient {
                 retry: false,
             }),
         };
-        // The element is to be there once, whatever becomes of this.
-        let _: Result<Value, Completion> = match what {
+        // The outcome is irrelevant: the element must be in the set exactly once in any case.
+        let _: Result<Value, Reply> = match interleaving {
             Interleaving::Nothing => return,
             Interleaving::KeptAlive => self.post("session/keepalive", &session).await,
             Interleaving::Closed => self.post("session/close", &session).await,

@@ -1,134 +1,196 @@
-//! `target.toml`: all that is to be known of a system to put it on trial.
+//! The target description: the parsed and validated contents of a `target.toml`.
 //!
-//! A plan holds the whole of it, with the texts of the files that it names, so that a run can be
-//! done again on another machine.
+//! A plan embeds the description and the contents of the files that it refers to, so that the run
+//! can be repeated on another machine.
 
-mod choice;
+mod client;
 mod files;
-mod value;
+mod option;
+mod placeholder;
+#[cfg(test)]
+mod tests;
+mod timeouts;
 
 use super::SystemError;
 use super::template;
+use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::span::Span;
-use crate::target;
-use choice::TargetOption;
+pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use files::build_command;
+use option::TargetOption;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::network::NODES_MAX;
 use ordeal_workloads::WorkloadName;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use timeouts::{Timeouts, Timing};
 
-/// The file in the folder of a description.
+/// The name of the description in a target directory.
 pub(super) const FILE: &str = "target.toml";
-/// A file that is larger, or no text, does not stand in plans: they name where it is.
-const TEXT_BYTES_MAX: u64 = 256 << 10;
-/// What every text may have in it, besides lists and options.
-const PLACES: [&str; 11] = [
+/// The placeholders that every template may use, in addition to the names of lists and options.
+const PLACEHOLDERS: [&str; 11] = [
     "id", "ip", "port", "node", "data", "home", "dir", "cluster", "count", "seed", "flags",
 ];
-/// What stands for one node in a list.
-const PLACES_OF_LISTS: [&str; 4] = ["id", "ip", "port", "node"];
+/// The placeholders that the template of a node list may use.
+const LIST_PLACEHOLDERS: [&str; 4] = ["id", "ip", "port", "node"];
+/// The upper limit of `client.max_concurrent_requests`.
+const CONCURRENT_REQUESTS_MAX: u32 = 1024;
 
-/// How a system is started, asked, and what is to be known of it.
+const SIDECARS: Alias = Alias::new("beside", "sidecars");
+const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
+    aliases: &[
+        SIDECARS,
+        Alias::new("vary", "random_flags"),
+        Alias::new("without", "unsupported_faults"),
+    ],
+    unlisted: &["times", "texts", "programs"],
+};
+
+/// The configuration of an external target: how to start its nodes and its client.
+///
+/// `docs/reference/target-toml.md` documents the keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(remote = "Self")]
 pub(crate) struct Description {
-    /// What it is called on a command line and in reports.
+    /// The target's name on the command line and in reports.
     pub(crate) name: String,
-    /// What it is, in one line.
+    /// A one-line description of the system.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) summary: String,
-    /// What to do where one of its programs is missing.
+    /// Installation instructions, shown if one of the system's executables is missing.
     pub(crate) install: Option<String>,
-    /// The command whose first line is the version.
+    /// A command whose first line of output is the system's version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) version: Vec<String>,
-    /// What its client can do.
+    /// The workloads that the client implements.
     pub(crate) workloads: Vec<WorkloadName>,
-    /// Where clients reach a node.
+    /// The TCP port on which each node serves clients.
     pub(crate) port: u16,
-    /// How many nodes it needs to serve.
+    /// The minimum cluster size.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub(crate) nodes: u32,
-    /// Whether another node takes over where the first one is gone.
-    #[serde(default = "usually", skip_serializing_if = "is_usually")]
+    /// Whether another node takes over if `n1` is unavailable.
+    #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub(crate) failover: bool,
-    /// What is a node.
+    /// The command that runs one node.
     pub(crate) command: Vec<String>,
-    /// The signal that asks it to end.
-    #[serde(default, skip_serializing_if = "is_usual")]
+    /// The signal that makes a node shut down gracefully.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) stop_signal: StopSignal,
-    /// Further exit codes of a node that ended as it was told.
+    /// Exit codes other than 0 that indicate a graceful shutdown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) stop_codes: Vec<i32>,
-    /// Commands to be run before a node starts that has no data.
+    /// Commands that initialize an empty data directory before the node starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) prepare: Vec<Vec<String>>,
-    /// Files that it names, besides those that stand as `{dir}/NAME` in some text.
+    /// Files that the target needs, other than those that a template mentions as `{dir}/NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) files: Vec<String>,
-    /// Variables for all processes of a node.
+    /// Environment variables for all processes of a node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) env: BTreeMap<String, String>,
-    /// Files to be written before a node starts, where they are missing.
+    /// Templates of configuration files, by path. Missing files are written before a node starts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) config: BTreeMap<String, String>,
-    /// Programs that run beside the first, by name.
+    /// Additional processes of each node, by name.
+    #[serde(rename(serialize = "beside"))]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) beside: BTreeMap<String, Sidecar>,
-    /// Texts that stand once for every node.
+    pub(crate) sidecars: BTreeMap<String, Sidecar>,
+    /// Placeholders that expand to one entry per node, such as a peer list, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) lists: BTreeMap<String, NodeList>,
-    /// What may be chosen for a run.
+    /// The settings that `--option NAME=VALUE` selects, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) options: BTreeMap<String, TargetOption>,
-    /// Flags that a run draws: one of each list.
+    /// Lists of alternative node flags. Each run picks one flag from each list.
+    #[serde(rename(serialize = "vary"))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) vary: Vec<Vec<String>>,
-    /// The program that asks the nodes.
+    pub(crate) random_flags: Vec<Vec<String>>,
     pub(crate) client: ClientProgram,
-    /// Faults that make no sense for it, each with the reason.
+    /// Fault classes that the system is not designed to tolerate, each with the reason.
+    #[serde(rename(serialize = "without"))]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) without: BTreeMap<FaultClass, String>,
-    /// How long it may need for what.
-    #[serde(default, skip_serializing_if = "is_usual")]
-    pub(crate) times: TimeLimits,
-    /// The texts of its files, by name: filled in when a description is read.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) texts: BTreeMap<String, String>,
-    /// Where those of its files are that are no texts, by name; in a plan that has them beside it,
-    /// from its folder on.
+    pub(crate) unsupported_faults: BTreeMap<FaultClass, String>,
+    /// Input only, like the next two fields: deserialization moves the values to `timing`.
+    #[serde(skip_serializing)]
+    timeouts: Option<Timeouts>,
+    #[serde(skip_serializing)]
+    status_interval: Option<Span>,
+    #[serde(skip_serializing)]
+    settle_time: Option<Span>,
+    #[serde(rename = "times", default, skip_serializing_if = "is_default")]
+    timing: Timing,
+    /// The contents of the target's small text files, by name. [`Description::read`] loads them.
+    #[serde(rename = "texts", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) embedded_files: BTreeMap<String, String>,
+    /// The paths of the target's binary or large files, by name. In a stored plan, a relative path
+    /// starts at the plan's directory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) programs: BTreeMap<String, PathBuf>,
+    #[serde(skip)]
+    spellings: Spellings,
 }
 
-fn usually() -> bool {
+impl Serialize for Description {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Description::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Description {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut spellings = Spellings::default();
+        let table = HIDDEN_KEYS.resolve(deserializer, &mut spellings);
+        let mut description = Description::deserialize(table)?;
+        let has_new_timing_key = description.merge_timing()?;
+        let has_new_key = has_new_timing_key || spellings.has_new_name(HIDDEN_KEYS.aliases);
+        description.client.resolve_protocol(has_new_key);
+        description.spellings = spellings;
+        Ok(description)
+    }
+}
+
+fn yes() -> bool {
     true
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks like this")]
-fn is_usually(is: &bool) -> bool {
-    *is
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "required by serde")]
+fn is_true(value: &bool) -> bool {
+    *value
 }
 
-/// A program that runs beside a node's first.
+fn one() -> u32 {
+    1
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "required by serde")]
+fn is_one(count: &u32) -> bool {
+    *count == 1
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// A process that is started, paused and killed together with a node's main process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Sidecar {
     pub(crate) command: Vec<String>,
 }
 
-/// A text for every node, joined.
+/// A template that is expanded once per node. The results are joined into one string.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(untagged)]
+#[serde(
+    untagged,
+    expecting = "expected a string, or a table with `each` and `join`"
+)]
 pub(crate) enum NodeList {
-    /// Joined by commas.
+    /// Entries separated by commas.
     Commas(String),
-    /// Joined by a text of its own.
+    /// Entries with a custom separator.
     Separated(SeparatedList),
 }
 
@@ -140,6 +202,7 @@ pub(crate) struct SeparatedList {
 }
 
 impl NodeList {
+    /// Returns the template of one entry, and the separator.
     pub(super) fn parts(&self) -> (&str, &str) {
         match self {
             NodeList::Commas(each) => (each, ","),
@@ -148,46 +211,7 @@ impl NodeList {
     }
 }
 
-/// The program that asks the nodes.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ClientProgram {
-    pub(crate) command: Vec<String>,
-    /// What it cannot do of what its workloads have.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) without: Vec<UnsupportedOperation>,
-    /// It says what a node thinks of itself.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) tells_leader: bool,
-    /// It sets the cluster up.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) sets_up: bool,
-    /// How many requests one program serves at once.
-    #[serde(default = "one", skip_serializing_if = "is_one")]
-    pub(crate) at_once: u32,
-    /// It stores texts as they are, where numbers would do: large values are tried, too.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) texts: bool,
-}
-
-/// What a system may lack and be tried all the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum UnsupportedOperation {
-    /// Compare-and-set: registers are only read and written.
-    Cas,
-}
-
-fn one() -> u32 {
-    1
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks like this")]
-fn is_one(count: &u32) -> bool {
-    *count == 1
-}
-
-/// The signal that asks a node to end.
+/// A signal that makes a node shut down gracefully.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum StopSignal {
@@ -199,33 +223,12 @@ pub(crate) enum StopSignal {
     Usr2,
 }
 
-/// How long a system may need for what.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct TimeLimits {
-    /// From its start to the first acknowledged write.
-    pub(crate) start: Option<Span>,
-    /// From the restart of a node until it answers.
-    pub(crate) serve: Option<Span>,
-    /// For saying what a node thinks of itself.
-    pub(crate) look: Option<Span>,
-    /// Between two questions what a node thinks of itself.
-    pub(crate) every: Option<Span>,
-    /// To find a new leader.
-    pub(crate) elect: Option<Span>,
-    /// From the last heal until everybody tells the same.
-    pub(crate) settle: Option<Span>,
-}
-
-fn is_usual<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
-
 impl Description {
-    /// Reads the file, or that in the folder, with the files that it names.
+    /// Reads the description at `path` and loads the files that it refers to. `path` is either the
+    /// file or a directory that contains a `target.toml`.
     ///
     /// # Errors
-    /// If it cannot be read, is no description, or names something that is not there.
+    /// If the description is unreadable or invalid, or refers to a missing file.
     pub(crate) fn read(path: &Path) -> Result<Self, SystemError> {
         let file = if path.is_dir() {
             path.join(FILE)
@@ -234,266 +237,197 @@ impl Description {
         };
         let unreadable = |error| SystemError::unreadable(&file, &error);
         let text = fs::read_to_string(&file).map_err(unreadable)?;
-        let folder = file.canonicalize().map_err(unreadable)?;
-        let folder = folder.parent().expect("a file is in a folder").to_owned();
-        let mut description = Description::unchecked(&text, &file)?;
+        let absolute = file.canonicalize().map_err(unreadable)?;
+        let directory = absolute.parent().expect("a file has a parent directory");
+        let mut description = Description::from_toml(&text, &file)?;
         let checked = description.check();
-        checked.map_err(|error| SystemError::wrong(file.display(), error))?;
-        description.take_in(&folder)?;
+        checked.map_err(|error| SystemError::at(file.display(), error))?;
+        description.load_files(directory)?;
         Ok(description)
     }
 
-    /// How many nodes it needs to serve with these options.
-    pub(crate) fn nodes_with(&self, options: &BTreeMap<String, String>) -> u32 {
-        let needed = self.options.iter().map(|(name, choice)| {
-            let value = options.get(name).map_or(choice.usual(), String::as_str);
-            choice.nodes(value)
-        });
-        needed.fold(self.nodes, u32::max)
-    }
-
-    /// What it is, what can be asked of it, and what it needs.
-    pub(crate) fn in_words(&self) -> String {
-        let workloads: Vec<&str> = self.workloads.iter().map(|name| name.as_str()).collect();
-        let workloads = workloads.join(", ");
-        let install = self
-            .install
-            .as_ref()
-            .map_or_else(String::new, |how| format!("; {how}"));
-        format!("{} ({workloads}{install})", self.summary)
-    }
-
-    /// How long it may need for what: as it is said, else as usual.
-    pub(crate) fn times(&self) -> target::Times {
-        let (said, usual) = (self.times, target::Times::default());
-        let or = |said: Option<Span>, usual| said.map_or(usual, |span| span.0);
-        target::Times {
-            start: or(said.start, usual.start),
-            serve: or(said.serve, usual.serve),
-            look: or(said.look, usual.look),
-            every: or(said.every, usual.every).max(Duration::from_millis(1)),
-            // Servers of the world wait for seconds before they vote, and may have to twice.
-            elect: or(said.elect, Duration::from_secs(10)),
-            settle: or(said.settle, usual.settle),
-        }
-    }
-
-    /// Reads the text of a description.
+    /// Parses and validates a description without loading its files.
     ///
     /// # Errors
-    /// If it is none: with the line, the key, and what may stand there.
+    /// If `text` is not a valid description.
     pub(super) fn parse(text: &str) -> Result<Self, SystemError> {
-        let description = Description::unchecked(text, Path::new(FILE))?;
+        let description = Description::from_toml(text, Path::new(FILE))?;
         description.check()?;
         Ok(description)
     }
 
-    /// Reads the text of that file, as far as TOML goes.
-    fn unchecked(text: &str, file: &Path) -> Result<Self, SystemError> {
+    /// Deserializes `text` without validating it. `file` is used in error messages only.
+    fn from_toml(text: &str, file: &Path) -> Result<Self, SystemError> {
         let file = file.display();
         toml::from_str(text)
-            .map_err(|why| SystemError(format!("{file} does not describe a target: {why}")))
+            .map_err(|error| SystemError(format!("invalid target description {file}: {error}")))
     }
 
-    /// The commands that a run cannot do without, by the key under which each stands.
+    /// Returns the minimum cluster size for `options`. Options that are not set use their defaults.
+    pub(crate) fn min_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
+        let needed = self.options.iter().map(|(name, option)| {
+            let value = options.get(name).map(String::as_str);
+            option.min_nodes(value.unwrap_or(option.default_value()))
+        });
+        needed.fold(self.nodes, u32::max)
+    }
+
+    /// Returns the target's entry in `ordeal list`: its summary, workloads and install command.
+    pub(crate) fn in_words(&self) -> String {
+        let workloads = join_names(self.workloads.iter().copied());
+        let install = self.install.as_ref();
+        let install = install.map_or_else(String::new, |install| format!("; {install}"));
+        format!("{} ({workloads}{install})", self.summary)
+    }
+
+    /// Returns the commands that every run needs, each with its key in the file.
     pub(super) fn commands(&self) -> Vec<(String, &[String])> {
-        let mut all = vec![
+        let mut commands = vec![
             ("command".to_owned(), &*self.command),
             ("client.command".to_owned(), &*self.client.command),
         ];
-        for words in &self.prepare {
-            all.push(("prepare".to_owned(), words));
+        for command in &self.prepare {
+            commands.push(("prepare".to_owned(), command));
         }
-        for (name, beside) in &self.beside {
-            all.push((format!("beside.{name}"), &beside.command));
+        let table = self.spellings.name(SIDECARS);
+        for (name, sidecar) in &self.sidecars {
+            commands.push((format!("{table}.{name}.command"), &sidecar.command));
         }
-        all
+        commands
     }
 
-    /// Every text that has places, by the key under which it stands.
-    pub(super) fn texts_to_fill(&self) -> Vec<(String, &str)> {
+    /// Returns every string that may contain placeholders, each with its key in the file.
+    fn templates(&self) -> Vec<(String, &str)> {
+        let mut templates = self.argument_templates();
+        for (path, contents) in &self.config {
+            templates.push((format!("config.{path}"), path));
+            templates.push((format!("config.{path}"), contents));
+        }
+        templates
+    }
+
+    /// Returns the templates of command arguments and environment variables, each with its key.
+    fn argument_templates(&self) -> Vec<(String, &str)> {
         let mut commands = self.commands();
         commands.push(("version".to_owned(), &self.version));
-        let mut all: Vec<(String, &str)> = Vec::new();
-        for (key, words) in commands {
-            all.extend(words.iter().map(|word| (key.clone(), word.as_str())));
+        let mut templates: Vec<(String, &str)> = Vec::new();
+        for (key, args) in commands {
+            templates.extend(args.iter().map(|arg| (key.clone(), arg.as_str())));
         }
-        for (name, text) in &self.env {
-            all.push((format!("env.{name}"), text));
+        for (name, value) in &self.env {
+            templates.push((format!("env.{name}"), value));
         }
-        for (path, text) in &self.config {
-            all.push((format!("config.{path}"), path));
-            all.push((format!("config.{path}"), text));
-        }
-        all
+        templates
     }
 
-    /// Whether it can be started and asked, as far as its texts tell.
+    /// Validates the description without accessing the file system.
     ///
     /// # Errors
-    /// The first thing that is wrong, with its key.
+    /// The first invalid value, with its key.
     pub(super) fn check(&self) -> Result<(), SystemError> {
-        let wrong = |key: &str, why: &str| SystemError::wrong(key, why);
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
-        if self.name.is_empty() || !self.name.chars().all(is_plain) {
-            let why = format!(
-                "{:?} is no name: letters, digits, - _ and . only",
+        self.check_values().map_err(SystemError)?;
+        self.check_lists_and_options()?;
+        let defined = self.lists.keys().chain(self.options.keys());
+        let placeholders: Vec<&str> = defined.map(String::as_str).chain(PLACEHOLDERS).collect();
+        for (key, text) in self.templates() {
+            template::check(text, &placeholders).map_err(|error| SystemError::at(key, error))?;
+        }
+        for (name, list) in &self.lists {
+            let checked = template::check(list.parts().0, &LIST_PLACEHOLDERS);
+            checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;
+        }
+        self.resolve_options(&BTreeMap::new()).map(drop)
+    }
+
+    /// Validates the name, the workloads, the commands and the numeric keys.
+    fn check_values(&self) -> Result<(), String> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if self.name.is_empty() || !self.name.chars().all(is_allowed) {
+            return Err(format!(
+                "name must consist of letters, digits, `-`, `_` and `.`, got {:?}",
                 self.name
-            );
-            return Err(wrong("name", &why));
+            ));
         }
         if self.workloads.is_empty() {
-            let known: Vec<&str> = WorkloadName::all().map(WorkloadName::as_str).collect();
-            let known = known.join(", ");
-            return Err(wrong("workloads", &format!("name at least one of {known}")));
+            let known = join_names(WorkloadName::all().filter(|name| !name.is_mix()));
+            return Err(format!("workloads must list at least one of: {known}"));
         }
-        if let Some(workload) = self.workloads.iter().find(|one| one.is_mix()) {
-            let parts: Vec<&str> = workload.parts().map(WorkloadName::as_str).collect();
-            let parts = parts.join(", ");
-            let why = format!("{workload} is made of others: name {parts} in its place");
-            return Err(wrong("workloads", &why));
+        if let Some(mix) = self.workloads.iter().find(|name| name.is_mix()) {
+            let parts = join_names(mix.parts());
+            return Err(format!(
+                "workloads must not contain {mix}, which is a mix; list its parts instead: {parts}"
+            ));
         }
         for (key, command) in self.commands() {
             if command.first().is_none_or(String::is_empty) {
-                return Err(wrong(&key, "is empty: name a program"));
+                return Err(format!(
+                    "{key} must start with an executable, got {command:?}"
+                ));
             }
         }
-        if self.port == 0 {
-            return Err(wrong("port", "0 is no port that clients can reach"));
-        }
-        let most = u32::from(NODES_MAX);
-        if !(1..=most).contains(&self.nodes) {
-            return Err(wrong("nodes", &format!("must be from 1 to {most}")));
-        }
-        if !(1..=1024).contains(&self.client.at_once) {
-            return Err(wrong("client.at_once", "must be from 1 to 1024"));
-        }
-        self.check_names()?;
-        let own = self.lists.keys().chain(self.options.keys());
-        let places: Vec<&str> = own.map(String::as_str).chain(PLACES).collect();
-        for (key, text) in self.texts_to_fill() {
-            template::check(text, &places).map_err(|why| wrong(&key, &why))?;
-        }
-        for (name, list) in &self.lists {
-            let checked = template::check(list.parts().0, &PLACES_OF_LISTS);
-            checked.map_err(|why| wrong(&format!("lists.{name}"), &why))?;
-        }
-        self.chosen(&BTreeMap::new()).map(drop)
-    }
-
-    /// Lists and options share their names with what every text may have in it.
-    fn check_names(&self) -> Result<(), SystemError> {
-        let lists = self.lists.keys().map(|name| ("lists", name));
-        let options = self.options.keys().map(|name| ("options", name));
-        let mut taken: BTreeSet<&str> = PLACES.into();
-        for (kind, name) in lists.chain(options) {
-            let why = match (template::is_name(name), taken.insert(name)) {
-                (false, _) => "is no name: letters, digits and _ only",
-                (_, false) => "is taken: another text is filled in for it",
-                _ => continue,
-            };
-            return Err(SystemError::wrong(format!("{kind}.{name}"), why));
-        }
-        for (name, choice) in &self.options {
-            choice
-                .check()
-                .map_err(|why| SystemError::wrong(format!("options.{name}"), why))?;
+        let concurrency = self.client.spellings.name(client::MAX_CONCURRENT_REQUESTS);
+        let concurrency = format!("client.{concurrency}");
+        let requests = self.client.max_concurrent_requests;
+        for (key, value, max) in [
+            ("port", self.port.into(), u16::MAX.into()),
+            ("nodes", self.nodes, NODES_MAX.into()),
+            (&concurrency, requests, CONCURRENT_REQUESTS_MAX),
+        ] {
+            if !(1..=max).contains(&value) {
+                return Err(format!("{key} must be between 1 and {max}, got {value}"));
+            }
         }
         Ok(())
     }
 
-    /// What was chosen, with the rest as it usually is.
+    /// Validates the options, and the names of lists and options, which become placeholders.
+    fn check_lists_and_options(&self) -> Result<(), SystemError> {
+        let lists = self.lists.keys().map(|name| ("lists", name));
+        let options = self.options.keys().map(|name| ("options", name));
+        let mut used: BTreeSet<&str> = PLACEHOLDERS.into();
+        for (table, name) in lists.chain(options) {
+            let problem = if !template::is_name(name) {
+                "must consist of letters, digits and `_`, and must not start with a digit"
+            } else if !used.insert(name) {
+                "is already used by another placeholder"
+            } else {
+                continue;
+            };
+            let message = format!("the name {name:?} {problem}");
+            return Err(SystemError::at(format!("{table}.{name}"), message));
+        }
+        for (name, option) in &self.options {
+            let checked = option.check();
+            checked.map_err(|error| SystemError::at(format!("options.{name}"), error))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the value of every option: the one in `options`, or else the default.
     ///
     /// # Errors
-    /// If there is no such option, it has no such value, or a file would lie elsewhere with it.
-    pub(super) fn chosen(
+    /// If an option is unknown or has an invalid value, or if a value moves a configuration file
+    /// out of the run directory.
+    pub(super) fn resolve_options(
         &self,
         options: &BTreeMap<String, String>,
     ) -> Result<BTreeMap<String, String>, SystemError> {
-        let usual =
-            |(name, choice): (&String, &TargetOption)| (name.clone(), choice.usual().to_owned());
-        let mut all: BTreeMap<String, String> = self.options.iter().map(usual).collect();
+        let defaults = self.options.iter();
+        let mut resolved: BTreeMap<String, String> = defaults
+            .map(|(name, option)| (name.clone(), option.default_value().to_owned()))
+            .collect();
         for (name, value) in options {
             let names = self.options.keys().map(String::as_str);
             crate::names::exact("option", name, names)?;
-            self.options[name].take(name, value)?;
-            all.insert(name.clone(), value.clone());
+            self.options[name].check_value(name, value)?;
+            resolved.insert(name.clone(), value.clone());
         }
-        self.check_config(&all)?;
-        Ok(all)
+        self.check_config_paths(&resolved)?;
+        Ok(resolved)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SMALL: &str = "name = 'kv'\nworkloads = ['register']\nport = 80\n\
-                         command = ['kv', '{id}']\n\
-                         [client]\ncommand = ['python3', '{dir}/client.py']\n";
-
-    fn refused(text: &str) -> String {
-        Description::parse(text).unwrap_err().to_string()
-    }
-
-    #[test]
-    fn a_small_one_is_enough_and_names_its_files() {
-        let description = Description::parse(SMALL).unwrap();
-        assert_eq!(description.named_files(), ["client.py".to_owned()].into());
-        let choosing = "[options.mode]\nvalues = ['a', 'b']\n";
-        let text = SMALL.replace("client.py", "{mode}.py") + choosing;
-        let names = Description::parse(&text).unwrap().named_files();
-        assert_eq!(names, ["a.py", "b.py"].map(str::to_owned).into());
-        let text = text.replace("'b'", "'{mode}'");
-        let names = Description::parse(&text).unwrap().named_files();
-        assert_eq!(names, ["a.py", "{mode}.py"].map(str::to_owned).into());
-        let braces = Description::parse(&SMALL.replace("client.py", "{{a}}.py")).unwrap();
-        assert_eq!(braces.named_files(), ["{a}.py".to_owned()].into());
-        let text = toml::to_string(&description).unwrap();
-        assert_eq!(Description::parse(&text).unwrap(), description, "{text}");
-    }
-
-    #[test]
-    fn what_is_wrong_is_told_with_its_key() {
-        let port = SMALL.replace("port", "prot");
-        assert!(
-            refused(&port).contains("unknown field `prot`"),
-            "{}",
-            refused(&port)
-        );
-        let place = refused(&SMALL.replace("{id}", "{idd}"));
-        assert!(place.starts_with("command: there is nothing called {idd} (did you mean {id}?)"));
-        let empty = refused(&SMALL.replace("['kv', '{id}']", "[]"));
-        assert_eq!(empty, "command: is empty: name a program");
-        let beside = refused(&format!("{SMALL}[beside.proxy]\ncommand = []\n"));
-        assert_eq!(beside, "beside.proxy: is empty: name a program");
-        let taken = refused(&format!("{SMALL}[lists]\ndata = 'n{{id}}'\n"));
-        assert_eq!(
-            taken,
-            "lists.data: is taken: another text is filled in for it"
-        );
-        let list = refused(&format!("{SMALL}[lists]\npeers = '{{data}}'\n"));
-        assert!(
-            list.starts_with("lists.peers: there is nothing called {data}"),
-            "{list}"
-        );
-    }
-
-    #[test]
-    fn an_option_is_one_of_its_values() {
-        let text = format!("{SMALL}[options.reads]\nvalues = ['new', 'old']\n");
-        let description = Description::parse(&text).unwrap();
-        let chosen = |name: &str, value: &str| {
-            let options = [(name.to_owned(), value.to_owned())].into();
-            let chosen = description.chosen(&options);
-            chosen.map_or_else(|error| error.to_string(), |all| all["reads"].clone())
-        };
-        assert_eq!(
-            description.chosen(&BTreeMap::new()).unwrap()["reads"],
-            "new"
-        );
-        assert_eq!(chosen("reads", "old"), "old");
-        assert!(chosen("reads", "odd").contains("did you mean old"));
-        assert!(chosen("read", "old").contains("did you mean reads"));
-    }
+fn join_names(workloads: impl Iterator<Item = WorkloadName>) -> String {
+    let names: Vec<&str> = workloads.map(WorkloadName::as_str).collect();
+    names.join(", ")
 }

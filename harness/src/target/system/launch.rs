@@ -1,13 +1,15 @@
-//! `ordeal launch`: how a described node starts, inside its own namespaces and on its own disk.
+//! `ordeal launch`: starts one node of an external system, inside the node's namespaces.
 //!
 //! ```text
-//!   no data? ─▶ prepare … ─▶ missing files ─▶ the program takes our place
-//!                                          └▶ or several: we stay, pass signals on, and all end
-//!                                             together
+//!   run `prepare` if there is no data ─▶ write missing config files ─┬▶ exec the node, or
+//!                                                                    └▶ supervise its processes
 //! ```
+//!
+//! The launcher stays as a supervisor if the node has sidecars or needs custom stop handling. It
+//! then forwards stop signals, and stops all processes if one exits.
 
 use super::description::{Description, StopSignal};
-use super::presence::search_path;
+use super::installation::search_path;
 use super::template;
 use crate::target::NodeSpec;
 use nix::sys::signal::{SigSet, Signal, kill};
@@ -21,10 +23,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode};
 
-/// Says that the node's data was prepared to the end; beside the data, where no fault takes it.
+/// The marker file that shows that the `prepare` commands completed. It is outside the data
+/// directory, so disk faults do not affect it.
 const PREPARED: &str = "prepared";
 
-/// How one node starts: everything filled in.
+/// The instructions for starting one node, with all placeholders expanded.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Launch {
     data: PathBuf,
@@ -32,37 +35,37 @@ pub(crate) struct Launch {
     env: BTreeMap<String, String>,
     prepare: Vec<Vec<String>>,
     config: BTreeMap<PathBuf, String>,
-    /// With their names; the node itself first.
+    /// The name and command line of each process. The main process is first.
     programs: Vec<(String, Vec<String>)>,
     stop_signal: StopSignal,
     stop_codes: Vec<i32>,
 }
 
 impl Launch {
-    /// That of a node of this system; its files are in `dir`.
-    pub(super) fn of(
+    /// Expands `description` for `node`. `dir` is the directory with the target's own files.
+    pub(super) fn new(
         description: &Description,
         options: &BTreeMap<String, String>,
         node: &NodeSpec<'_>,
         dir: &Path,
     ) -> Self {
         let home = node.data_dir.parent().unwrap_or(node.data_dir);
-        let value = |name: &str| description.value_of(options, node, dir, name);
+        let value = |name: &str| description.placeholder_value(options, node, dir, name);
         let fill = |text: &str| template::fill(text, value);
-        let all = |words: &Vec<String>| words.iter().map(|word| fill(word)).collect::<Vec<_>>();
-        let words = description.command.iter();
-        let words = words.flat_map(|word| match word.as_str() {
+        let fill_all = |args: &Vec<String>| args.iter().map(|arg| fill(arg)).collect::<Vec<_>>();
+        let args = description.command.iter();
+        let args = args.flat_map(|arg| match arg.as_str() {
             "{flags}" => node.flags.to_vec(),
-            word => vec![fill(word)],
+            arg => vec![fill(arg)],
         });
-        let mut first: Vec<String> = words.collect();
-        // Flags are for the node itself; where its command does not say where, they come last.
-        if !description.command.iter().any(|word| word == "{flags}") {
+        let mut first: Vec<String> = args.collect();
+        // Node flags go to the main process only, and come last if its command has no `{flags}`.
+        if !description.command.iter().any(|arg| arg == "{flags}") {
             first.extend_from_slice(node.flags);
         }
-        let besides = description.beside.iter();
-        let besides = besides.map(|(name, beside)| (name.clone(), all(&beside.command)));
-        let own = [(description.name.clone(), first)];
+        let sidecars = description.sidecars.iter();
+        let sidecars = sidecars.map(|(name, sidecar)| (name.clone(), fill_all(&sidecar.command)));
+        let main = [(description.name.clone(), first)];
         Launch {
             data: node.data_dir.to_owned(),
             home: home.to_owned(),
@@ -71,79 +74,79 @@ impl Launch {
                 .iter()
                 .map(|(name, text)| (name.clone(), fill(text)))
                 .collect(),
-            prepare: description.prepare.iter().map(all).collect(),
+            prepare: description.prepare.iter().map(fill_all).collect(),
             config: description
                 .config
                 .iter()
                 .map(|(path, text)| (PathBuf::from(fill(path)), fill(text)))
                 .collect(),
-            programs: own.into_iter().chain(besides).collect(),
+            programs: main.into_iter().chain(sidecars).collect(),
             stop_signal: description.stop_signal,
             stop_codes: description.stop_codes.clone(),
         }
     }
 
     pub(super) fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("it is made of texts and numbers")
+        serde_json::to_string(self).expect("launch instructions serialize to JSON")
     }
 
-    fn command(&self, words: &[String]) -> Command {
-        let mut command = Command::new(&words[0]);
+    fn command(&self, args: &[String]) -> Command {
+        let mut command = Command::new(&args[0]);
         command
-            .args(&words[1..])
+            .args(&args[1..])
             .env("PATH", search_path())
             .envs(&self.env)
             .current_dir(&self.home);
         command
     }
 
-    /// Runs the commands that make a node's data, unless it has some. What was only begun when the
-    /// node was killed is begun anew.
+    /// Runs the `prepare` commands unless the node already has data. If an earlier attempt was
+    /// interrupted, clears the data directory and starts over.
     fn prepare(&self) -> io::Result<()> {
         fs::create_dir_all(&self.data)?;
         if self.prepare.is_empty() {
             return Ok(());
         }
-        let mark = self.home.join(PREPARED);
+        let marker = self.home.join(PREPARED);
         let has_data = fs::read_dir(&self.data)?.next().is_some();
-        if has_data && mark.exists() {
+        if has_data && marker.exists() {
             return Ok(());
         }
-        match fs::remove_file(&mark) {
+        match fs::remove_file(&marker) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => clear(&self.data)?,
         }
-        for words in &self.prepare {
+        for args in &self.prepare {
             let status = self
-                .command(words)
+                .command(args)
                 .status()
-                .map_err(|error| named(words, &error))?;
+                .map_err(|error| spawn_error(args, &error))?;
             if !status.success() {
                 return Err(io::Error::other(format!(
-                    "{} ended with {status}",
-                    words.join(" ")
+                    "prepare command `{}` failed ({status})",
+                    args.join(" ")
                 )));
             }
         }
-        File::create(mark)?.sync_all()
+        File::create(marker)?.sync_all()
     }
 
-    /// Writes the files that are missing: whole or not at all, and to stay.
+    /// Writes each missing configuration file atomically and durably.
     fn configure(&self) -> io::Result<()> {
         for (path, text) in &self.config {
             let path = self.home.join(path);
             if path.exists() {
                 continue;
             }
-            let folder = path.parent().unwrap_or(&self.home);
-            fs::create_dir_all(folder)?;
+            let directory = path.parent().unwrap_or(&self.home);
+            fs::create_dir_all(directory)?;
             let mut name = path.clone().into_os_string();
             name.push(".new");
             let mut file = File::create(&name)?;
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
             fs::rename(&name, &path)?;
-            File::open(folder)?.sync_all()?;
+            File::open(directory)?.sync_all()?;
         }
         Ok(())
     }
@@ -152,43 +155,43 @@ impl Launch {
         self.prepare()?;
         self.configure()?;
         let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
-        if let ([(_, words)], true) = (self.programs.as_slice(), is_plain) {
-            return Err(named(words, &self.command(words).exec()));
+        if let ([(_, args)], true) = (self.programs.as_slice(), is_plain) {
+            return Err(spawn_error(args, &self.command(args).exec()));
         }
         self.supervise()
     }
 
-    /// Runs all programs until one ends, or until told to stop: then all do.
+    /// Runs all processes until one exits or a stop signal arrives, and then stops the rest.
     fn supervise(&self) -> io::Result<ExitCode> {
-        // Blocked before anybody is started, so that none is missed.
+        // Block the signals before starting any process, so that none is missed.
         let mut signals = SigSet::empty();
         for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD] {
             signals.add(signal);
         }
         signals.thread_block()?;
         let mut running: Vec<(Pid, &str)> = Vec::new();
-        for (name, words) in &self.programs {
-            let child = spawn_free(self.command(words), signals);
-            let child = child.map_err(|error| named(words, &error))?;
-            let pid = i32::try_from(child.id()).expect("a pid");
+        for (name, args) in &self.programs {
+            let child = spawn_unblocked(self.command(args), signals);
+            let child = child.map_err(|error| spawn_error(args, &error))?;
+            let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
             running.push((Pid::from_raw(pid), name));
         }
         let first = running[0].0;
-        let (mut code, mut is_told) = (None, false);
+        let (mut code, mut is_stopping) = (None, false);
         loop {
             let signal = signals.wait()?;
-            if signal != Signal::SIGCHLD && !is_told {
-                is_told = true;
+            if signal != Signal::SIGCHLD && !is_stopping {
+                is_stopping = true;
                 signal_all(&running, self.stop_signal.into());
             }
-            while let Some((pid, status)) = next_ended()? {
-                let Some(place) = running.iter().position(|(running, _)| *running == pid) else {
+            while let Some((pid, status)) = reap_child()? {
+                let Some(index) = running.iter().position(|(running, _)| *running == pid) else {
                     continue;
                 };
-                let (_, name) = running.remove(place);
-                if !is_told {
-                    println!("ordeal launch: {name} ended by itself: {status:?}");
-                    is_told = true;
+                let (_, name) = running.remove(index);
+                if !is_stopping {
+                    println!("ordeal launch: {name} exited unexpectedly: {status:?}");
+                    is_stopping = true;
                     code = Some(self.code(status).max(1));
                     signal_all(&running, Signal::SIGTERM);
                 } else if pid == first && code.is_none() {
@@ -201,7 +204,7 @@ impl Launch {
         }
     }
 
-    /// What a program's end is for whoever started us.
+    /// Maps the wait status of a process to the launcher's exit code. A graceful stop is 0.
     fn code(&self, status: WaitStatus) -> u8 {
         match status {
             WaitStatus::Exited(_, code) if self.stop_codes.contains(&code) => 0,
@@ -225,19 +228,19 @@ impl From<StopSignal> for Signal {
     }
 }
 
-/// Starts a program that hears these signals, which we have blocked. It inherits what the thread
-/// that starts it has blocked, so that is one of its own.
-fn spawn_free(mut command: Command, signals: SigSet) -> io::Result<Child> {
+/// Starts `command` with `signals` unblocked. A child inherits the signal mask of the thread that
+/// starts it, and the launcher blocks these signals, so this uses a temporary thread.
+fn spawn_unblocked(mut command: Command, signals: SigSet) -> io::Result<Child> {
     let start = move || {
         signals.thread_unblock()?;
         command.spawn()
     };
     let started = std::thread::spawn(start).join();
-    started.expect("starting a program does not panic")
+    started.expect("spawning a process does not panic")
 }
 
-/// One that has ended, if there is one that nobody has asked about.
-fn next_ended() -> io::Result<Option<(Pid, WaitStatus)>> {
+/// Reaps one child that has exited, if there is any, without blocking.
+fn reap_child() -> io::Result<Option<(Pid, WaitStatus)>> {
     match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
         Ok(status) => Ok(status.pid().map(|pid| (pid, status))),
         Err(nix::Error::ECHILD) => Ok(None),
@@ -247,14 +250,14 @@ fn next_ended() -> io::Result<Option<(Pid, WaitStatus)>> {
 
 fn signal_all(running: &[(Pid, &str)], signal: Signal) {
     for (pid, _) in running {
-        // One that has ended meanwhile is asked about next.
+        // If the process has already exited, the caller reaps it next.
         let _ = kill(*pid, signal);
     }
 }
 
-/// Empties a folder that may be where a disk is mounted.
-fn clear(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+/// Removes the contents of `directory` but keeps the directory, which may be a mount point.
+fn clear(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
             fs::remove_dir_all(entry.path())?;
@@ -265,11 +268,12 @@ fn clear(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn named(words: &[String], error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("cannot run {}: {error}", words[0]))
+fn spawn_error(args: &[String], error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot run {}: {error}", args[0]))
 }
 
-/// Starts the node that this describes, in our place.
+/// Starts the node that `json`, a serialized [`Launch`], describes. Returns only after an error or
+/// after supervising the node.
 pub(crate) fn launch(json: &str) -> ExitCode {
     let started = serde_json::from_str::<Launch>(json)
         .map_err(io::Error::from)
@@ -289,7 +293,7 @@ mod tests {
     use std::os::unix::process::ExitStatusExt;
 
     #[test]
-    fn every_place_is_filled_for_the_node() {
+    fn placeholders_expand_for_the_node() {
         let text = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv', \
                     '--me={node}', '{flags}', '--peers={peers}', '--mode={mode}']\n\
                     env = { HOME = '{home}' }\n[config]\n'{data}/kv.conf' = '{{{count}}}'\n\
@@ -308,13 +312,13 @@ mod tests {
             flags: &["-v".to_owned()],
             binary: None,
         };
-        let options = description.chosen(&BTreeMap::new()).unwrap();
-        let launch = Launch::of(&description, &options, &node, Path::new("/run/target"));
+        let options = description.resolve_options(&BTreeMap::new()).unwrap();
+        let launch = Launch::new(&description, &options, &node, Path::new("/run/target"));
         let peers = "--peers=n1=10.77.0.1 n2=10.77.0.2";
-        let words = ["kv", "--me=10.77.0.2:80", "-v", peers, "--mode=safe"];
+        let args = ["kv", "--me=10.77.0.2:80", "-v", peers, "--mode=safe"];
         assert_eq!(
             launch.programs,
-            [("kv".to_owned(), words.map(str::to_owned).to_vec())]
+            [("kv".to_owned(), args.map(str::to_owned).to_vec())]
         );
         assert_eq!(launch.env["HOME"], "/run/n2");
         assert_eq!(launch.config[Path::new("/run/n2/data/kv.conf")], "{2}");
@@ -325,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn data_is_prepared_once_and_anew_where_that_was_cut_short_or_is_gone() {
+    fn prepare_repeats_only_after_a_wipe_or_interruption() {
         let home = tempfile::tempdir().unwrap();
         let (data, count) = (home.path().join("data"), home.path().join("count"));
         let script = format!(
@@ -351,18 +355,19 @@ mod tests {
         };
         assert_eq!([prepared(), prepared()], [1, 1]);
         fs::remove_dir_all(&data).unwrap();
-        assert_eq!(prepared(), 2, "a disk was wiped");
+        assert_eq!(prepared(), 2, "a wiped disk is prepared again");
         fs::remove_file(home.path().join(PREPARED)).unwrap();
-        assert_eq!(prepared(), 3, "it was killed before it was done");
+        assert_eq!(prepared(), 3, "an interrupted preparation is repeated");
     }
+
     #[test]
-    fn a_program_hears_the_signals_that_its_launcher_waits_for() {
+    fn child_receives_signals_that_the_launcher_blocks() {
         let mut signals = SigSet::empty();
         signals.add(Signal::SIGTERM);
         signals.thread_block().unwrap();
         let mut command = Command::new("sleep");
         command.arg("60");
-        let mut sleeper = spawn_free(command, signals).unwrap();
+        let mut sleeper = spawn_unblocked(command, signals).unwrap();
         let pid = Pid::from_raw(i32::try_from(sleeper.id()).unwrap());
         kill(pid, Signal::SIGTERM).unwrap();
         let status = sleeper.wait().unwrap();
@@ -388,7 +393,7 @@ mod tests {
                 description,
                 "{stored}"
             );
-            description.named_files();
+            description.referenced_files();
             let node = NodeSpec {
                 id: 2,
                 addresses: &addresses,
@@ -400,8 +405,8 @@ mod tests {
                 flags: &[],
                 binary: None,
             };
-            let options = description.chosen(&BTreeMap::new()).unwrap();
-            let launch = Launch::of(&description, &options, &node, Path::new("/run/target"));
+            let options = description.resolve_options(&BTreeMap::new()).unwrap();
+            let launch = Launch::new(&description, &options, &node, Path::new("/run/target"));
             let json = launch.to_json();
             assert_eq!(serde_json::from_str::<Launch>(&json).unwrap(), launch);
             true

@@ -1,18 +1,17 @@
-//! Systems that are described already: a folder each in `harness/systems`.
+//! The built-in systems, compiled in from the directories in `harness/systems`.
 
 use super::Description;
-use std::collections::BTreeMap;
 
-/// A description, and the texts of its files by name.
-struct ReadyMade {
+/// The `target.toml` of a built-in system, and the names and contents of its other files.
+struct BuiltIn {
     name: &'static str,
     toml: &'static str,
     files: &'static [(&'static str, &'static str)],
 }
 
-macro_rules! ready_made {
+macro_rules! built_in {
     ($name:literal: $($file:literal),+) => {
-        ReadyMade {
+        BuiltIn {
             name: $name,
             toml: include_str!(concat!("../../../systems/", $name, "/target.toml")),
             files: &[$((
@@ -23,32 +22,31 @@ macro_rules! ready_made {
     };
 }
 
-const ALL: [ReadyMade; 5] = [
-    ready_made!("etcd": "client.py"),
-    ready_made!("redis": "client.py", "prepare.sh"),
-    ready_made!("nats": "client.py", "sync-default.conf", "sync-always.conf"),
-    ready_made!("postgres": "client.py", "prepare.sh", "run.sh"),
-    ready_made!("zookeeper": "client.py", "sync.sh"),
+const ALL: [BuiltIn; 5] = [
+    built_in!("etcd": "client.py"),
+    built_in!("redis": "client.py", "prepare.sh"),
+    built_in!("nats": "client.py", "sync-default.conf", "sync-always.conf"),
+    built_in!("postgres": "client.py", "prepare.sh", "run.sh"),
+    built_in!("zookeeper": "client.py", "sync.sh"),
 ];
 
-/// What they are called.
+/// Returns the names of the built-in systems.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     ALL.iter().map(|system| system.name)
 }
 
-/// The system of that name, if there is one.
+/// Returns the description of the built-in system `name`, with its files embedded.
 pub(crate) fn get(name: &str) -> Option<Description> {
     let system = ALL.iter().find(|system| system.name == name)?;
-    let mut description = Description::parse(system.toml).expect("a test reads each of them");
+    let mut description = Description::parse(system.toml).expect("built-in descriptions are valid");
     let files = system.files.iter();
-    let texts: BTreeMap<String, String> = files
+    description.embedded_files = files
         .map(|(name, text)| ((*name).to_owned(), (*text).to_owned()))
         .collect();
-    description.texts = texts;
     Some(description)
 }
 
-/// The files of that system as they are to be written, its description first.
+/// Returns the names and contents of the files of the built-in system `name`, `target.toml` first.
 pub(crate) fn files(name: &str) -> Vec<(&'static str, &'static str)> {
     let system = ALL.iter().find(|system| system.name == name);
     system.map_or(Vec::new(), |system| {
@@ -61,29 +59,32 @@ mod tests {
     use super::*;
     use crate::plan::Draft;
     use crate::target::Targets;
+    use crate::target::system::Protocol;
     use ordeal_workloads::WorkloadName;
     use std::collections::BTreeSet;
 
     #[test]
-    fn each_has_its_name_and_all_files_that_it_names() {
+    fn built_in_systems_are_complete() {
         for name in names() {
             let description = get(name).unwrap();
             assert_eq!(description.name, name);
+            assert_eq!(description.client.protocol(), Protocol::V2, "{name}");
             assert!(
                 !description.summary.is_empty() && description.install.is_some(),
                 "{name}"
             );
-            let known: Vec<&String> = description.texts.keys().collect();
-            for file in description.named_files() {
+            let known: Vec<&String> = description.embedded_files.keys().collect();
+            for file in description.referenced_files() {
                 assert!(
                     known.contains(&&file),
-                    "{name} names {file}, which is not in the binary"
+                    "{name} refers to {file}, which is not compiled in"
                 );
             }
         }
     }
+
     #[test]
-    fn the_manual_has_the_workloads_of_each() {
+    fn manual_lists_the_workloads_of_each_system() {
         let manual = include_str!("../../../../docs/systems.md");
         let table = manual
             .lines()
@@ -94,27 +95,28 @@ mod tests {
             .collect();
         for name in names() {
             let column = rows[0].iter().position(|cell| *cell == format!("`{name}`"));
-            let column = column.expect("each has a column");
-            let told = rows.iter().filter(|row| row[column] == "yes");
-            let told = told.flat_map(|row| row[1].split(", "));
-            let told: BTreeSet<String> = told.map(|word| word.replace('`', "")).collect();
+            let column = column.expect("docs/systems.md has a column for each built-in system");
+            let documented = rows.iter().filter(|row| row[column] == "yes");
+            let documented = documented.flat_map(|row| row[1].split(", "));
+            let documented: BTreeSet<String> =
+                documented.map(|word| word.replace('`', "")).collect();
             let served = get(name).unwrap().workloads;
             let mixed = WorkloadName::MIXED;
             let mixed = mixed.is_served(&served).then_some(mixed);
             let served = served.into_iter().chain(mixed);
             let served: BTreeSet<String> = served.map(|one| one.to_string()).collect();
-            assert_eq!(told, served, "{name}");
+            assert_eq!(documented, served, "{name}");
 
             let draft = Draft {
                 target: Some(name.to_owned()),
                 ..Draft::default()
             };
-            let usual = draft.validate(&Targets::default(), || 1).unwrap().workload;
-            let said = format!("of `{name}`, `{usual}`");
+            let default = draft.validate(&Targets::default(), || 1).unwrap().workload;
+            let phrase = format!("for `{name}` it is `{default}`");
             assert_eq!(
-                manual.contains(&said),
-                usual != WorkloadName::MIXED,
-                "{said}"
+                manual.contains(&phrase),
+                default != WorkloadName::MIXED,
+                "{phrase}"
             );
         }
     }

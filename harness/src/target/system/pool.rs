@@ -1,12 +1,14 @@
-//! Client programs that wait for work, by the node that they talk to, and from where. Workers drop
-//! a client after each failure; to start an interpreter each time would be most of a run.
+//! A pool of running client programs, by network namespace and node.
+//!
+//! A worker discards its client after each failure. Without the pool, a run would spend most of its
+//! time starting interpreters.
 
-use super::answer::ProgramResponse;
 use super::description::ClientProgram;
-use super::program::{Program, ProtocolViolation, StderrLog, network};
+use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
 use super::request::ProgramRequest;
-use crate::target::{Boxed, Client, ClientError, Completion, Outcome, Reply};
-use ordeal_workloads::{Op, Request};
+use super::{Protocol, compat};
+use crate::target::{Boxed, Client, ClientError, Outcome, Reply};
+use ordeal_workloads::Request;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,162 +16,148 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// All client programs of a run.
+/// The client programs that serve the workers of one run.
 pub(super) struct Pool {
-    /// So many may ask one program at once.
-    at_once: u32,
-    programs: Mutex<Programs>,
+    client: ClientProgram,
+    programs: Mutex<BTreeMap<Route, Vec<PooledProgram>>>,
     violation: ProtocolViolation,
     pub(super) log: StderrLog,
-    /// An interpreter or a JVM takes its time to start on a busy machine.
-    ready_within: Duration,
-    /// Whether they store long texts in the place of some numbers.
-    takes_texts: bool,
+    /// The time that a program may take to print `ready`.
+    ready_timeout: Duration,
 }
 
-/// By the network namespace that they were started in, and the node that they talk to.
-type Programs = BTreeMap<(Option<PathBuf>, SocketAddr), Vec<PooledProgram>>;
+/// The network namespace in which a program runs, and the node to which it sends requests.
+type Route = (Option<PathBuf>, SocketAddr);
 
-/// A program, and how many use it: each user holds a clone of `users`.
+/// A program and its reference count: the pool and each user hold one clone of `users`.
 #[derive(Clone)]
 struct PooledProgram {
     program: Program,
     users: Arc<()>,
 }
 
-/// One user of a program. A client shares it with its requests, so that it stays taken until the
-/// client is dropped and all of them are answered.
-struct ProgramSlot(#[allow(dead_code, reason = "it is counted")] Arc<()>);
+/// One user's share of a program. A client and its pending requests hold the slot together, so it
+/// is released only when the client is dropped and all its requests have a response.
+struct ProgramSlot(#[allow(dead_code, reason = "only its reference count is used")] Arc<()>);
 
 impl Pool {
-    pub(super) fn new(client: &ClientProgram, ready_within: Duration) -> Self {
+    pub(super) fn new(client: &ClientProgram, ready_timeout: Duration) -> Self {
         Pool {
-            at_once: client.at_once,
-            ready_within,
-            takes_texts: client.texts,
+            client: client.clone(),
+            ready_timeout,
             programs: Mutex::default(),
             violation: ProtocolViolation::default(),
             log: StderrLog::default(),
         }
     }
 
-    /// A program that has room, or a new one.
+    /// Returns a client for `node` whose requests time out after `timeout`. Uses a program with a
+    /// free slot if there is one, and starts `command` otherwise.
     ///
     /// # Errors
-    /// If none can be started, or one has said what no client says.
+    /// If the program cannot be started, or if any program has violated the protocol.
     pub(super) async fn connect(
         &self,
         node: SocketAddr,
         command: impl FnOnce() -> Vec<String>,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<PooledClient, ClientError> {
         self.violation.check(&self.log)?;
-        let way = (network(), node);
-        let PooledProgram { program, users } = match self.idle(&way) {
-            Some(idle) => idle,
+        let route = (network_namespace(), node);
+        let PooledProgram { program, users } = match self.find_available(&route) {
+            Some(available) => available,
             None => {
                 let command = command();
                 let (log, violation) = (&self.log, &self.violation);
-                let program = Program::start(&command, node, log, violation, self.ready_within);
+                let program = Program::start(&command, node, log, violation, self.ready_timeout);
                 let (program, users) = (program.await?, Arc::default());
                 let pooled = PooledProgram { program, users };
                 let mut programs = self.programs.lock();
-                programs.entry(way).or_default().push(pooled.clone());
+                programs.entry(route).or_default().push(pooled.clone());
                 pooled
             }
         };
         Ok(PooledClient {
             program,
             slot: Arc::new(ProgramSlot(users)),
-            within,
-            takes_texts: self.takes_texts,
+            timeout,
+            protocol: self.client.protocol(),
+            large_values: self.client.large_values,
         })
     }
 
-    /// Waits until no program owes an answer any more, be it that one is found out.
+    /// Waits for all outstanding responses, so that a late protocol violation is still detected.
     ///
     /// # Errors
-    /// If one has said what no client says, or does not answer.
+    /// If any program has violated the protocol or is hung.
     pub(super) async fn finish(&self) -> Result<(), ClientError> {
         let pooled_programs = std::mem::take(&mut *self.programs.lock())
             .into_values()
             .flatten();
         let programs: Vec<Program> = pooled_programs.map(|pooled| pooled.program).collect();
         for program in &programs {
-            program.has_answered().await;
+            program.wait_until_idle().await;
         }
         self.violation.check(&self.log)
     }
 
-    fn idle(&self, way: &(Option<PathBuf>, SocketAddr)) -> Option<PooledProgram> {
+    /// Returns a running program for `route` that has a free slot.
+    fn find_available(&self, route: &Route) -> Option<PooledProgram> {
         let mut programs = self.programs.lock();
-        let pooled_programs = programs.get_mut(way)?;
+        let pooled_programs = programs.get_mut(route)?;
         pooled_programs.retain(|pooled| !pooled.program.has_ended());
-        let has_room =
-            |pooled: &&PooledProgram| Arc::strong_count(&pooled.users) <= self.at_once as usize;
-        pooled_programs.iter().find(has_room).cloned()
+        let slots = self.client.max_concurrent_requests as usize;
+        let has_free_slot = |pooled: &&PooledProgram| Arc::strong_count(&pooled.users) <= slots;
+        pooled_programs.iter().find(has_free_slot).cloned()
     }
 }
 
-/// A worker's client: a slot at a program.
+/// A worker's client: one slot of a pooled program.
 pub(super) struct PooledClient {
     program: Program,
     slot: Arc<ProgramSlot>,
-    within: Duration,
-    takes_texts: bool,
+    timeout: Duration,
+    protocol: Protocol,
+    large_values: bool,
 }
 
 impl PooledClient {
-    /// Asks for the set-up once.
-    pub(super) async fn set_up(&mut self, within: Duration) -> Result<(), String> {
-        let request = ProgramRequest::about("setup");
-        let answer = self.program.ask(request, within, Some(self.slot.clone()));
-        let answer = tokio::time::timeout(within, answer).await;
-        match answer.map(|answer| answer.map(|answer| answer.reply.outcome)) {
+    /// Sends the `setup` request once.
+    pub(super) async fn set_up(&mut self, timeout: Duration) -> Result<(), String> {
+        let request = ProgramRequest::setup(self.protocol);
+        let response = self.program.call(request, timeout, Some(self.slot.clone()));
+        let response = tokio::time::timeout(timeout, response).await;
+        match response.map(|response| response.map(|response| response.reply.outcome)) {
             Ok(Some(Outcome::Ok(_))) => Ok(()),
-            Ok(Some(Outcome::Fail(why) | Outcome::Info(why))) => Err(why.0),
-            Ok(None) => Err("the client program ended".to_owned()),
-            Err(_) => Err(format!("no answer within {within:?}")),
+            Ok(Some(Outcome::Fail(reason) | Outcome::Info(reason))) => Err(reason.0),
+            Ok(None) => Err("the client program exited".to_owned()),
+            Err(_) => Err(format!("no response within {timeout:?}")),
         }
-    }
-
-    /// What the program says of a request; what is no such thing is its own mistake.
-    async fn answered<T>(
-        &self,
-        operation: &Request,
-        read: impl FnOnce(ProgramResponse) -> Result<T, String>,
-    ) -> Result<T, (&'static str, String)> {
-        let request = ProgramRequest::operation(operation, self.takes_texts);
-        let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
-        let answer = self.program.ask(request.clone(), self.within, slot).await;
-        let nothing = || "the client program gave no answer".to_owned();
-        let answer = answer.ok_or_else(|| ("CLIENT_ENDED", nothing()))?;
-        let answer = if self.takes_texts && !operation.is_answered_in_text() {
-            answer.in_numbers()
-        } else {
-            answer
-        };
-        read(answer).map_err(|why| {
-            self.program.report_wrong_answer(&request, &why);
-            ("CLIENT_WRONG", why)
-        })
     }
 }
 
 impl Client for PooledClient {
-    fn invoke<'a>(&'a mut self, op: &'a Op) -> Boxed<'a, Completion> {
-        Box::pin(async move {
-            let completion = self
-                .answered(&op.into(), |answer| answer.completion(op))
-                .await;
-            completion.unwrap_or_else(|(code, why)| Completion::info(code, why))
-        })
+    #[allow(deprecated, reason = "for first-generation callers")]
+    fn invoke<'a>(&'a mut self, op: &'a compat::Op) -> Boxed<'a, compat::Completion> {
+        compat::invoke(self, op)
     }
 
-    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> Boxed<'a, Reply> {
+    /// A result that does not fit the request is a protocol violation, and the reply is `info`.
+    fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> Boxed<'a, Reply> {
         Box::pin(async move {
-            let reply = self.answered(request, |answer| answer.reply(request)).await;
-            reply.unwrap_or_else(|(code, why)| Reply::info(code, why))
+            let request = ProgramRequest::operation(self.protocol, operation, self.large_values);
+            let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
+            let response = self.program.call(request.clone(), self.timeout, slot);
+            let Some(mut response) = response.await else {
+                return Reply::info("CLIENT_ENDED", "the client program did not respond");
+            };
+            if self.large_values && !operation.returns_text() {
+                response = response.decode_large_values();
+            }
+            response.into_reply(operation).unwrap_or_else(|problem| {
+                self.program.report_invalid_result(&request, &problem);
+                Reply::info("CLIENT_WRONG", problem)
+            })
         })
     }
 }
@@ -178,36 +166,71 @@ impl Client for PooledClient {
 mod tests {
     use super::*;
     use ordeal_workloads::Key;
+    use serde_json::{Value, json};
 
-    /// What is said at the end of a client that answers after its caller has gone.
-    async fn finished_after(answer: &str) -> Result<(), String> {
-        let client = ClientProgram {
-            command: Vec::new(),
-            without: Vec::new(),
-            tells_leader: false,
-            sets_up: false,
-            at_once: 1,
-            texts: false,
-        };
-        let pool = Pool::new(&client, Duration::from_secs(20));
-        let script = format!("echo ready; read line; sleep 0.5; echo '{answer}'; read line");
-        let command = || ["sh", "-c", &script].map(str::to_owned).to_vec();
-        let (node, within) = (([127, 0, 0, 1], 1).into(), Duration::from_millis(50));
-        let mut client = pool.connect(node, command, within).await.unwrap();
-        let read = Op::Read { key: Key(1) };
-        let answer = tokio::time::timeout(within, client.invoke(&read)).await;
-        assert!(answer.is_err(), "{answer:?}");
+    const NODE: ([u8; 4], u16) = ([127, 0, 0, 1], 1);
+
+    fn pool() -> Pool {
+        let client = toml::from_str("command = []\nprotocol = 2").unwrap();
+        Pool::new(&client, Duration::from_secs(20))
+    }
+
+    fn shell(script: &str) -> Vec<String> {
+        ["sh", "-c", script].map(str::to_owned).to_vec()
+    }
+
+    /// Returns the result of `finish` for a program that prints `response` after its caller has
+    /// timed out.
+    async fn finish_after_late(response: &str) -> Result<(), ClientError> {
+        let (pool, timeout) = (pool(), Duration::from_millis(50));
+        let script = format!("echo ready; read line; sleep 0.5; echo '{response}'; read line");
+        let client = pool.connect(NODE.into(), || shell(&script), timeout);
+        let mut client = client.await.unwrap();
+        let read = Request::of("read", Key(1), Value::Null);
+        let reply = tokio::time::timeout(timeout, client.invoke_request(&read)).await;
+        assert!(reply.is_err(), "{reply:?}");
         drop(client);
-        pool.finish().await.map_err(|error| error.to_string())
+        pool.finish().await
     }
 
     #[tokio::test]
-    async fn the_last_answer_is_waited_for_and_looked_at() {
-        assert_eq!(finished_after("{\"ok\":1}").await, Ok(()));
-        let garbage = finished_after("oh dear").await.unwrap_err();
-        assert!(
-            garbage.contains("said \"oh dear\", which is no answer"),
-            "{garbage}"
-        );
+    async fn finish_validates_late_responses() {
+        finish_after_late("{\"ok\":1}").await.unwrap();
+        let error = finish_after_late("oh dear").await.unwrap_err().to_string();
+        assert!(error.contains("oh dear"), "{error}");
+    }
+
+    /// Sends one request to a program that runs `script`, and returns the resulting error.
+    async fn violation(script: &str) -> ClientError {
+        let pool = pool();
+        let client = pool.connect(NODE.into(), || shell(script), Duration::from_secs(1));
+        let mut client = match client.await {
+            Ok(client) => client,
+            Err(error) => return error,
+        };
+        let cas = Request::of("cas", Key(1), json!([1, 2]));
+        assert!(client.invoke_request(&cas).await.outcome.is_info());
+        pool.finish().await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn protocol_violations_are_errors() {
+        // The pause lets the thread that collects stderr catch up before the program exits.
+        let scripts = [
+            "echo hello",
+            "exit 3",
+            "echo ready; read l; echo out of luck >&2; sleep 0.3; exit 3",
+            "echo ready; read l; exec >&-; read l",
+            "echo ready; read l; echo oh dear; read l",
+            r#"echo ready; read l; echo '{"id":9,"ok":true}'; read l"#,
+            r#"echo ready; read l; echo '{"ok":1}'; read l"#,
+            "echo ready; read l; read l",
+        ];
+        let runs = scripts.map(|script| tokio::spawn(violation(script)));
+        let mut errors = String::new();
+        for (script, run) in scripts.into_iter().zip(runs) {
+            errors += &format!("{script}\n  => {}\n", run.await.unwrap());
+        }
+        insta::assert_snapshot!(errors);
     }
 }

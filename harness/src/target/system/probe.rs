@@ -1,6 +1,8 @@
-//! What is seen of a node from inside its own namespace, where no fault is in the way.
+//! Status probes for external systems. They run inside the node's own network namespace, so network
+//! faults do not affect them.
 
-use super::program::{Program, ProtocolViolation, StderrLog, network};
+use super::description::Protocol;
+use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
 use super::request::ProgramRequest;
 use crate::target::{Boxed, Outcome, Probe, View};
 use serde::Deserialize;
@@ -10,52 +12,65 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// An interpreter or a JVM takes its time to start on a busy machine.
-const READY_WITHIN: Duration = Duration::from_secs(20);
+/// The startup timeout of a probe's client program, long enough for a JVM on a busy machine.
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Whether a node thinks that it leads, by the words of the client program.
+/// The result of a status request.
 #[derive(Deserialize)]
-struct LeadershipView {
-    leads: bool,
+struct Status {
+    is_leader: Option<bool>,
+    /// The old name of `is_leader`. It takes precedence, because old clients may send other fields.
+    leads: Option<bool>,
     #[serde(default)]
     term: u64,
 }
 
-/// Asks a client program of its own.
+/// A probe that sends status requests to a dedicated instance of the client program.
 pub(super) struct ProgramProbe {
     command: Vec<String>,
+    protocol: Protocol,
     log: StderrLog,
-    within: Duration,
-    /// With the network namespace that it was started in: a node that lost power has a new one.
+    deadline: Duration,
+    /// The running program and the network namespace in which it was started. A node gets a new
+    /// namespace after a power loss, and then needs a new program.
     program: Option<(PathBuf, Program)>,
 }
 
 impl ProgramProbe {
-    pub(super) fn new(command: Vec<String>, log: StderrLog, within: Duration) -> Self {
+    pub(super) fn new(
+        command: Vec<String>,
+        protocol: Protocol,
+        log: StderrLog,
+        deadline: Duration,
+    ) -> Self {
         ProgramProbe {
             command,
+            protocol,
             log,
-            within,
+            deadline,
             program: None,
         }
     }
 
+    /// Returns the program for the current network namespace, and starts it if necessary.
     async fn program(&mut self) -> Option<Program> {
-        let here = network()?;
-        let known = self.program.take();
-        let known = known.filter(|(place, program)| *place == here && !program.has_ended());
-        let program = match known {
+        let current = network_namespace()?;
+        let running = self.program.take();
+        let running =
+            running.filter(|(namespace, program)| *namespace == current && !program.has_ended());
+        let program = match running {
             Some((_, program)) => program,
             None => {
                 let node = SocketAddr::from(([127, 0, 0, 1], 0));
-                // What it does wrong here keeps the node silent, and is in the log.
+                // A protocol violation by this program does not end the run. The node merely
+                // appears unresponsive, and the program's stderr is in the log.
                 let violation = ProtocolViolation::default();
-                let (command, within) = (&self.command, READY_WITHIN);
-                let program = Program::start(command, node, &self.log, &violation, within);
+                let (command, log) = (&self.command, &self.log);
+                let program = Program::start(command, node, log, &violation, READY_TIMEOUT);
                 program.await.ok()?
             }
         };
-        self.program = Some((here, program.clone()));
+        self.program = Some((current, program.clone()));
         Some(program)
     }
 }
@@ -64,23 +79,21 @@ impl Probe for ProgramProbe {
     fn look(&mut self) -> Boxed<'_, Option<View>> {
         Box::pin(async move {
             let program = self.program().await?;
-            let answer = program.ask(ProgramRequest::about("look"), self.within, None);
-            let answer = timeout(self.within, answer).await;
-            let Outcome::Ok(leadership) = answer.ok()??.reply.outcome else {
+            let response = program.call(ProgramRequest::status(self.protocol), self.deadline, None);
+            let response = timeout(self.deadline, response).await;
+            let Outcome::Ok(result) = response.ok()??.reply.outcome else {
                 return None;
             };
-            let leadership = LeadershipView::deserialize(leadership).ok()?;
-            let role = if leadership.leads {
-                "leader"
-            } else {
-                "follower"
-            };
-            Some(view(role, leadership.leads, leadership.term))
+            let status = Status::deserialize(result).ok()?;
+            let is_leader = status.leads.or(status.is_leader)?;
+            let role = if is_leader { "leader" } else { "follower" };
+            Some(view(role, is_leader, status.term))
         })
     }
 }
 
-/// Sees whether a node takes connections, where nobody says more.
+/// A probe that only checks whether the node accepts TCP connections, for clients that do not
+/// handle status requests.
 pub(super) struct ConnectionProbe {
     pub(super) node: SocketAddr,
     pub(super) deadline: Duration,

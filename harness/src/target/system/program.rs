@@ -1,13 +1,13 @@
-//! A client program at work: lines in, lines out, and what it says besides.
+//! A running client program, which reads requests on stdin and writes responses on stdout.
 //!
-//! One task owns its pipes. Requests come to it over a channel and go out as lines; answers find
-//! the one who waits by their id. Who does not wait any more leaves the program busy until it has
-//! answered: what it says late is nobody's result.
+//! One task owns the program's pipes. It receives requests over a channel, writes them as lines,
+//! and routes each response to its caller by ID. If a caller gives up, the request still occupies
+//! the program until the response arrives. A late response is discarded.
 
 mod process;
 
-use super::answer::ProgramResponse;
 use super::request::ProgramRequest;
+use super::response::ProgramResponse;
 use crate::target::ClientError;
 use process::Process;
 use std::collections::BTreeMap;
@@ -21,39 +21,39 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-/// Who has not answered so long after nobody waits any more never will.
-const LATE: Duration = Duration::from_secs(10);
+/// The time after a request's timeout at which a program that has not responded is considered hung.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// Why a client program cannot be used. It is the user's own, and no part of the system: whatever
-/// it does wrong ends the run, and never becomes a verdict.
+/// The first protocol violation by any client program, shared by all of them. A client is not part
+/// of the system under test, so a violation ends the run without a verdict.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProtocolViolation(Arc<OnceLock<String>>);
 
 impl ProtocolViolation {
-    /// The first one counts.
-    fn record(&self, why: String) {
-        let _ = self.0.set(why);
+    /// Records `message`, unless an earlier violation was recorded.
+    fn record(&self, message: String) {
+        let _ = self.0.set(message);
     }
 
-    /// Nothing, as long as all of them behave; else what one did, and where there may be more.
+    /// Returns the recorded violation, if any, as an error that also points to the stderr log.
     pub(super) fn check(&self, log: &StderrLog) -> Result<(), ClientError> {
-        let Some(why) = self.0.get() else {
+        let Some(message) = self.0.get() else {
             return Ok(());
         };
-        let more = log.0.get().map_or_else(String::new, |path| {
-            format!("; what it wrote to stderr is in {}", path.display())
+        let hint = log.0.get().map_or_else(String::new, |path| {
+            format!("; the client's stderr is in {}", path.display())
         });
-        Err(ClientError::new(format!("{why}{more}")))
+        Err(ClientError::new(format!("{message}{hint}")))
     }
 }
 
-/// Where the stderr of all programs goes.
+/// The path of the file that collects the stderr of all client programs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StderrLog(Arc<OnceLock<PathBuf>>);
 
 impl StderrLog {
-    pub(super) fn keep(&self, path: PathBuf) {
-        // A run begins once.
+    pub(super) fn set_path(&self, path: PathBuf) {
+        // The path is set only once, when the run begins.
         let _ = self.0.set(path);
     }
 
@@ -63,74 +63,78 @@ impl StderrLog {
     }
 }
 
-/// The network namespace of this thread, in which programs are started; none where the kernel does
-/// not tell.
-pub(super) fn network() -> Option<PathBuf> {
+/// Returns the ID of this thread's network namespace, which programs started from it inherit, or
+/// `None` if `/proc` does not provide it.
+pub(super) fn network_namespace() -> Option<PathBuf> {
     std::fs::read_link("/proc/thread-self/ns/net").ok()
 }
 
-/// What one may ask of a program, while others do.
+/// A cloneable handle for sending concurrent requests to one client program.
 #[derive(Clone)]
 pub(super) struct Program {
     requests: mpsc::UnboundedSender<QueuedRequest>,
-    /// How many requests it has not answered yet.
+    /// The number of requests that await a response.
     pending_count: watch::Receiver<usize>,
     violation: ProtocolViolation,
 }
 
-/// A request, and who waits for its answer.
+/// A request on its way to the program's task, with the channel for the response.
 struct QueuedRequest {
     request: ProgramRequest,
-    within: Duration,
-    /// Held until it is answered.
+    request_timeout: Duration,
+    /// The caller's slot in the pool, held until the response arrives.
     slot: Option<Arc<dyn Send + Sync>>,
-    answer: oneshot::Sender<ProgramResponse>,
+    response: oneshot::Sender<ProgramResponse>,
 }
 
 impl Program {
-    /// Starts it, in the network namespace of this thread, and waits until it is ready.
+    /// Starts `command` in this thread's network namespace and waits until it prints `ready`.
     ///
     /// # Errors
-    /// If it cannot be started, or is not ready in time.
+    /// If the program cannot be started, or does not print `ready` within `ready_timeout`.
     pub(super) async fn start(
-        words: &[String],
+        command: &[String],
         node: SocketAddr,
         log: &StderrLog,
         violation: &ProtocolViolation,
-        ready_within: Duration,
+        ready_timeout: Duration,
     ) -> Result<Self, ClientError> {
-        let named = words.join(" ");
-        let fails = |error: io::Error| {
+        let command_line = command.join(" ");
+        let start_error = |error: io::Error| {
             ClientError::new(format!(
-                "cannot start the client program `{named}`: {error}"
+                "cannot start client program `{command_line}`: {error}"
             ))
         };
-        let mut process = Process::start(words, log).map_err(fails)?;
-        let ready = timeout(ready_within, process.next_line()).await;
-        let wrong = |why| {
+        let mut process = Process::start(command, log).map_err(start_error)?;
+        let ready = timeout(ready_timeout, process.next_line()).await;
+        let not_ready = |message| {
             Err(ClientError::new(format!(
-                "the client program `{named}` {why}"
+                "client program `{command_line}` {message}"
             )))
         };
         match ready {
             Ok(Some(line)) if line.trim_ascii() == b"ready" => {}
             Ok(Some(line)) => {
                 let line = String::from_utf8_lossy(&line);
-                return wrong(format!("began with {line:?}, not `ready`"));
+                return not_ready(format!(
+                    "must print `ready` as its first line, got {line:?}"
+                ));
             }
             Ok(None) => {
-                let end = process.last_words().await;
-                return wrong(format!("ended before it was ready: {end}"));
+                let exit = process.describe_exit().await;
+                return not_ready(format!("exited before it printed `ready` ({exit})"));
             }
             Err(_) => {
-                let busy = busy();
-                return wrong(format!("did not say `ready` within {ready_within:?}{busy}"));
+                let hint = overload_hint();
+                return not_ready(format!(
+                    "did not print `ready` within {ready_timeout:?}{hint}"
+                ));
             }
         }
         let (requests, queue) = mpsc::unbounded_channel();
         let (count_sender, pending_count) = watch::channel(0);
         let task = ProgramTask {
-            name: format!("the client program of {node}"),
+            name: format!("the client program for {node}"),
             process,
             violation: violation.clone(),
             pending: BTreeMap::new(),
@@ -145,13 +149,13 @@ impl Program {
         })
     }
 
-    /// True where nobody attends to it any more.
+    /// Returns true if the program's task has stopped, so that no further requests can be sent.
     pub(super) fn has_ended(&self) -> bool {
         self.requests.is_closed()
     }
 
-    /// Waits until it owes no answer, or nobody attends to it any more.
-    pub(super) async fn has_answered(&self) {
+    /// Waits until no request is pending or the program's task has stopped.
+    pub(super) async fn wait_until_idle(&self) {
         let _ = self
             .pending_count
             .clone()
@@ -159,51 +163,53 @@ impl Program {
             .await;
     }
 
-    /// Asks once; nothing where the program did not answer and never will.
-    pub(super) async fn ask(
+    /// Sends `request` once and waits for the response. Returns `None` if the program exits or
+    /// violates the protocol first.
+    pub(super) async fn call(
         &self,
         request: ProgramRequest,
-        within: Duration,
+        request_timeout: Duration,
         slot: Option<Arc<dyn Send + Sync>>,
     ) -> Option<ProgramResponse> {
-        let (answer, answered) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let queued = QueuedRequest {
             request,
-            within,
+            request_timeout,
             slot,
-            answer,
+            response: sender,
         };
         self.requests.send(queued).ok()?;
-        answered.await.ok()
+        receiver.await.ok()
     }
 
-    /// Ends the run: the program has answered that request with what cannot be its answer.
-    pub(super) fn report_wrong_answer(&self, request: &ProgramRequest, why: &str) {
-        let line = request.line(0, Duration::ZERO);
+    /// Records a protocol violation, which ends the run: the result does not fit `request`.
+    pub(super) fn report_invalid_result(&self, request: &ProgramRequest, problem: &str) {
+        let line = request.encode(0, Duration::ZERO);
         let line = line.trim_end();
-        let why = format!("a client program answered {line} with what is no answer: {why}");
-        self.violation.record(why);
+        self.violation.record(format!(
+            "a client program returned an invalid result for {line}: {problem}"
+        ));
     }
 }
 
-/// A request that was sent to the program and is not answered yet.
+/// A request that was written to the program and awaits a response.
 struct PendingRequest {
     line: String,
-    /// Nobody believes any more that it will be answered.
-    until: Instant,
+    /// The time at which the program is considered hung if it has not responded.
+    deadline: Instant,
     _slot: Option<Arc<dyn Send + Sync>>,
-    answer: oneshot::Sender<ProgramResponse>,
+    response: oneshot::Sender<ProgramResponse>,
 }
 
-/// The task that owns a program's pipes, between it and all who ask it.
+/// The task that owns a program's pipes and matches responses to requests.
 struct ProgramTask {
     name: String,
     process: Process,
     violation: ProtocolViolation,
     pending: BTreeMap<u64, PendingRequest>,
-    /// Tells how many of them there are.
+    /// Publishes the number of pending requests.
     count_sender: watch::Sender<usize>,
-    /// The id of the last request.
+    /// The ID of the most recent request.
     last_id: u64,
 }
 
@@ -211,105 +217,112 @@ impl ProgramTask {
     async fn run(mut self, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
         loop {
             self.count_sender.send_replace(self.pending.len());
-            let until = self.pending.values().map(|pending| pending.until).min();
-            let overdue = sleep_until(until.unwrap_or_else(Instant::now));
+            let deadline = self.pending.values().map(|pending| pending.deadline).min();
+            let overdue = sleep_until(deadline.unwrap_or_else(Instant::now));
             tokio::select! {
                 biased;
-                said = self.process.next_line() => match said {
-                    Some(line) => if let Err(why) = self.receive(&line) {
-                        return self.violation.record(why);
+                line = self.process.next_line() => match line {
+                    Some(line) => if let Err(message) = self.receive(&line) {
+                        return self.violation.record(message);
                     },
-                    None => return self.report_end().await,
+                    None => return self.report_exit().await,
                 },
                 queued = requests.recv() => match queued {
                     Some(queued) => match self.send(queued).await {
                         Ok(()) => {}
                         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                            return self.report_silence();
+                            return self.report_hang();
                         }
-                        Err(_) => return self.report_end().await,
+                        Err(_) => return self.report_exit().await,
                     },
-                    // Nobody will ask again.
+                    // All handles were dropped, so there will be no more requests.
                     None => return,
                 },
-                () = overdue, if until.is_some() => return self.report_silence(),
+                () = overdue, if deadline.is_some() => return self.report_hang(),
             }
         }
     }
 
-    /// Who gives no answer at all, not even that nobody knows, says nothing about the system.
-    fn report_silence(&self) {
-        let latest = self.pending.values().min_by_key(|pending| pending.until);
-        let request = latest.map(|pending| pending.line.trim());
+    /// Records that the program hung. A client must respond to every request, at least with `info`.
+    fn report_hang(&self) {
+        let overdue = self.pending.values().min_by_key(|pending| pending.deadline);
+        let request = overdue.map(|pending| pending.line.trim());
         let (name, request) = (&self.name, request.unwrap_or_default());
         self.violation.record(format!(
-            "{name} did not answer {request} within {LATE:?} more than it had: a client gives up \
-             by itself, and says `info`"
+            "{name} did not respond to {request}, even {GRACE_PERIOD:?} after the timeout; a \
+             client must enforce the timeout itself and respond with `info`"
         ));
     }
 
     async fn send(&mut self, queued: QueuedRequest) -> io::Result<()> {
         self.last_id += 1;
-        let line = queued.request.line(self.last_id, queued.within);
-        let until = Instant::now() + queued.within + LATE;
+        let line = queued.request.encode(self.last_id, queued.request_timeout);
+        let deadline = Instant::now() + queued.request_timeout + GRACE_PERIOD;
         let pending = PendingRequest {
             line: line.clone(),
-            until,
+            deadline,
             _slot: queued.slot,
-            answer: queued.answer,
+            response: queued.response,
         };
         self.pending.insert(self.last_id, pending);
         self.count_sender.send_replace(self.pending.len());
-        // One that does not even read is as silent as one that does not answer.
-        timeout_at(until, self.process.stdin.write_all(line.as_bytes())).await?
+        // A program that does not read its stdin is hung too, so the write has the same deadline.
+        timeout_at(deadline, self.process.stdin.write_all(line.as_bytes())).await?
     }
 
-    /// Gives an answer to the one who waits for it.
+    /// Parses a line from the program and delivers the response to its caller.
     fn receive(&mut self, line: &[u8]) -> Result<(), String> {
         let text = String::from_utf8_lossy(line);
         let shown: String = text.chars().take(200).collect();
         let name = &self.name;
-        let said = |why: &str| format!("{name} said {shown:?}, which is no answer: {why}");
-        let answer = ProgramResponse::parse(&text).map_err(|why| said(&why))?;
-        let pending = match (answer.id, self.pending.len()) {
+        let invalid =
+            |message: &str| format!("{name} sent an invalid response {shown:?}: {message}");
+        let response = ProgramResponse::parse(&text).map_err(|message| invalid(&message))?;
+        let pending = match (response.id, self.pending.len()) {
             (Some(id), _) => self.pending.remove(&id),
-            // Who serves one at a time need not say which.
+            // The ID is optional while only one request is pending.
             (None, 1) => self.pending.pop_first().map(|(_, pending)| pending),
             (None, 0) => None,
-            (None, _) => return Err(said("several requests are out, and it has no `id`")),
+            (None, _) => {
+                return Err(invalid(
+                    "`id` is required while several requests are pending",
+                ));
+            }
         };
-        let pending = pending.ok_or_else(|| said("nobody asked, or it was answered before"))?;
-        // Who does not wait any more has taken it for unknown.
-        drop(pending.answer.send(answer));
+        let pending = pending.ok_or_else(|| invalid("no pending request matches it"))?;
+        // A caller that gave up has already recorded the operation as indeterminate.
+        drop(pending.response.send(response));
         Ok(())
     }
 
-    /// It ended though it was needed.
-    async fn report_end(mut self) {
-        let end = self.process.last_words().await;
-        // Whoever waits goes on waiting until it is told.
+    /// Records that the program exited or closed its stdout while it was still needed.
+    async fn report_exit(mut self) {
+        let exit = self.process.describe_exit().await;
+        // Pending callers wake up when `self` is dropped, which is after the violation is recorded.
         let request = self
             .pending
             .last_key_value()
             .map(|(_, pending)| pending.line.trim());
-        let request = request.map_or_else(String::new, |line| format!(" when it was asked {line}"));
-        self.violation
-            .record(format!("{} ended{request}: {end}", self.name));
+        let request = request.map_or_else(String::new, |line| format!(" while handling {line}"));
+        self.violation.record(format!(
+            "{} exited unexpectedly{request} ({exit})",
+            self.name
+        ));
     }
 }
 
-/// Whether the machine has more to do than it can: an interpreter takes its time to start then.
-fn busy() -> String {
+/// Returns a note for a startup timeout error if the machine is overloaded, or an empty string.
+fn overload_hint() -> String {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = load
         .split(' ')
         .next()
         .and_then(|load| load.parse::<f64>().ok());
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    #[allow(clippy::cast_precision_loss, reason = "processors are few")]
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+    #[allow(clippy::cast_precision_loss, reason = "the CPU count is small")]
     match load {
-        Some(load) if load > 3.0 * processors as f64 => {
-            format!(": this machine is busy, with a load of {load} on {processors} processors")
+        Some(load) if load > 3.0 * cpus as f64 => {
+            format!("; this machine is overloaded (load average {load} on {cpus} CPUs)")
         }
         _ => String::new(),
     }

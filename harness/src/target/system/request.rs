@@ -1,11 +1,12 @@
-//! What a client program is asked, one JSON object a line.
+//! Requests to a client program, encoded as one JSON object per line.
 
+use super::description::Protocol;
 use crate::clock::millis;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// What is asked, in the words of the history.
+/// A request to a client program, without its ID and timeout. The fields are those of a history.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct ProgramRequest {
     f: &'static str,
@@ -13,22 +14,38 @@ pub(super) struct ProgramRequest {
     key: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Value>,
+    #[serde(skip)]
+    protocol: Protocol,
 }
 
-/// Its line, with its members in this order.
+/// A request as it is sent. Simple clients, such as the shell starter, rely on the field order.
 #[derive(Serialize)]
 struct RequestLine<'a> {
     id: u64,
     #[serde(flatten)]
     request: &'a ProgramRequest,
-    within_ms: u64,
+    #[serde(flatten)]
+    timeout: Timeout,
+}
+
+/// The timeout of a request in milliseconds, under the field name of each protocol version.
+#[derive(Serialize)]
+enum Timeout {
+    #[serde(rename = "within_ms")]
+    V1(u64),
+    #[serde(rename = "timeout_ms")]
+    V2(u64),
 }
 
 impl ProgramRequest {
-    /// What a worker asks: with long texts in the place of some numbers, where the client takes
-    /// them.
-    pub(super) fn operation(request: &ordeal_workloads::Request, takes_texts: bool) -> Self {
-        let value = if takes_texts {
+    /// Returns the request for a workload operation. If `large_values` is true, some integers are
+    /// replaced by large strings.
+    pub(super) fn operation(
+        protocol: Protocol,
+        request: &ordeal_workloads::Request,
+        large_values: bool,
+    ) -> Self {
+        let value = if large_values {
             request.stored()
         } else {
             request.value.clone()
@@ -37,26 +54,44 @@ impl ProgramRequest {
             f: request.f,
             key: Some(json!(request.key)),
             value: Some(value),
+            protocol,
         }
     }
 
-    /// Something about the system, which is in no history.
-    pub(super) fn about(f: &'static str) -> Self {
+    /// Returns the request for a node's status.
+    pub(super) fn status(protocol: Protocol) -> Self {
+        match protocol {
+            Protocol::V1 => Self::control(protocol, "look"),
+            Protocol::V2 => Self::control(protocol, "status"),
+        }
+    }
+
+    /// Returns the request that initializes the cluster.
+    pub(super) fn setup(protocol: Protocol) -> Self {
+        Self::control(protocol, "setup")
+    }
+
+    /// Returns a request that has no key or value and is not recorded in the history.
+    fn control(protocol: Protocol, f: &'static str) -> Self {
         ProgramRequest {
             f,
             key: None,
             value: None,
+            protocol,
         }
     }
 
-    /// As the program reads it, with the end of the line.
-    pub(super) fn line(&self, id: u64, within: Duration) -> String {
+    /// Encodes the request as a line of JSON, including the newline.
+    pub(super) fn encode(&self, id: u64, timeout: Duration) -> String {
         let line = RequestLine {
             id,
             request: self,
-            within_ms: millis(within),
+            timeout: match self.protocol {
+                Protocol::V1 => Timeout::V1(millis(timeout)),
+                Protocol::V2 => Timeout::V2(millis(timeout)),
+            },
         };
-        let mut line = serde_json::to_string(&line).expect("text and numbers");
+        let mut line = serde_json::to_string(&line).expect("a request serializes to JSON");
         line.push('\n');
         line
     }
@@ -65,23 +100,35 @@ impl ProgramRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_workloads::{Key, Op};
+    use ordeal_workloads::{Key, Request};
+
+    fn encode_all(protocol: Protocol) -> [String; 3] {
+        let cas = Request::of("cas", Key(3), json!([null, 18]));
+        let requests = [
+            ProgramRequest::operation(protocol, &cas, true),
+            ProgramRequest::status(protocol),
+            ProgramRequest::setup(protocol),
+        ];
+        requests.map(|request| request.encode(7, Duration::from_secs(1)))
+    }
 
     #[test]
-    fn a_request_reads_as_the_protocol_shows_it() {
-        let second = Duration::from_secs(1);
-        let cas = Op::Cas {
-            key: Key(3),
-            expect: None,
-            new: 18,
-        };
-        assert_eq!(
-            ProgramRequest::operation(&(&cas).into(), true).line(7, second),
-            "{\"id\":7,\"f\":\"cas\",\"key\":3,\"value\":[null,18],\"within_ms\":1000}\n"
-        );
-        assert_eq!(
-            ProgramRequest::about("look").line(8, second),
-            "{\"id\":8,\"f\":\"look\",\"within_ms\":1000}\n"
-        );
+    fn protocol_1_sends_look_and_within_ms() {
+        let expected = [
+            "{\"id\":7,\"f\":\"cas\",\"key\":3,\"value\":[null,18],\"within_ms\":1000}\n",
+            "{\"id\":7,\"f\":\"look\",\"within_ms\":1000}\n",
+            "{\"id\":7,\"f\":\"setup\",\"within_ms\":1000}\n",
+        ];
+        assert_eq!(encode_all(Protocol::V1), expected);
+    }
+
+    #[test]
+    fn protocol_2_sends_status_and_timeout_ms() {
+        let expected = [
+            "{\"id\":7,\"f\":\"cas\",\"key\":3,\"value\":[null,18],\"timeout_ms\":1000}\n",
+            "{\"id\":7,\"f\":\"status\",\"timeout_ms\":1000}\n",
+            "{\"id\":7,\"f\":\"setup\",\"timeout_ms\":1000}\n",
+        ];
+        assert_eq!(encode_all(Protocol::V2), expected);
     }
 }

@@ -1,14 +1,15 @@
-//! Texts with places to fill: `--name=n{id}`. A brace of the text itself is doubled.
+//! String templates with placeholders, such as `--name=n{id}`. A literal brace is doubled.
 
-/// The text with every place filled. It must have passed [`check`].
+/// Replaces each placeholder in `text` with `value(name)`. `text` must have passed [`check`].
 pub(super) fn fill(text: &str, value: impl Fn(&str) -> String) -> String {
-    try_fill(text, |name| Ok(value(name))).expect("it was checked when it was read")
+    try_fill(text, |name| Ok(value(name)))
+        .expect("templates are validated when the description is read")
 }
 
-/// The same of any text.
+/// Replaces each placeholder in `text`, which need not be a valid template, with `value(name)`.
 ///
 /// # Errors
-/// If a brace stands alone, or `value` has none for a name.
+/// If a brace is not part of a placeholder, or if `value` fails.
 pub(super) fn try_fill(
     text: &str,
     value: impl Fn(&str) -> Result<String, String>,
@@ -27,8 +28,7 @@ pub(super) fn try_fill(
         let Some((name, after)) = named.filter(|(name, _)| is_name(name)) else {
             let at: String = from.chars().take(20).collect();
             return Err(format!(
-                "the brace at {at:?} names nothing: write {{{{ or }}}} for a brace of the text \
-                 itself"
+                "invalid placeholder at {at:?}; write {{{{ or }}}} for a literal brace"
             ));
         };
         filled.push_str(&value(name)?);
@@ -38,32 +38,35 @@ pub(super) fn try_fill(
     Ok(filled)
 }
 
-/// Whether the text can be filled by somebody who knows these names.
+/// Checks that `text` is a valid template that uses only the `known` placeholders.
 ///
 /// # Errors
-/// If not; the message has the name that may be meant, and all there are.
+/// If it is not. For an unknown placeholder, the message suggests the closest known one.
 pub(super) fn check(text: &str, known: &[&str]) -> Result<(), String> {
     let value = |name: &str| {
         if known.contains(&name) {
             return Ok(String::new());
         }
-        let close = |known: &&str| strsim::normalized_damerau_levenshtein(name, known);
+        let similarity = |known: &&str| strsim::normalized_damerau_levenshtein(name, known);
         let mut known = known.to_vec();
         known.sort_unstable();
-        let best = known.iter().max_by(|a, b| close(a).total_cmp(&close(b)));
-        let best = best.filter(|known| close(known) > 0.5);
+        let best = known
+            .iter()
+            .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+        let best = best.filter(|known| similarity(known) > 0.5);
         let hint = best.map_or_else(String::new, |best| format!(" (did you mean {{{best}}}?)"));
         let known = known.join(", ");
         Err(format!(
-            "there is nothing called {{{name}}}{hint}; there are: {known}"
+            "unknown placeholder {{{name}}}{hint}; expected one of: {known}"
         ))
     };
     try_fill(text, value).map(drop)
 }
 
-/// Letters, digits and `_`, not a digit first.
+/// Returns true if `word` consists of ASCII letters, digits and `_`, and does not start with a
+/// digit.
 pub(super) fn is_name(word: &str) -> bool {
-    let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
     word.chars().all(is_part) && word.starts_with(|first: char| !first.is_ascii_digit())
 }
 
@@ -76,24 +79,18 @@ mod tests {
     }
 
     #[test]
-    fn places_are_filled_and_doubled_braces_are_braces() {
+    fn placeholders_expand_and_doubled_braces_are_literal() {
         assert_eq!(filled("--name=n{id}"), "--name=n3");
         assert_eq!(filled("{{\"id\": {id}}}"), "{\"id\": 3}");
         assert_eq!(filled("plain"), "plain");
     }
 
     #[test]
-    fn what_names_nothing_is_told() {
-        let words = "the brace at \"{ id }\" names nothing: write {{ or }} for a brace of the text \
-                     itself";
-        assert_eq!(filled("{ id }"), words);
-        assert!(filled("a } b").starts_with("the brace at \"} b\""));
-        assert!(filled("{id").starts_with("the brace at \"{id\""));
+    fn invalid_placeholders_are_rejected() {
         let known = ["peers", "id"];
-        assert_eq!(
-            check("{peer}", &known).unwrap_err(),
-            "there is nothing called {peer} (did you mean {peers}?); there are: id, peers"
-        );
         assert_eq!(check("{peers}", &known), Ok(()));
+        let errors = ["{ id }", "a } b", "{id", "{peer}", "{zone}"]
+            .map(|text| format!("{text} => {}", check(text, &known).unwrap_err()));
+        insta::assert_snapshot!(errors.join("\n"));
     }
 }

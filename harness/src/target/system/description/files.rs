@@ -1,8 +1,8 @@
-//! The files that a description names: its own. A plan has the texts in it, and the programs beside
-//! it.
+//! The files that a description refers to. A plan embeds small text files, and other files are
+//! copied next to it.
 
-use super::super::{DIR, in_folder, template};
-use super::{Description, SystemError, TEXT_BYTES_MAX};
+use super::super::{DIR, prepare_path, template};
+use super::{Description, SystemError};
 use crate::target::NodeSpec;
 use nix::unistd::{AccessFlags, access};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,82 +11,90 @@ use std::io::{self, Read};
 use std::net::Ipv4Addr;
 use std::path::{Component, Path};
 
-/// As many files are taken along.
+/// The size of the largest text file that a plan embeds.
+const TEXT_BYTES_MAX: u64 = 256 << 10;
+/// The maximum number of files that a description may refer to.
 const FILES_MAX: usize = 1000;
-/// A larger one stays where it is: every run that is kept would have it.
+/// The size of the largest file that is copied into each run directory. Larger files are referenced
+/// by path.
 const PROGRAM_BYTES_MAX: u64 = 64 << 20;
-/// Stands in the head of a source before the command that makes the program of it.
+/// The marker that precedes the build command in the header of a client's source file.
 const BUILD: &str = "Build it first: ";
-/// So long is that head.
+/// The number of bytes at the start of a source file that are searched for [`BUILD`].
 const HEAD_BYTES: u64 = 4096;
 
 impl Description {
-    /// Puts the files that it names into it.
-    pub(super) fn take_in(&mut self, folder: &Path) -> Result<(), SystemError> {
-        self.check_paths(folder)?;
-        let names = self.named_files();
+    /// Loads the referenced files from `directory`: embeds small text files, and records the paths
+    /// of all others.
+    pub(super) fn load_files(&mut self, directory: &Path) -> Result<(), SystemError> {
+        self.check_bare_file_names(directory)?;
+        let names = self.referenced_files();
         if names.len() > FILES_MAX {
-            let why = format!("are more than {FILES_MAX}, with every value of the options in them");
-            return Err(SystemError::wrong("files", why));
+            return Err(SystemError(format!(
+                "the description refers to more than {FILES_MAX} files, counting every \
+                 combination of option values"
+            )));
         }
         for name in names {
-            if self.texts.contains_key(&name) || self.programs.contains_key(&name) {
+            if self.embedded_files.contains_key(&name) || self.programs.contains_key(&name) {
                 continue;
             }
             if Path::new(&name)
                 .components()
                 .any(|part| part == Component::ParentDir)
             {
-                let why = "is not below the folder of the description";
-                return Err(SystemError::wrong(format!("files: {name}"), why));
+                let message =
+                    format!("file {name} must be inside the target directory, without `..`");
+                return Err(SystemError(message));
             }
-            let path = folder.join(&name);
+            let path = directory.join(&name);
             let missing = |source: io::Error| match source.kind() {
                 io::ErrorKind::NotFound => SystemError(format!(
-                    "there is no {}, which the description names; {}",
+                    "the description refers to {}, which does not exist; {}",
                     path.display(),
-                    how_to_build(&path)
+                    build_advice(&path)
                 )),
                 _ => SystemError::unreadable(&path, &source),
             };
             let metadata = fs::metadata(&path).map_err(missing)?;
             if metadata.is_dir() {
-                let why = "is a folder, and only files are taken along: name the server that needs \
-                           it by its absolute path";
-                return Err(SystemError::wrong(format!("files: {name}"), why));
+                return Err(SystemError(format!(
+                    "{name} is a directory, but only files are copied into a run; refer to a \
+                     server that needs a directory by its absolute path"
+                )));
             }
             let size = metadata.len();
             let text = (size <= TEXT_BYTES_MAX).then(|| fs::read(&path));
             let text = text.transpose().map_err(missing)?;
             match text.map(String::from_utf8) {
-                Some(Ok(text)) => drop(self.texts.insert(name, text)),
+                Some(Ok(text)) => drop(self.embedded_files.insert(name, text)),
                 _ => drop(self.programs.insert(name, path)),
             }
         }
         Ok(())
     }
 
-    /// Copies its programs into the folder of a plan, and names them from there on: that folder is
-    /// all that another machine needs.
+    /// Copies the files that are not embedded into the plan's `directory` and makes their paths
+    /// relative, so that the directory is self-contained.
     ///
     /// # Errors
-    /// If one cannot be copied.
-    pub(crate) fn bring_along(&mut self, folder: &Path) -> io::Result<()> {
+    /// If a file cannot be copied.
+    pub(crate) fn bring_along(&mut self, directory: &Path) -> io::Result<()> {
         for (name, program) in &mut self.programs {
             if fs::metadata(&*program)?.len() > PROGRAM_BYTES_MAX {
                 continue;
             }
-            let copy = in_folder(&folder.join(DIR), name)?;
+            let copy = prepare_path(&directory.join(DIR), name)?;
             if copy.canonicalize().ok() != program.canonicalize().ok() {
-                // An earlier copy may be as read-only as the program.
+                // An earlier copy may be read-only, so remove it instead of overwriting it.
                 match fs::remove_file(&copy) {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                     _ => fs::copy(&*program, &copy)?,
                 };
             }
-            // The folder may be on a disk that is mounted so that nothing on it runs.
-            let runs = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
-            if runs(&copy) == runs(program) {
+            // Keep using the original if the copy is not executable, as on a `noexec` mount.
+            let is_executable = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
+            if is_executable(&copy) == is_executable(program) {
                 *program = Path::new(DIR).join(name);
             } else {
                 fs::remove_file(copy)?;
@@ -95,40 +103,39 @@ impl Description {
         Ok(())
     }
 
-    /// Finds the programs that lie beside a plan in this folder.
-    pub(crate) fn find_beside(&mut self, folder: &Path) {
+    /// Resolves the relative paths of copied files against the plan's `directory`.
+    pub(crate) fn find_beside(&mut self, directory: &Path) {
         for program in self.programs.values_mut().filter(|path| path.is_relative()) {
-            let path = folder.join(&*program);
-            // `latest` is the name of another folder soon.
+            let path = directory.join(&*program);
+            // Resolve symlinks, because `latest` will soon point to another run.
             *program = path.canonicalize().unwrap_or(path);
         }
     }
 
-    /// Refuses names of files beside the description that no process would find: each runs in a
-    /// folder of its own.
-    fn check_paths(&self, folder: &Path) -> Result<(), SystemError> {
-        let is_beside = |word: &str| {
-            let is_bare = word.contains('.') && !word.contains(['/', '{']);
-            is_bare && folder.join(word).is_file()
+    /// Rejects an argument that is the bare name of a file in `directory`. Processes run in other
+    /// working directories, so they would not find the file.
+    fn check_bare_file_names(&self, directory: &Path) -> Result<(), SystemError> {
+        let is_local_file = |arg: &str| {
+            let is_bare = arg.contains('.') && !arg.contains(['/', '{']);
+            is_bare && directory.join(arg).is_file()
         };
-        let mut texts = self.texts_to_fill().into_iter();
-        let lost = texts.find(|(key, word)| !key.starts_with("config.") && is_beside(word));
-        match lost {
+        let mut templates = self.argument_templates().into_iter();
+        match templates.find(|(_, arg)| is_local_file(arg)) {
             None => Ok(()),
-            Some((key, word)) => Err(SystemError::wrong(
+            Some((key, arg)) => Err(SystemError::at(
                 key,
-                format!("{word} is a file beside the description: write {{dir}}/{word}"),
+                format!("{arg} is a file in the target directory; write {{dir}}/{arg}"),
             )),
         }
     }
 
-    /// Refuses config files that would lie outside the folders of the run: nobody would remove
-    /// them, and a file of the machine's own would count as the system's.
-    pub(super) fn check_config(
+    /// Rejects configuration files outside the run directory. They would never be removed, and an
+    /// existing file of the host would be mistaken for the system's configuration.
+    pub(super) fn check_config_paths(
         &self,
         options: &BTreeMap<String, String>,
     ) -> Result<(), SystemError> {
-        // Any run will do: only how its folders lie to each other matters.
+        // Only the relative layout of the directories matters, so any run directory will do.
         let (home, dir) = (Path::new("/run/nodes/n1"), Path::new("/run/target"));
         let node = NodeSpec {
             id: 1,
@@ -142,63 +149,66 @@ impl Description {
             binary: None,
         };
         for text in self.config.keys() {
-            let value = |name: &str| self.value_of(options, &node, dir, name);
+            let value = |name: &str| self.placeholder_value(options, &node, dir, name);
             let path = home.join(template::fill(text, value));
             let is_inside = path.starts_with(home) || path.starts_with(dir);
             if !is_inside || path.components().any(|part| part == Component::ParentDir) {
-                let why = "does not lie in the folders of a run: begin it with {data}/, {home}/ or \
-                          {dir}/, without `..`";
-                return Err(SystemError::wrong(format!("config.{text}"), why));
+                let message = "the path is outside the run directory; start it with {data}/, \
+                               {home}/ or {dir}/, and do not use `..`";
+                return Err(SystemError::at(format!("config.{text}"), message));
             }
         }
         Ok(())
     }
 
-    /// The names of its files: said, or standing as `{dir}/NAME` in some text.
-    pub(in crate::target::system) fn named_files(&self) -> BTreeSet<String> {
+    /// Returns the names in `files` and those that a template mentions as `{dir}/NAME`.
+    pub(in crate::target::system) fn referenced_files(&self) -> BTreeSet<String> {
         let mut names: BTreeSet<String> = self.files.iter().cloned().collect();
-        for (_, text) in self.texts_to_fill() {
+        for (_, text) in self.templates() {
             for part in text.split("{dir}/").skip(1) {
-                let is_end =
-                    |letter: char| letter.is_whitespace() || ",;:'\"`()<>|&".contains(letter);
+                let is_end = |c: char| c.is_whitespace() || ",;:'\"`()<>|&".contains(c);
                 let name = part.split(is_end).next().unwrap_or_default();
-                names.extend(self.for_every_choice(name));
+                names.extend(self.expand_options(name));
             }
         }
         names.retain(|name| !name.is_empty());
         names
     }
 
-    /// A file's name that has options in it, with each of their values.
-    fn for_every_choice(&self, name: &str) -> Vec<String> {
+    /// Expands the options in the file name `name` with every combination of their values.
+    fn expand_options(&self, name: &str) -> Vec<String> {
         let is_named = |option: &str| name.contains(&format!("{{{option}}}"));
         let named = self.options.iter().filter(|(option, _)| is_named(option));
         let mut all: Vec<BTreeMap<&str, &str>> = vec![BTreeMap::new()];
-        for (option, choice) in named {
-            let values = || choice.values.iter();
-            let chosen = all.iter().flat_map(|chosen| {
+        for (option, definition) in named {
+            let values = || definition.values.iter();
+            let assignment = all.iter().flat_map(|assignment| {
                 values().map(|value| {
-                    let mut chosen = chosen.clone();
-                    chosen.insert(option, value);
-                    chosen
+                    let mut assignment = assignment.clone();
+                    assignment.insert(option, value);
+                    assignment
                 })
             });
-            all = chosen.take(FILES_MAX + 1).collect();
+            all = assignment.take(FILES_MAX + 1).collect();
         }
-        all.iter().map(|chosen| filled(name, chosen)).collect()
+        all.iter()
+            .map(|assignment| fill_known(name, assignment))
+            .collect()
     }
 }
 
-/// The command that makes a program of this source, where its head says so.
+/// Returns the build command in the header of `source`, if there is one.
 pub(crate) fn build_command(source: &str) -> Option<&str> {
     source.split_once(BUILD)?.1.lines().next()
 }
 
-/// What to do about a program that is not there: its source may be.
-fn how_to_build(program: &Path) -> String {
-    let beside = program.parent().and_then(|folder| folder.read_dir().ok());
-    let beside = beside.into_iter().flatten().flatten();
-    let mut sources = beside
+/// Returns advice on a missing `program`: its build command, if a source file next to it has one.
+fn build_advice(program: &Path) -> String {
+    let entries = program
+        .parent()
+        .and_then(|directory| directory.read_dir().ok());
+    let entries = entries.into_iter().flatten().flatten();
+    let mut sources = entries
         .map(|entry| entry.path())
         .filter(|path| path.file_stem() == program.file_name());
     let command = sources.find_map(|source| {
@@ -208,18 +218,18 @@ fn how_to_build(program: &Path) -> String {
         build_command(&String::from_utf8_lossy(&head)).map(str::to_owned)
     });
     match command {
-        Some(command) => format!("build it first, in that folder: {command}"),
-        None => "put it there, or build it first".to_owned(),
+        Some(command) => format!("build it in that directory with: {command}"),
+        None => "create or build it first".to_owned(),
     }
 }
 
-/// The name with these values in their places; other places stay as they are.
-fn filled(name: &str, chosen: &BTreeMap<&str, &str>) -> String {
-    let value = |place: &str| match chosen.get(place) {
+/// Replaces the placeholders in `name` that have a value in `assignment`, and keeps all others.
+fn fill_known(name: &str, assignment: &BTreeMap<&str, &str>) -> String {
+    let value = |placeholder: &str| match assignment.get(placeholder) {
         Some(value) => Ok((*value).to_owned()),
-        None => Ok(format!("{{{place}}}")),
+        None => Ok(format!("{{{placeholder}}}")),
     };
-    // A brace that names nothing is told by the check of the text that the name is from.
+    // An invalid placeholder is reported when the whole template is validated.
     template::try_fill(name, value).unwrap_or_else(|_| name.to_owned())
 }
 
@@ -228,9 +238,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_are_copied_beside_the_plan_but_for_large_ones() {
-        let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("from"), folder.path().join("to"));
+    fn only_small_programs_are_copied_with_the_plan() {
+        let directory = tempfile::tempdir().unwrap();
+        let (from, to) = (directory.path().join("from"), directory.path().join("to"));
         fs::create_dir_all(from.join("bin")).unwrap();
         fs::write(from.join("bin/client"), b"\xff").unwrap();
         let large = File::create(from.join("server")).unwrap();
@@ -238,7 +248,7 @@ mod tests {
         let text = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['{dir}/server']\n\
                     [client]\ncommand = ['{dir}/bin/client']\n";
         let mut description = Description::parse(text).unwrap();
-        description.take_in(&from).unwrap();
+        description.load_files(&from).unwrap();
         description.bring_along(&to).unwrap();
         let programs = ["bin/client", "server"].map(|name| description.programs[name].clone());
         assert_eq!(programs, ["target/bin/client".into(), from.join("server")]);
@@ -249,15 +259,15 @@ mod tests {
     }
 
     #[test]
-    fn config_files_lie_in_the_folders_of_the_run() {
-        let read = |path: &str, chosen: &str| {
+    fn config_files_must_be_inside_the_run_directory() {
+        let read = |path: &str, assignment: &str| {
             let text = format!(
                 "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']\n\
                  config = {{ '{path}' = 'a' }}\n[client]\ncommand = ['c']\n\
                  [options.any]\ndefault = 'a'\n"
             );
-            let options = [("any".to_owned(), chosen.to_owned())].into();
-            Description::parse(&text)?.chosen(&options)
+            let options = [("any".to_owned(), assignment.to_owned())].into();
+            Description::parse(&text)?.resolve_options(&options)
         };
         for path in [
             "x.conf",
@@ -269,31 +279,27 @@ mod tests {
         ] {
             assert!(read(path, "b").is_ok(), "{path}");
         }
-        for path in [
+        let paths = [
             "/etc/x.conf",
             "../x",
             "{data}/../../x",
             "{home}x",
             "/{data}/../x",
-        ] {
-            let refused = read(path, "b").unwrap_err().to_string();
-            let words = format!("config.{path}: does not lie in the folders of a run");
-            assert!(refused.starts_with(&words), "{refused}");
-        }
+        ];
+        let errors = paths.map(|path| read(path, "b").unwrap_err().to_string());
+        insta::assert_snapshot!(errors.join("\n"));
         assert!(read("{any}", "/etc/x").is_err() && read("{data}/{any}", "../../x").is_err());
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_built_as_its_source_says() {
-        let folder = tempfile::tempdir().unwrap();
-        let advice = || how_to_build(&folder.path().join("client"));
-        fs::write(folder.path().join("client.c"), "int main(void) {}").unwrap();
-        assert_eq!(advice(), "put it there, or build it first");
-        fs::write(
-            folder.path().join("client.zig"),
-            "// Build it first: zig it\n",
-        )
-        .unwrap();
-        assert_eq!(advice(), "build it first, in that folder: zig it");
+    fn build_advice_comes_from_the_source_header() {
+        let directory = tempfile::tempdir().unwrap();
+        let advice = || build_advice(&directory.path().join("client"));
+        fs::write(directory.path().join("client.c"), "int main(void) {}").unwrap();
+        let without_command = advice();
+        let source = directory.path().join("client.zig");
+        fs::write(source, format!("// {BUILD}zig it\n")).unwrap();
+        assert!(advice().contains("zig it"));
+        insta::assert_snapshot!(format!("{without_command}\n{}", advice()));
     }
 }

@@ -1,4 +1,5 @@
-//! What a person writes in one line: faults, orders, conditions, names, times and limits.
+//! Fuzz tests of one-line notations: faults, admin commands, conditions, names, durations and
+//! limits.
 
 use super::fuzz;
 use crate::args::Limit;
@@ -12,7 +13,7 @@ use ordeal_nemesis::{Edge, Endpoint, Fault, Node, PacketEffect, PlannedFault, Sc
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-/// What the manual does not show in one piece.
+/// Faults that combine features, which the manual shows only separately.
 const COMBINED: &[&str] = &[
     "kill leader",
     "kill minority",
@@ -24,7 +25,8 @@ const COMBINED: &[&str] = &[
     "packets leader: delay 50ms ±10ms, loss 20%, reorder 0.5%",
 ];
 
-/// The faults that the manual shows; what it shows to be done to packets, done to all of them.
+/// Returns the faults in the tables of `docs/faults.md`. Each packet effect is applied to all
+/// nodes.
 fn documented_faults() -> Vec<String> {
     let manual = include_str!("../../../docs/faults.md").replace("\\|", "|");
     let rows = manual.lines().filter(|line| line.starts_with('|'));
@@ -34,14 +36,15 @@ fn documented_faults() -> Vec<String> {
 }
 
 #[test]
-fn the_manual_shows_every_fault_and_every_effect_on_packets() {
+fn manual_shows_every_fault_and_packet_effect() {
     let faults = documented_faults();
     let effects = PacketEffect::ALL.map(|effect| format!("packets all: {effect}"));
-    for words in owned(Fault::WORDS).into_iter().chain(effects) {
-        let begins_so = |text: &String| *text == words || text.starts_with(&format!("{words} "));
+    for keyword in owned(Fault::WORDS).into_iter().chain(effects) {
+        let is_example =
+            |text: &String| *text == keyword || text.starts_with(&format!("{keyword} "));
         assert!(
-            faults.iter().any(begins_so),
-            "no table of docs/faults.md has `{words}`"
+            faults.iter().any(is_example),
+            "no table of docs/faults.md has `{keyword}`"
         );
     }
 }
@@ -50,8 +53,8 @@ fn owned(samples: &[&str]) -> Vec<String> {
     samples.iter().map(ToString::to_string).collect()
 }
 
-/// Reads a value, and reads it again from what it prints.
-fn prints_itself<T>(text: &str) -> Option<T>
+/// Parses `text` and, if it is valid, asserts that the printed value parses to the same value.
+fn round_trip<T>(text: &str) -> Option<T>
 where
     T: FromStr + Display + PartialEq + Debug,
     T::Err: Display,
@@ -63,8 +66,12 @@ where
         }
         Ok(value) => {
             let printed = value.to_string();
-            let again = printed.parse::<T>().ok();
-            assert_eq!(again.as_ref(), Some(&value), "read back from {printed:?}");
+            let reparsed = printed.parse::<T>().ok();
+            assert_eq!(
+                reparsed.as_ref(),
+                Some(&value),
+                "read back from {printed:?}"
+            );
             Some(value)
         }
     }
@@ -74,7 +81,7 @@ where
 fn faults_fuzzed() {
     let samples = [documented_faults(), owned(COMBINED)].concat();
     fuzz("faults", samples, |text| {
-        let Some(fault) = prints_itself::<Fault>(text) else {
+        let Some(fault) = round_trip::<Fault>(text) else {
             return false;
         };
         for count in [1, 3, 5, 50] {
@@ -97,7 +104,7 @@ fn faults_fuzzed() {
 }
 
 #[test]
-fn words_fuzzed() {
+fn notations_fuzzed() {
     let samples = [
         "n1",
         "n50",
@@ -132,18 +139,18 @@ fn words_fuzzed() {
     ];
     fuzz("words", owned(&samples), |text| {
         let accepted = [
-            prints_itself::<Node>(text).is_some(),
-            prints_itself::<Endpoint>(text).is_some(),
-            prints_itself::<Edge>(text).is_some(),
-            prints_itself::<Order>(text).is_some(),
-            prints_itself::<Shaping>(text).is_some(),
-            prints_itself::<Span>(text).is_some(),
-            prints_itself::<Nemesis>(text).is_some(),
-            prints_itself::<Wanted>(text).is_some(),
-            prints_itself::<DiskWanted>(text).is_some(),
-            prints_itself::<Condition>(text).is_some(),
-            // Any other words are a template, too.
-            text.contains('$') && prints_itself::<Template>(text).is_some(),
+            round_trip::<Node>(text).is_some(),
+            round_trip::<Endpoint>(text).is_some(),
+            round_trip::<Edge>(text).is_some(),
+            round_trip::<Order>(text).is_some(),
+            round_trip::<Shaping>(text).is_some(),
+            round_trip::<Span>(text).is_some(),
+            round_trip::<Nemesis>(text).is_some(),
+            round_trip::<Wanted>(text).is_some(),
+            round_trip::<DiskWanted>(text).is_some(),
+            round_trip::<Condition>(text).is_some(),
+            // Any string is a valid template, so count only those with a variable.
+            text.contains('$') && round_trip::<Template>(text).is_some(),
             text.parse::<Limit>().is_ok(),
         ];
         accepted.contains(&true)

@@ -1,4 +1,4 @@
-//! What is filled into the texts of a description: `{ip}`, `{data}`, a list, an option.
+//! The values of placeholders: predefined ones such as `{ip}` and `{data}`, lists, and options.
 
 use super::super::template;
 use super::Description;
@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 impl Description {
-    /// What stands for that name in the texts of a node.
-    pub(in crate::target::system) fn value_of(
+    /// Returns the value of the placeholder `name` for `node`. `dir` is the directory with the
+    /// target's own files.
+    pub(in crate::target::system) fn placeholder_value(
         &self,
         options: &BTreeMap<String, String>,
         node: &NodeSpec<'_>,
@@ -33,13 +34,15 @@ impl Description {
             name => match (self.lists.get(name), options.get(name)) {
                 (Some(list), _) => {
                     let (each, join) = list.parts();
-                    let texts = (1..).zip(node.addresses).map(|(id, _)| {
+                    let entries = (1..).zip(node.addresses).map(|(id, _)| {
                         let other = NodeSpec { id, ..*node };
-                        template::fill(each, |name| self.value_of(options, &other, dir, name))
+                        template::fill(each, |name| {
+                            self.placeholder_value(options, &other, dir, name)
+                        })
                     });
-                    texts.collect::<Vec<_>>().join(join)
+                    entries.collect::<Vec<_>>().join(join)
                 }
-                (None, chosen) => chosen.cloned().unwrap_or_default(),
+                (None, option) => option.cloned().unwrap_or_default(),
             },
         }
     }

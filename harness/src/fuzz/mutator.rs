@@ -1,11 +1,11 @@
-//! Texts made of other texts: a word is changed, moved, doubled or taken from another sample.
+//! Generates fuzz inputs by replacing, moving, duplicating or splicing the tokens of samples.
 
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::IndexedRandom;
 
-/// What parsers stumble over.
-const STUMBLES: [&str; 40] = [
+/// Tokens that often break parsers.
+const TRICKY_TOKENS: [&str; 40] = [
     "",
     " ",
     "\n",
@@ -47,41 +47,45 @@ const STUMBLES: [&str; 40] = [
     "18446744073709551615",
     "99999999999999999999",
 ];
-/// The most that is added at once.
+/// The maximum number of consecutive tokens that one mutation inserts or deletes.
 const RUN_MAX: usize = 30;
-/// Deep or long, and no more than a person may paste.
+/// The maximum number of repetitions of one token: enough for deep nesting and long inputs, but no
+/// more than a user might paste.
 const REPEATED_MAX: usize = 5_000;
 
-/// Samples in words, from which texts are drawn.
-pub(super) struct Texts(Vec<Vec<String>>);
+/// A generator of fuzz inputs. It holds the tokens of each sample.
+pub(super) struct Mutator(Vec<Vec<String>>);
 
-impl Texts {
+impl Mutator {
     pub(super) fn new(samples: impl IntoIterator<Item = String>) -> Self {
-        let samples = samples.into_iter().map(|sample| words(&sample));
-        Texts(samples.filter(|sample| !sample.is_empty()).collect())
+        let samples = samples.into_iter().map(|sample| tokens(&sample));
+        Mutator(samples.filter(|sample| !sample.is_empty()).collect())
     }
 
-    /// One of the samples, changed in a few places or in none.
-    pub(super) fn draw(&self, rng: &mut ChaCha8Rng) -> String {
-        let sample = self.0.choose(rng).expect("there are samples");
+    /// Returns a random sample with up to four mutations.
+    pub(super) fn generate(&self, rng: &mut ChaCha8Rng) -> String {
+        let sample = self.0.choose(rng).expect("there is at least one sample");
         let mut text: Vec<&str> = sample.iter().map(String::as_str).collect();
         for _ in 0..rng.random_range(0..5) {
-            self.change(&mut text, rng);
+            self.mutate(&mut text, rng);
         }
         text.concat()
     }
 
-    fn change<'a>(&'a self, text: &mut Vec<&'a str>, rng: &mut ChaCha8Rng) {
-        let other = self.0.choose(rng).expect("there are samples");
+    fn mutate<'a>(&'a self, text: &mut Vec<&'a str>, rng: &mut ChaCha8Rng) {
+        let other = self.0.choose(rng).expect("there is at least one sample");
         if text.is_empty() {
             return text.extend(other.iter().map(String::as_str));
         }
         let at = rng.random_range(0..text.len());
         let to = (at + rng.random_range(1..=RUN_MAX)).min(text.len());
         match rng.random_range(0..10) {
-            0 | 1 => text[at] = other.choose(rng).expect("it has words"),
-            2 | 3 => text[at] = STUMBLES.choose(rng).expect("there are some"),
-            4 => text.insert(at, STUMBLES.choose(rng).expect("there are some")),
+            0 | 1 => text[at] = other.choose(rng).expect("samples are not empty"),
+            2 | 3 => text[at] = TRICKY_TOKENS.choose(rng).expect("the list is not empty"),
+            4 => text.insert(
+                at,
+                TRICKY_TOKENS.choose(rng).expect("the list is not empty"),
+            ),
             5 => drop(text.drain(at..to)),
             6 => {
                 let from = rng.random_range(0..other.len());
@@ -111,19 +115,19 @@ impl Texts {
     }
 }
 
-/// Names and numbers are words, and so is every other character.
-fn words(text: &str) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    let mut is_open = false;
-    for letter in text.chars() {
-        let is_part = letter.is_alphanumeric() || letter == '_';
-        match words.last_mut().filter(|_| is_part && is_open) {
-            Some(word) => word.push(letter),
-            None => words.push(letter.to_string()),
+/// Splits `text` into tokens: identifiers, numbers, and single other characters.
+fn tokens(text: &str) -> Vec<String> {
+    let mut tokens: Vec<String> = Vec::new();
+    let mut is_in_word = false;
+    for c in text.chars() {
+        let is_part = c.is_alphanumeric() || c == '_';
+        match tokens.last_mut().filter(|_| is_part && is_in_word) {
+            Some(token) => token.push(c),
+            None => tokens.push(c.to_string()),
         }
-        is_open = is_part;
+        is_in_word = is_part;
     }
-    words
+    tokens
 }
 
 #[cfg(test)]
@@ -132,17 +136,17 @@ mod tests {
     use ordeal_workloads::seed::derive;
 
     #[test]
-    fn texts_are_samples_or_nearly_so_and_the_same_every_time() {
-        let texts = Texts::new(["kill n1".to_owned(), "pause n2 n3".to_owned()]);
-        let drawn = |seed| texts.draw(&mut derive(seed, "a test", 0));
-        let first: Vec<String> = (0..200).map(drawn).collect();
-        assert_eq!(first, (0..200).map(drawn).collect::<Vec<_>>());
+    fn mutations_are_deterministic_and_include_the_samples() {
+        let mutator = Mutator::new(["kill n1".to_owned(), "pause n2 n3".to_owned()]);
+        let generate = |seed| mutator.generate(&mut derive(seed, "a test", 0));
+        let first: Vec<String> = (0..200).map(generate).collect();
+        assert_eq!(first, (0..200).map(generate).collect::<Vec<_>>());
         assert!(first.contains(&"kill n1".to_owned()));
         assert!(first.contains(&"pause n2 n3".to_owned()));
         let changed = first
             .iter()
             .filter(|text| !["kill n1", "pause n2 n3"].contains(&text.as_str()));
         assert!(changed.count() > 100);
-        assert_eq!(words("n1: 5%"), ["n1", ":", " ", "5", "%"]);
+        assert_eq!(tokens("n1: 5%"), ["n1", ":", " ", "5", "%"]);
     }
 }

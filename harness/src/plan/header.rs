@@ -1,0 +1,176 @@
+//! The header that a run prints before it starts: one line for each fact of its plan.
+
+use super::Plan;
+use ordeal_checker::render::{counted, grouped};
+use ordeal_workloads::WorkloadName;
+use std::fmt;
+
+/// The summary of the register workload for a target without compare-and-set.
+const REGISTER_WITHOUT_CAS: &str = "reads and unique writes on independent keys";
+/// The number of fault classes up to which the header lists each of them.
+const LISTED_CLASSES_MAX: usize = 4;
+
+impl Plan {
+    /// Returns the label of each header line, and its text if the plan has that line.
+    fn header(&self) -> Vec<(&'static str, Option<String>)> {
+        let list = |items: &[String], separator| (!items.is_empty()).then(|| items.join(separator));
+        let options = self.options.iter();
+        let options: Vec<_> = options
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect();
+        let excluded: Vec<_> = self
+            .excluded_faults
+            .keys()
+            .map(ToString::to_string)
+            .collect();
+        let excluded = list(&excluded, ", ").map(|all| format!("{all} (reasons in plan.toml)"));
+        let defects = list(&self.defects, ", ").map(|all| format!("{all} (violation expected)"));
+        let promotion = |after| format!("after a majority has had no primary for {after}");
+        let stop = || "at the first violation".to_owned();
+        let binary = self.node_binary.as_ref();
+        let network = self.network_used.clone();
+        let phases = format!(
+            "{} warm-up, {} of faults, recovery within {}",
+            self.warm_up, self.time, self.recovery_bound
+        );
+        vec![
+            ("target", Some(self.describe_cluster())),
+            ("options", list(&options, ", ")),
+            ("binary", binary.map(|path| path.display().to_string())),
+            ("flags", list(&self.node_flags, " ")),
+            ("DEFECTS", defects),
+            ("workload", Some(self.describe_workload())),
+            ("clients", Some(self.describe_workers())),
+            ("rate", Some(format!("{} operations/s", grouped(self.rate)))),
+            ("timeout", Some(format!("{} per request", self.op_timeout))),
+            ("scenario", self.scenario.as_ref().map(ToString::to_string)),
+            (
+                "summary",
+                self.scenario.as_ref().map(|one| one.summary.clone()),
+            ),
+            ("nemesis", Some(self.describe_faults())),
+            ("excluded", excluded),
+            ("leader", self.stand_in(self.reports_leader())),
+            ("promote", self.promote_after.map(promotion)),
+            ("phases", Some(phases)),
+            ("stop", self.stop_on_violation.then(stop)),
+            (
+                "network",
+                network.or_else(|| Some(self.network.to_string())),
+            ),
+            ("disks", self.disk_used.clone()),
+            ("seed", Some(self.seed.to_string())),
+        ]
+    }
+
+    fn describe_cluster(&self) -> String {
+        let cluster = format!("{}, {}", self.target, counted(self.nodes, "node"));
+        match self.processes() - self.nodes {
+            0 => cluster,
+            spares => format!("{cluster} and {}", counted(spares, "spare")),
+        }
+    }
+
+    fn describe_workload(&self) -> String {
+        let workload = self.workload;
+        match &self.mix {
+            Some(mix) => format!("{workload}: {mix}"),
+            None if workload == WorkloadName::REGISTER && !self.has_cas() => {
+                format!("{workload}: {REGISTER_WITHOUT_CAS}")
+            }
+            None => format!("{workload}: {}", workload.summary()),
+        }
+    }
+
+    fn describe_workers(&self) -> String {
+        let roles = [
+            (self.concurrency, "standard"),
+            (self.patient, "long-timeout"),
+            (self.readers, "read-only"),
+        ];
+        let roles = roles.into_iter().filter(|(count, _)| *count > 0);
+        let roles: Vec<String> = roles
+            .map(|(count, role)| format!("{count} {role}"))
+            .collect();
+        match roles.len() {
+            1 => self.workers().to_string(),
+            _ => format!("{} ({})", self.workers(), roles.join(", ")),
+        }
+    }
+
+    fn describe_faults(&self) -> String {
+        let classes = self.classes();
+        let faults = counted(classes.values().sum::<usize>(), "fault");
+        let faults = match classes.len() {
+            0 => "no faults".to_owned(),
+            1..=LISTED_CLASSES_MAX => {
+                let each = classes.iter().map(|(class, n)| format!("{n} {class}"));
+                format!("{faults} ({})", each.collect::<Vec<_>>().join(", "))
+            }
+            count => format!("{faults} in {count} classes"),
+        };
+        format!("{}: {faults}", self.nemesis)
+    }
+
+    /// Returns false if the plan's target description does not report the leader. A target in Rust
+    /// is assumed to report it.
+    pub(super) fn reports_leader(&self) -> bool {
+        let system = self.system.as_ref();
+        system.is_none_or(|system| system.client.reports_leader)
+    }
+
+    /// Returns true if some fault targets the leader although the target does not report one.
+    pub(super) fn needs_substitute_leader(&self, reports_leader: bool) -> bool {
+        let faults = self.faults();
+        let mut faults = faults.faults.iter();
+        !reports_leader && faults.any(|planned| planned.fault.needs_leader())
+    }
+
+    /// Describes which node substitutes for the leader, if the plan needs a substitute.
+    pub(crate) fn stand_in(&self, reports_leader: bool) -> Option<String> {
+        let substitute = match self.only_primary() {
+            Some(primary) => primary.to_string(),
+            None => "a different node every 5 s".to_owned(),
+        };
+        let is_needed = self.needs_substitute_leader(reports_leader);
+        is_needed.then(|| format!("not reported; faults that target the leader use {substitute}"))
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (label, text) in self.header() {
+            if let Some(text) = text {
+                writeln!(f, "  {label:<9} {text}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::Draft;
+    use crate::target::Targets;
+
+    #[test]
+    fn header_has_one_line_per_fact() {
+        let system = "[system]\nname = 'kv'\nworkloads = ['register']\nport = 80\n\
+                      command = ['kv']\noptions.reads.values = ['local', 'primary']\n\
+                      client = { command = ['c'], unsupported = ['cas'] }";
+        let plans = [
+            "workload = 'register'",
+            "defects = ['ack_on_append']\nconcurrency = 3\npromote_after = '2s'",
+            "workload = 'register'\nstop_on_violation = true\n[scenario]\nname = 'x'\n\
+             summary = 'clients run without faults'\nstep = [{ wait = '1s' }]",
+            &format!("nemesis = 'isolate-leader'\noptions.reads = 'primary'\n{system}"),
+            &format!("nemesis = 'swarm'\n{system}"),
+        ];
+        let headers = plans.map(|text| {
+            let draft: Draft = toml::from_str(text).unwrap();
+            let plan = draft.validate(&Targets::default(), || 7).unwrap();
+            plan.to_string()
+        });
+        insta::assert_snapshot!(headers.join("\n"));
+    }
+}

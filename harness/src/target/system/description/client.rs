@@ -1,0 +1,119 @@
+//! The `[client]` table of a `target.toml`.
+
+use crate::alias::{Alias, HiddenKeys, Spellings};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub(super) const MAX_CONCURRENT_REQUESTS: Alias = Alias::new("at_once", "max_concurrent_requests");
+
+const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
+    aliases: &[
+        Alias::new("without", "unsupported"),
+        Alias::new("tells_leader", "reports_leader"),
+        Alias::new("sets_up", "has_setup"),
+        MAX_CONCURRENT_REQUESTS,
+        Alias::new("texts", "large_values"),
+    ],
+    unlisted: &[],
+};
+
+/// The command line and capabilities of the client program, which sends requests to one node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub(crate) struct ClientProgram {
+    pub(crate) command: Vec<String>,
+    /// The protocol version. In a deserialized description, `None` means version 1, which stored
+    /// plans do not mention.
+    pub(super) protocol: Option<Protocol>,
+    /// Operations of the listed workloads that the client does not implement.
+    #[serde(rename(serialize = "without"))]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unsupported: Vec<UnsupportedOperation>,
+    /// Whether the client handles status requests, which reveal the leader.
+    #[serde(rename(serialize = "tells_leader"))]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) reports_leader: bool,
+    /// Whether the client handles the `setup` request, which initializes the cluster.
+    #[serde(rename(serialize = "sets_up"))]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_setup: bool,
+    /// The number of requests that one client process can have in flight.
+    #[serde(rename(serialize = "at_once"))]
+    #[serde(default = "super::one", skip_serializing_if = "super::is_one")]
+    pub(crate) max_concurrent_requests: u32,
+    /// Whether the client stores strings unchanged, so that large values can replace some integers.
+    #[serde(rename(serialize = "texts"))]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) large_values: bool,
+    #[serde(skip)]
+    pub(super) spellings: Spellings,
+}
+
+impl Serialize for ClientProgram {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        ClientProgram::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for ClientProgram {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut spellings = Spellings::default();
+        let table = HIDDEN_KEYS.resolve(deserializer, &mut spellings);
+        let client = ClientProgram::deserialize(table)?;
+        Ok(ClientProgram {
+            spellings,
+            ..client
+        })
+    }
+}
+
+impl ClientProgram {
+    pub(crate) fn protocol(&self) -> Protocol {
+        self.protocol.unwrap_or(Protocol::V1)
+    }
+
+    /// Fixes the protocol version, so that it survives in a stored plan, which has old key names.
+    ///
+    /// Without an explicit `protocol`, a description gets version 2 if it uses any new key name.
+    /// `has_new_key` is true if it does so outside this table.
+    pub(super) fn resolve_protocol(&mut self, has_new_key: bool) {
+        let has_new_key = has_new_key || self.spellings.has_new_name(HIDDEN_KEYS.aliases);
+        let protocol = self.protocol.or(has_new_key.then_some(Protocol::V2));
+        self.protocol = protocol.filter(|protocol| *protocol != Protocol::V1);
+    }
+}
+
+/// A version of the client protocol. The versions differ only in two names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "i64", into = "i64")]
+pub(crate) enum Protocol {
+    /// Requests have `within_ms`, and the status request is `look`.
+    V1 = 1,
+    /// Requests have `timeout_ms`, and the status request is `status`.
+    V2 = 2,
+}
+
+impl TryFrom<i64> for Protocol {
+    type Error = String;
+
+    fn try_from(version: i64) -> Result<Self, String> {
+        match version {
+            1 => Ok(Protocol::V1),
+            2 => Ok(Protocol::V2),
+            _ => Err(format!("client.protocol must be 1 or 2, got {version}")),
+        }
+    }
+}
+
+impl From<Protocol> for i64 {
+    fn from(protocol: Protocol) -> Self {
+        protocol as i64
+    }
+}
+
+/// An operation that a client may omit and still run the workload that contains it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum UnsupportedOperation {
+    /// Compare-and-set. Without it, registers are only read and written.
+    Cas,
+}

@@ -1,0 +1,142 @@
+//! Checks that a system is installed on this machine, and determines its version.
+
+use super::System;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::{AccessFlags, Pid, access};
+use std::env;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+/// Directories that contain servers but are often missing from an unprivileged user's `PATH`.
+const SERVER_DIRECTORIES: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+/// The timeout of the `version` command, long enough for a JVM on a busy machine.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl System {
+    /// Returns an error message if `program`, the first argument of a command, is not installed.
+    pub(super) fn missing_executable(&self, program: &str) -> Option<String> {
+        let is_own_file = program.starts_with("{dir}/");
+        let program = self.expand_shared(program);
+        let is_installed = is_own_file || is_executable(&program);
+        (!is_installed).then(|| format!("{program} is not installed{}", self.install_hint()))
+    }
+
+    fn install_hint(&self) -> String {
+        let install = self.description.install.as_ref();
+        install.map_or_else(String::new, |hint| format!(" (to install: {hint})"))
+    }
+
+    /// Checks that the installed version `found` supports the value of every option.
+    ///
+    /// # Errors
+    /// If it does not. The message has the required and the installed version.
+    pub(super) fn check_version(&self, found: &str) -> Result<(), String> {
+        for (name, value) in &self.options {
+            let option = &self.description.options[name];
+            if let Some(needed) = option.unmet_requirement(value, found) {
+                return Err(format!(
+                    "option {name}={value} requires {needed} or later, but the installed version \
+                     is {found:?}; put a newer version first in PATH, or choose another value"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the `version` command, if there is one, and returns its first non-empty line of output.
+    ///
+    /// # Errors
+    /// If the command fails. This usually means that the system is not installed, even though the
+    /// executables that start it, such as a shell or a JVM, are.
+    pub(super) fn query_version(&self) -> Result<Option<String>, String> {
+        let command = self.description.version.iter();
+        let command: Vec<String> = command.map(|arg| self.expand_shared(arg)).collect();
+        let Some((program, args)) = command.split_first() else {
+            return Ok(None);
+        };
+        let failed = |cause: &str| {
+            let (name, install) = (&self.description.name, self.install_hint());
+            let command = command.join(" ");
+            format!("{name} does not seem to be installed{install}: `{command}` failed: {cause}")
+        };
+        let output = run_with_timeout(program, args).map_err(|error| failed(&error.to_string()))?;
+        let printed = [output.stdout, output.stderr].concat();
+        let printed = String::from_utf8_lossy(&printed);
+        let mut lines = printed
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty());
+        let first = lines.next().map(str::to_owned);
+        if output.status.success() {
+            Ok(first)
+        } else {
+            Err(failed(&first.unwrap_or_else(|| output.status.to_string())))
+        }
+    }
+}
+
+/// Runs a command and returns its output. Kills the command after [`VERSION_TIMEOUT`].
+fn run_with_timeout(program: &str, args: &[String]) -> io::Result<Output> {
+    let mut command = Command::new(program);
+    command.args(args).env("PATH", search_path());
+    command.stdin(Stdio::null());
+    let child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || drop(sender.send(child.wait_with_output())));
+    receiver.recv_timeout(VERSION_TIMEOUT).unwrap_or_else(|_| {
+        // The child has not been reaped, so its process ID cannot have been reused.
+        let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+        let cause = format!("timed out after {VERSION_TIMEOUT:?}");
+        Err(io::Error::new(io::ErrorKind::TimedOut, cause))
+    })
+}
+
+/// Returns true if `program` is the path of an executable, or the name of one in [`search_path`].
+fn is_executable(program: &str) -> bool {
+    let can_run = |path: &Path| path.is_file() && access(path, AccessFlags::X_OK).is_ok();
+    if program.contains('/') {
+        return can_run(Path::new(program));
+    }
+    env::split_paths(&search_path()).any(|directory| can_run(&directory.join(program)))
+}
+
+/// Returns the `PATH` for all of a target's processes: the user's, followed by the
+/// [`SERVER_DIRECTORIES`] that it lacks.
+pub(super) fn search_path() -> OsString {
+    let path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+    let more = SERVER_DIRECTORIES.map(PathBuf::from);
+    let directories: Vec<PathBuf> = env::split_paths(&path).collect();
+    let more = more
+        .into_iter()
+        .filter(|directory| !directories.contains(directory));
+    env::join_paths(directories.iter().cloned().chain(more)).expect("no directory contains a colon")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn child_processes_search_the_server_directories() {
+        let path = search_path();
+        let directories: Vec<PathBuf> = env::split_paths(&path).collect();
+        for directory in SERVER_DIRECTORIES {
+            let count = directories
+                .iter()
+                .filter(|one| *one == Path::new(directory));
+            assert!(count.count() >= 1, "{directory} is not in {path:?}");
+        }
+        let args = ["-c", "echo $PATH"].map(str::to_owned);
+        let printed = run_with_timeout("sh", &args).unwrap().stdout;
+        assert_eq!(printed.trim_ascii_end(), path.as_encoded_bytes());
+    }
+}
