@@ -1,8 +1,8 @@
-//! Seeded defects: mistakes that real systems have made, behind a switch each.
+//! Seeded defects: optional bugs, many of them taken from real systems, for testing ordeal itself.
 //!
-//! A test of a tester needs something to find. Each defect is real behaviour of real code, at the
-//! place where the mistake would be made, guarded by [`Defects::has`]. Without the cargo feature
-//! `defects` that is a constant `false`, and the compiler drops the wrong code.
+//! Each defect is implemented at the point in the code at which the bug would occur, guarded by
+//! [`Defects::carries`]. Without the cargo feature `defects`, that guard is a constant `false` and
+//! the compiler removes the buggy code.
 
 mod catalogue;
 
@@ -13,27 +13,27 @@ use thiserror::Error;
 
 pub use catalogue::SeededDefect;
 
-/// The first seven seeded defects, as a type that has no more of them; [`SeededDefect`] has all.
+/// The first seven seeded defects, as an exhaustive enum. [`SeededDefect`] lists all defects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Defect {
-    /// As [`SeededDefect::ReadLeaderLocal`].
+    /// Equivalent to [`SeededDefect::ReadLeaderLocal`].
     ReadLeaderLocal,
-    /// As [`SeededDefect::AckOnAppend`].
+    /// Equivalent to [`SeededDefect::AckOnAppend`].
     AckOnAppend,
-    /// As [`SeededDefect::CommitPriorTerm`].
+    /// Equivalent to [`SeededDefect::CommitPriorTerm`].
     CommitPriorTerm,
-    /// As [`SeededDefect::ConfchangeNoNoop`].
+    /// Equivalent to [`SeededDefect::ConfchangeNoNoop`].
     ConfchangeNoNoop,
-    /// As [`SeededDefect::ConfCampaignUnapplied`].
+    /// Equivalent to [`SeededDefect::ConfCampaignUnapplied`].
     ConfCampaignUnapplied,
-    /// As [`SeededDefect::NoLogCheckInVote`].
+    /// Equivalent to [`SeededDefect::NoLogCheckInVote`].
     NoLogCheckInVote,
-    /// As [`SeededDefect::NoStaleTermNudge`].
+    /// Equivalent to [`SeededDefect::NoStaleTermNudge`].
     NoStaleTermNudge,
 }
 
 impl Defect {
-    /// All of them.
+    /// All variants, in declaration order.
     pub const ALL: &[Self] = &[
         Self::ReadLeaderLocal,
         Self::AckOnAppend,
@@ -48,13 +48,13 @@ impl Defect {
         SeededDefect::ALL[self as usize]
     }
 
-    /// Its name on the command line, in the status and in reports.
+    /// Returns the defect's name, as used on the command line, in the node's status and in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.seeded().name()
     }
 
-    /// What the code does wrong, in a line.
+    /// Returns a one-line description of the bug.
     #[must_use]
     pub const fn summary(self) -> &'static str {
         self.seeded().summary()
@@ -80,9 +80,9 @@ impl fmt::Display for Defect {
 }
 
 impl Defect {
-    /// Those that show only on a schedule too rare for chance, or only where switches are set for
-    /// it: conversations, the simulation or a scenario find them, and no recipe for a run with
-    /// drawn faults does.
+    /// The defects that need a rare interleaving or a particular node configuration. Data-driven
+    /// tests, the simulation or a scenario detect them, but runs with random faults are not
+    /// expected to.
     pub const SCRIPTED: &[Self] = &[
         Self::CommitPriorTerm,
         Self::ConfchangeNoNoop,
@@ -91,9 +91,9 @@ impl Defect {
     ];
 }
 
-/// A name that no defect has.
+/// The error returned when parsing a string that is not the name of a defect.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("no defect is called {name:?}; there are: {}", names())]
+#[error("unknown defect {name:?}; expected one of: {}", names())]
 pub struct UnknownDefect {
     name: String,
 }
@@ -132,42 +132,42 @@ impl FromStr for Defect {
     }
 }
 
-/// A set of defects.
+/// A set of enabled defects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Defects(u128);
 
 impl Defects {
-    /// A node that means well.
+    /// The empty set, which gives a correct node.
     pub const NONE: Self = Self(0);
 
-    /// False in a build that carries no defects at all.
+    /// Whether this build includes the seeded defects (cargo feature `defects`).
     pub const COMPILED_IN: bool = cfg!(feature = "defects");
 
-    /// True where this defect is switched on.
+    /// Returns true if `defect` is enabled. [`Defects::carries`] accepts any [`SeededDefect`].
     #[must_use]
     pub const fn has(self, defect: Defect) -> bool {
         self.carries(defect.seeded())
     }
 
-    /// The same of any of them.
+    /// Returns true if `defect` is enabled. Always false without the cargo feature `defects`.
     #[must_use]
     pub const fn carries(self, defect: SeededDefect) -> bool {
         Self::COMPILED_IN && self.0 & (1 << defect as u32) != 0
     }
 
-    /// True where none is switched on.
+    /// Returns true if no defect is enabled.
     #[must_use]
     pub const fn is_empty(self) -> bool {
         !Self::COMPILED_IN || self.0 == 0
     }
 
-    /// All that are switched on.
+    /// Returns all enabled defects.
     pub fn seeded(self) -> impl Iterator<Item = SeededDefect> {
         let all = SeededDefect::ALL.iter().copied();
         all.filter(move |&defect| self.carries(defect))
     }
 
-    /// Those of the first seven that are switched on.
+    /// Returns the enabled defects that the seven-variant [`Defect`] enum can represent.
     pub fn iter(self) -> impl Iterator<Item = Defect> {
         Defect::ALL
             .iter()
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_defect_is_found_by_its_name() {
+    fn defect_names_round_trip() {
         for &defect in SeededDefect::ALL {
             assert_eq!(defect.name().parse(), Ok(defect));
         }
@@ -202,11 +202,14 @@ mod tests {
             assert_eq!(defect.name().parse(), Ok(defect));
             assert_eq!(format!("{defect:?}"), format!("{:?}", defect.seeded()));
         }
-        assert!(SeededDefect::ALL.len() <= 128, "the set has 128 places");
+        assert!(
+            SeededDefect::ALL.len() <= 128,
+            "`Defects` has only 128 bits"
+        );
     }
 
     #[test]
-    fn an_unknown_name_is_answered_with_those_that_exist() {
+    fn unknown_defect_error_lists_valid_names() {
         let message = "read_any_loca"
             .parse::<SeededDefect>()
             .unwrap_err()
@@ -218,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_has_what_was_put_in_and_nothing_else() {
+    fn set_contains_only_inserted_defects() {
         let set: Defects = [Defect::AckOnAppend].into_iter().collect();
         assert_eq!(set.has(Defect::AckOnAppend), Defects::COMPILED_IN);
         assert!(!set.has(Defect::ReadLeaderLocal));

@@ -1,10 +1,9 @@
-//! What must always hold in Raft: what the audit of traces and the monitor in each node check.
+//! The Raft invariants that the trace audit and each node's monitor check.
 
-/// Declares the list: one line an invariant, with its name in a report, and the rule of figure 3
-/// of the Raft paper that it serves.
+/// Declares [`Invariant`] from rows of variant, name in reports, [`Rule`] and summary.
 macro_rules! invariants {
     ($($variant:ident $name:literal $rule:ident $summary:literal)*) => {
-        /// One invariant.
+        /// A property that every execution of a correct Raft cluster satisfies.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum Invariant {
@@ -12,22 +11,22 @@ macro_rules! invariants {
         }
 
         impl Invariant {
-            /// All of them.
+            /// All invariants, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// Its name in a report.
+            /// Returns the name under which a violation of this invariant is reported.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// What holds, in a line.
+            /// Returns a one-line statement of the invariant.
             #[must_use]
             pub const fn summary(self) -> &'static str {
                 match self { $(Self::$variant => $summary,)* }
             }
 
-            /// The rule that it serves.
+            /// Returns the coarser rule under which this invariant is grouped.
             #[must_use]
             pub const fn rule(self) -> Rule {
                 match self { $(Self::$variant => Rule::$rule,)* }
@@ -38,71 +37,72 @@ macro_rules! invariants {
 
 invariants! {
     ElectionSafety "two_leaders_in_a_term" ElectionSafety
-        "At most one node leads in a term."
+        "Each term has at most one leader."
     ElectedByMajority "led_without_a_majority" ElectionSafety
-        "Who leads has the votes of a majority in that very term."
+        "A leader has received votes from a majority in its own term."
     OneVote "two_votes_in_a_term" OneVote
-        "A node votes for one candidate in a term, across its lives."
+        "A node votes for at most one candidate per term, even across restarts."
     VoteForComplete "voted_for_a_log_behind_its_own" LeaderCompleteness
-        "Who gets a vote has a log that is at least as up to date as the voter's."
+        "A node votes only for a candidate whose log is at least as up to date as its own."
     Monotonic "term_fell" Monotonic
-        "Neither the term on a node's disk, nor its vote in it, nor what it applied is forgotten."
+        "A node's persisted term and applied index never decrease, and it never loses its vote."
     DurableStays "lost_what_was_durable" Monotonic
-        "What a node's disk has of its log is there in its next life."
+        "Log entries that a node has persisted survive a restart."
     PersistBeforePromise "promised_before_it_was_durable" PersistBeforePromise
-        "A vote or an acknowledgement leaves only when the disk has what it says."
+        "A node sends a vote or an acknowledgment only after persisting the vote or the entries."
     KeepAcknowledged "dropped_what_it_acknowledged" PersistBeforePromise
-        "What a follower acknowledged stays in its log for as long as that term lasts."
+        "A follower does not truncate entries that it has acknowledged in the current term."
     AcknowledgeTheSame "acknowledged_another_log" LogMatching
-        "What a follower acknowledges is what the leader has there."
+        "The entries that a follower acknowledges match the leader's log."
     LeaderAppendOnly "leader_cut_its_log" LeaderAppendOnly
-        "A leader does not cut its own log."
+        "A leader never truncates its own log."
     LogMatching "logs_do_not_match" LogMatching
-        "Two logs with the same entry have the same before it."
+        "If two logs contain the same entry, all preceding entries are identical."
     LeaderCompleteness "leader_without_a_committed_entry" LeaderCompleteness
-        "What was committed is in the log of every later leader."
+        "A committed entry is in the log of every later leader."
     StateMachineSafety "states_differ" StateMachineSafety
-        "All nodes apply the same entries, in order, and have the same state after each."
+        "All nodes apply the same entries in the same order and reach the same states."
     PersistBeforeApply "applied_before_it_was_durable" StateMachineSafety
-        "What a node applies is on its own disk."
+        "A node applies only entries that it has persisted."
     CommitOnQuorum "committed_without_a_majority" CommitOnQuorum
-        "What a leader commits is on the disks of a majority."
+        "A leader commits only entries that a majority has persisted."
     CommitOwnTerm "committed_an_earlier_term" CommitOnQuorum
-        "A leader commits by counting only entries of its own term."
+        "A leader commits by counting replicas only for entries from its own term."
     ChangeAfterCommit "changed_the_members_too_early" CommitOnQuorum
-        "A leader changes who votes only once an entry of its own term is committed."
+        "A leader changes the voters only after it has committed an entry in its term."
     FreshRead "answered_a_read_too_early" StateMachineSafety
-        "A linearizable read shows all that was committed anywhere before it was asked."
+        "A linearizable read reflects every entry that was committed before the read began."
     TrueAnswer "answered_for_another_entry" StateMachineSafety
-        "Clients are told of their own entries once applied; what is said never to be, never is."
+        "A client gets its own entry's result once applied; a definite failure never takes effect."
     AnswerRequests "left_a_request_unanswered" ElectionSafety
-        "Candidates, deposed leaders and clients get their answers; a free vote is granted."
+        "Candidates, stale leaders and clients get responses; a vote is granted if the rules allow."
     KeepLeader "gave_up_a_leader" ElectionSafety
-        "A leader that is heard and still needed is not given up."
+        "A leader that is in contact with a quorum is not deposed without cause."
     StepDown "did_not_step_down" ElectionSafety
-        "A leader steps down when it is removed, or checks its quorum and has none."
+        "A leader steps down if it is removed, or if check-quorum finds that it has no quorum."
     MovesOn "stood_still" ElectionSafety
-        "A voter without a leader campaigns; a leader ends its transfers and joint configurations."
+        "A voter with no leader campaigns; a leader finishes transfers and joint configurations."
     Replicate "stopped_replicating" LogMatching
-        "A follower that answers gets the log and the commit index, and its answers count."
+        "A responsive follower receives the log and the commit index, and its responses count."
     FollowTerms "mistook_the_term" ElectionSafety
-        "A node enters a later term, follows only its leader, and heeds nothing of an earlier one."
+        "A node adopts higher terms, follows only its term's leader, and ignores stale messages."
     LeaseEnds "kept_its_lease" StateMachineSafety
-        "A lease ends before another node can lead."
+        "A leader's lease expires before another node can become the leader."
     ApplyCommitted "stopped_applying" StateMachineSafety
-        "What is committed and on a node's disk is applied there."
+        "A node applies every entry that is committed and that it has persisted."
     ConfigurationOfLog "members_not_from_the_log" CommitOnQuorum
-        "The configuration in effect on a node is one that its log has."
+        "A node's active configuration comes from its own log."
     MajoritiesOverlap "changed_too_many_members" CommitOnQuorum
-        "Voters change one at a time or through a joint configuration, one change after another."
+        "Membership changes do not overlap, and each changes one voter or uses joint consensus."
     TermsRise "terms_fall_along_the_log" LogMatching
-        "No entry has an earlier term than the one before it."
+        "Terms never decrease along a log."
     Complete "incomplete_trace" Complete
-        "Every node writes every line."
+        "No record is missing from any node's trace."
 }
 
 impl Invariant {
-    /// Whether a cluster that breaks it may stand still, but tells no client anything wrong.
+    /// Returns true for a liveness invariant: a violation can stall the cluster, but cannot give a
+    /// client an incorrect result.
     #[must_use]
     pub const fn is_liveness(self) -> bool {
         matches!(
@@ -116,33 +116,33 @@ impl Invariant {
     }
 }
 
-/// The rules of figure 3 of the Raft paper, by which [`Invariant`]s are grouped.
+/// A group of [`Invariant`]s, based on the properties in figure 3 of the Raft paper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
-    /// At most one leader in a term.
+    /// Each term has at most one leader.
     ElectionSafety,
-    /// A node votes for one candidate in a term, across its lives.
+    /// A node votes for at most one candidate per term, even across restarts.
     OneVote,
-    /// Neither the term on a node's disk nor what it applied falls.
+    /// A node's persisted term and applied index never decrease.
     Monotonic,
-    /// A vote or an acknowledgement leaves only when the disk has what it says.
+    /// A node sends a vote or an acknowledgment only after persisting the vote or the entries.
     PersistBeforePromise,
-    /// A leader does not cut its own log.
+    /// A leader never truncates its own log.
     LeaderAppendOnly,
-    /// Two logs with the same entry have the same before it.
+    /// If two logs contain the same entry, all preceding entries are identical.
     LogMatching,
-    /// What was committed is in the log of every later leader.
+    /// A committed entry is in the log of every later leader.
     LeaderCompleteness,
-    /// All nodes apply the same entries, in order, and have the same state after each.
+    /// All nodes apply the same entries in the same order and reach the same states.
     StateMachineSafety,
-    /// What a leader commits is on the disks of a majority.
+    /// A leader commits only entries that a majority has persisted.
     CommitOnQuorum,
-    /// Every node writes every line.
+    /// No record is missing from any node's trace.
     Complete,
 }
 
 impl Rule {
-    /// Its name in a report.
+    /// Returns the name under which a violation of this rule is reported.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

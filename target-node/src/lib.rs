@@ -1,4 +1,8 @@
-//! The system under test: a Raft node.
+//! The bundled node: a replicated key-value store that serves as ordeal's test fixture.
+//!
+//! The node replicates with [`raft`], [`primary_backup`] or [`quorum`] replication, and has
+//! optional [seeded defects](defect) that measure how well ordeal detects bugs. This crate is a
+//! test fixture, not a Raft library: do not use it to store real data.
 
 mod args;
 mod command;

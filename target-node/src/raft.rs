@@ -1,29 +1,30 @@
-//! Raft without I/O: one thread, no clock, no disk, no network.
+//! The Raft core: a single-threaded state machine with no access to a clock, disk or network.
 //!
 //! ```text
 //!   step(message)  tick()  propose(command)  read()  persisted(batch)
 //!         └───────────┴──────────┬──────────────┴──────────┘
-//!                              Raft      every input changes memory only
+//!                              Raft      inputs change only in-memory state
 //!                                │
-//!                          take_output()  ──▶  Output: what to persist, send, apply, answer
+//!                          take_output()  ──▶  Output: batches, messages, entries, reads
 //! ```
 //!
-//! The same inputs in the same order give the same outputs: randomness is seeded and passed in,
-//! time is counted in ticks. One file per phase: `election`, `replication`, `commit`, `read`; what
-//! they work on: `log`, `progress`, `quorum`, `durability`, `read_round`. What checks them as they
-//! run: `monitor`.
+//! The core is deterministic: the caller supplies a seeded random number generator, and time is
+//! counted in ticks. The protocol is in `election`, `replication`, `commit` and `read`, and its
+//! data structures are in `log`, `progress`, `quorum`, `durability` and `read_round`. `monitor`
+//! checks the core at run time.
 //!
-//! What always holds, and where it is enforced:
+//! Invariants, and the code that enforces them:
 //!
 //! ```text
 //! applied <= commit, applied <= durable <= last     log::take_committed, durability
 //! match index < next index                          progress
-//! a leader never drops an entry of its own log      only followers reach replication::truncate
-//! commit never falls                                commit::{advance_commit, learn_commit}
+//! a leader never truncates its own log              only followers reach replication::truncate
+//! commit never decreases                            commit::{advance_commit, learn_commit}
 //! ```
 //!
-//! Sections refer to Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm
-//! (Extended Version)", 2014, and to Ongaro's thesis, "Consensus: Bridging Theory and Practice".
+//! In comments, "Raft paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus
+//! Algorithm (Extended Version)", 2014, and "Raft thesis" is Ongaro, "Consensus: Bridging Theory
+//! and Practice".
 
 mod breach;
 mod change;
@@ -81,7 +82,7 @@ use read_round::LocalReads;
 use role::State;
 use timer::ElectionTimer;
 
-/// One node's part in the consensus.
+/// The Raft state of one node.
 #[derive(Debug)]
 pub struct Raft {
     config: Config,
@@ -92,49 +93,49 @@ pub struct Raft {
     leader: Option<NodeId>,
     log: Log,
     partial_snapshot: PartialSnapshot,
-    /// In how many chunks a snapshot is sent at least.
+    /// The minimum number of chunks into which a snapshot is split for sending.
     snapshot_chunks: NonZeroUsize,
     forgot: Option<Forgot>,
     breach: Option<Breach>,
     reads: LocalReads,
     timer: ElectionTimer,
-    /// The last that was said about the time.
+    /// The latest clock reading passed to [`Raft::observe`].
     now: Moment,
     rng: ChaCha8Rng,
     output: Output,
     monitor: Option<Box<Monitor>>,
 }
 
-/// No leader is known.
+/// The error returned by [`Raft::read`] if this node does not know the current leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("no leader is known")]
 pub struct NoLeader;
 
-/// Why a node takes no proposals. Nothing was appended.
+/// The reason why a proposal was rejected. Nothing was appended to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
-    /// It does not lead.
-    #[error("this node does not lead")]
+    /// This node is not the leader.
+    #[error("this node is not the leader")]
     NotLeader {
-        /// Who does, if known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// It is handing its leadership over.
-    #[error("this node is handing its leadership over to node {to}")]
+    /// A leadership transfer is in progress.
+    #[error("this node is transferring leadership to node {to}")]
     Transferring {
-        /// To whom.
+        /// The target of the transfer.
         to: NodeId,
     },
 }
 
 impl Raft {
-    /// A follower with what it remembers from before, if anything.
+    /// Creates a follower from the state that was `recovered` from disk, which may be empty.
     ///
     /// # Errors
-    /// Where the configuration makes no sense.
+    /// Returns an error if `config` is invalid.
     ///
     /// # Panics
-    /// Where the recovered log has gaps, or none at its snapshot: recovery has checked that.
+    /// Panics if the recovered log has gaps or does not reach its snapshot. Recovery checks both.
     pub fn new(
         config: Config,
         mut recovered: Recovered,
@@ -142,7 +143,7 @@ impl Raft {
     ) -> Result<Self, ConfigError> {
         config.validate()?;
         let last = recovered.last().term;
-        let hard_state = unsound::remembered(config.defects, recovered.hard_state, last);
+        let hard_state = unsound::initial_hard_state(config.defects, recovered.hard_state, last);
         recovered.hard_state = hard_state;
         let log = Log::new(recovered);
         let members = log.snapshot.as_ref().map_or_else(
@@ -179,12 +180,12 @@ impl Raft {
         Ok(raft)
     }
 
-    /// One unit of time has passed.
+    /// Advances the logical clock by one tick.
     pub fn tick(&mut self) {
-        self.monitored(Input::Tick, Self::pass_time);
+        self.monitored(Input::Tick, Self::handle_tick);
     }
 
-    fn pass_time(&mut self) {
+    fn handle_tick(&mut self) {
         self.timer.pass();
         self.count_own_vote();
         match self.role() {
@@ -194,11 +195,11 @@ impl Raft {
         self.tick_reads();
     }
 
-    /// A message has come. What does not concern this node is dropped.
+    /// Processes a message from a peer. Drops malformed and misaddressed messages.
     pub fn step(&mut self, message: Message) {
-        // Whoever it is from: the sender may know of a later configuration.
-        let is_ours = message.to == self.config.id && message.from != self.config.id;
-        if is_ours && message.is_well_formed() {
+        // Accept non-members too: the sender may be a member of a later configuration.
+        let is_for_this_node = message.to == self.config.id && message.from != self.config.id;
+        if is_for_this_node && message.is_well_formed() {
             match self.monitor {
                 Some(_) => self.monitored(Input::Message(&message.clone()), |raft| {
                     raft.receive(message);
@@ -210,37 +211,38 @@ impl Raft {
 
     fn receive(&mut self, message: Message) {
         let committed = message.body.committed();
-        self.take_in(message);
+        self.handle_message(message);
         self.learn_committed(committed);
     }
 
-    fn take_in(&mut self, message: Message) {
-        // Changes no term, and nobody who hears a leader goes into an election for another.
+    fn handle_message(&mut self, message: Message) {
+        // A pre-vote request never changes the term, so handle it before comparing terms.
         if let Body::PreVote { campaign, last, .. } = message.body {
             return self.handle_pre_vote(message.from, campaign, last);
         }
         let is_ahead = message.term > self.term();
-        // But for a candidate whom the leader itself has asked to take over.
-        let is_unasked = matches!(message.body, Body::Vote { is_transfer, .. }
-            if !is_transfer || self.carries(SeededDefect::TransferVoteIgnored));
-        let is_in_vain = is_unasked && self.hears_leader() || self.is_outsiders_answer(&message);
-        if is_ahead && is_in_vain {
+        // An active leader blocks vote requests, except those of a leadership transfer.
+        let is_disruptive = matches!(message.body, Body::Vote { is_transfer, .. }
+            if !is_transfer || self.has_defect(SeededDefect::TransferVoteIgnored));
+        let is_ignored =
+            is_disruptive && self.has_active_leader() || self.is_from_removed_node(&message);
+        if is_ahead && is_ignored {
             return;
         }
-        let asked_late = is_ahead && self.role() == Role::PreCandidate;
+        let was_stale = is_ahead && self.role() == Role::PreCandidate;
         if is_ahead {
             self.become_follower(message.term);
         }
-        // Whoever is a term behind may still tell that it would vote in the next one.
+        // A node with a lower term can still grant a pre-vote for this node's next term.
         if matches!(message.body, Body::PreVoteResponse { .. }) {
-            return self.handle_pre_vote_response(&message, asked_late);
+            return self.handle_pre_vote_response(&message, was_stale);
         }
-        if message.term < self.term() && !self.heeds_stale(&message) {
-            self.answer_stale(&message);
+        if message.term < self.term() && !self.accepts_stale(&message) {
+            self.respond_to_stale(&message);
             return;
         }
         if message.body.is_from_leader() {
-            self.hear_leader(message.from);
+            self.record_leader_contact(message.from);
             if self.role() == Role::Leader {
                 return;
             }
@@ -259,7 +261,7 @@ impl Raft {
             } => self.handle_vote(from, last, is_transfer),
             Body::VoteResponse { granted, .. } => self.handle_vote_response(from, granted),
             Body::PreVote { .. } | Body::PreVoteResponse { .. } => {
-                unreachable!("pre-votes are handled before the terms are compared")
+                unreachable!("pre-vote messages are handled before the terms are compared")
             }
             Body::Append {
                 prev,
@@ -287,7 +289,7 @@ impl Raft {
                     progress.received(last, received);
                 }
             }
-            Body::TimeoutNow => self.take_over(),
+            Body::TimeoutNow => self.handle_timeout_now(),
             Body::AppendResponse(outcome) => self.handle_append_response(from, outcome),
             Body::Heartbeat { commit, round } => self.handle_heartbeat(from, commit, round),
             Body::HeartbeatResponse { round } => self.handle_heartbeat_response(from, round),
@@ -296,39 +298,38 @@ impl Raft {
         }
     }
 
-    /// Someone lives in a term that is over. A deposed leader or a late candidate is told so, by
-    /// a refusal in the present term; everything else of that term means nothing any more.
+    /// Handles a message from an earlier term. A stale leader or candidate receives a rejection
+    /// that carries the current term. All other stale messages are dropped.
     ///
-    /// Without the answer to a leader a node that was cut off, and has raised its term alone,
-    /// could never come back where its own requests for votes are ignored or lost: neither side
-    /// would listen to the other (etcd pull request 5468).
-    fn answer_stale(&mut self, message: &Message) {
+    /// The response to a stale leader is needed for liveness. A node that raised its term during a
+    /// partition ignores the leader. If its own vote requests are also ignored or lost, it could
+    /// otherwise never rejoin (etcd pull request 5468).
+    fn respond_to_stale(&mut self, message: &Message) {
         match &message.body {
-            Body::Vote { .. } => self.answer_vote(message.from, false),
-            _ if self.carries(SeededDefect::NoStaleTermNudge) => {}
+            Body::Vote { .. } => self.send_vote_response(message.from, false),
+            _ if self.has_defect(SeededDefect::NoStaleTermNudge) => {}
             Body::Append { prev, .. } => {
-                let refusal = AppendOutcome::Rejected {
+                let rejection = AppendOutcome::Rejected {
                     at: prev.index,
                     hint: LogId::ZERO,
                 };
-                self.say(message.from, Body::AppendResponse(refusal));
+                self.send(message.from, Body::AppendResponse(rejection));
             }
             Body::Heartbeat { .. } | Body::Snapshot { .. } | Body::TimeoutNow => {
-                let refusal = AppendOutcome::Rejected {
+                let rejection = AppendOutcome::Rejected {
                     at: 0,
                     hint: LogId::ZERO,
                 };
-                self.say(message.from, Body::AppendResponse(refusal));
+                self.send(message.from, Body::AppendResponse(rejection));
             }
             _ => {}
         }
     }
 
-    /// A command to be replicated. It stands in this leader's log afterwards, under the returned
-    /// name; whether it is ever committed is another question.
+    /// Appends `command` to the leader's log and returns its ID. The entry may never be committed.
     ///
     /// # Errors
-    /// Where this node does not lead, or is about to lead no more; nothing was appended then.
+    /// Fails, and appends nothing, if this node is not the leader or is transferring leadership.
     pub fn propose(&mut self, command: Opaque) -> Result<LogId, ProposeError> {
         if self.role() != Role::Leader {
             return Err(ProposeError::NotLeader {
@@ -341,18 +342,18 @@ impl Raft {
         }
     }
 
-    /// All batches up to this one are durable.
+    /// Notifies the core that all batches up to and including `batch` are durable.
     pub fn persisted(&mut self, batch: BatchId) {
-        self.monitored(Input::Persisted(batch), |raft| raft.note_persisted(batch));
+        self.monitored(Input::Persisted(batch), |raft| raft.on_persisted(batch));
     }
 
-    fn note_persisted(&mut self, batch: BatchId) {
+    fn on_persisted(&mut self, batch: BatchId) {
         self.log.durability.persisted(batch);
         self.count_own_vote();
         self.advance_commit();
     }
 
-    /// Everything that the inputs since the last call have led to.
+    /// Returns the effects of all inputs since the previous call.
     pub fn take_output(&mut self) -> Output {
         self.monitored(Input::Flush, Self::flush);
         mem::take(&mut self.output)
@@ -364,15 +365,15 @@ impl Raft {
         self.flush_reads();
         self.flush_appends();
         self.flush_transfer();
-        self.retire();
+        self.step_down_if_removed();
         self.log.take_batch(self.hard_state, &mut self.output);
         self.take_committed();
-        self.answer_logged();
+        self.respond_to_logged_reads();
         self.output.reads = self.reads.take_ready(self.readable());
     }
 
-    fn say(&mut self, to: NodeId, body: Body) {
-        let queue = if body.is_promise() && !self.is_hasty(&body) {
+    fn send(&mut self, to: NodeId, body: Body) {
+        let queue = if body.is_promise() && !self.skips_fsync(&body) {
             &mut self.output.send_durable
         } else {
             &mut self.output.send_now
@@ -389,7 +390,7 @@ impl Raft {
         self.output.events.push(event);
     }
 
-    /// The other voters.
+    /// Returns the other voters, including the outgoing voters of a joint configuration.
     fn peers(&self) -> Vec<NodeId> {
         let members = self.members();
         let voters = members.voters.union(&members.outgoing).copied();

@@ -1,6 +1,7 @@
-//! The tables of TESTING.md: what they name exists, and they leave out nothing that shows a rule.
+//! Checks the tables in TESTING.md: everything that they reference exists, and they reference every
+//! data-driven test and every invariant of the simulation.
 
-#![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,7 +14,7 @@ fn read(path: &str) -> String {
     fs::read_to_string(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// One line of a table.
+/// One row of a table in TESTING.md.
 struct Rule {
     summary: String,
     enforced_in: String,
@@ -33,7 +34,7 @@ fn rules() -> Vec<Rule> {
 fn rule(line: &str) -> Rule {
     let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
     let [summary, enforced_in, shown_by] = cells[..] else {
-        panic!("{line:?} has not three cells")
+        panic!("expected three cells in {line:?}")
     };
     Rule {
         summary: summary.to_owned(),
@@ -42,12 +43,12 @@ fn rule(line: &str) -> Rule {
     }
 }
 
-/// What stands between back quotes.
+/// Returns the spans of `cell` that are enclosed in backticks.
 fn names(cell: &str) -> impl Iterator<Item = &str> {
     cell.split('`').skip(1).step_by(2)
 }
 
-/// The invariants that the simulation checks.
+/// Returns the names of the invariants that the simulation checks.
 fn simulated_invariants() -> BTreeSet<String> {
     let simulation = read("src/simulation.rs");
     let (_, body) = simulation.split_once("pub enum Invariant {").unwrap();
@@ -61,7 +62,7 @@ fn simulated_invariants() -> BTreeSet<String> {
 }
 
 #[test]
-fn every_rule_is_there_once_with_its_place_and_its_evidence() {
+fn rules_are_unique_and_cite_code_and_tests() {
     let mut summaries = BTreeSet::new();
     for rule in rules() {
         assert!(
@@ -76,58 +77,64 @@ fn every_rule_is_there_once_with_its_place_and_its_evidence() {
 }
 
 #[test]
-fn what_a_rule_names_exists() {
+fn referenced_code_and_tests_exist() {
     let simulated = simulated_invariants();
     let audited = read("src/invariant.rs");
     for rule in rules() {
         let summary = &rule.summary;
         for name in names(&rule.enforced_in) {
             let (file, item) = name.split_once("::").unwrap_or((name, ""));
-            let is_there = read(&format!("src/{file}")).contains(item);
-            assert!(is_there, "{summary}: {file} has no {item}");
+            let exists = read(&format!("src/{file}")).contains(item);
+            assert!(exists, "{summary}: {file} does not contain {item}");
         }
         for name in names(&rule.shown_by) {
             if let Some((file, test)) = name.split_once("::") {
-                let is_there = read(file).contains(&format!("fn {test}("));
-                assert!(is_there, "{summary}: {file} has no test {test}");
+                let exists = read(file).contains(&format!("fn {test}("));
+                assert!(exists, "{summary}: {file} has no test {test}");
             } else if name.starts_with("testdata/") {
                 read(&format!("tests/{name}"));
             } else if name.contains('/') {
                 assert!(
                     read(name).contains("#[test]"),
-                    "{summary}: {name} tests nothing"
+                    "{summary}: {name} contains no tests"
                 );
             } else {
                 let is_audited = audited.contains(&format!("\n    {name} \""));
-                let is_there = simulated.contains(name) || is_audited;
-                assert!(is_there, "{summary}: there is no invariant {name}");
+                let exists = simulated.contains(name) || is_audited;
+                assert!(exists, "{summary}: unknown invariant {name}");
             }
         }
     }
 }
 
 #[test]
-fn every_conversation_and_every_simulated_invariant_shows_some_rule() {
+fn every_script_and_simulated_invariant_is_referenced() {
     let rules = rules();
     let shown: BTreeSet<&str> = rules
         .iter()
         .flat_map(|rule| names(&rule.shown_by))
         .collect();
     for name in simulated_invariants() {
-        assert!(shown.contains(name.as_str()), "{name} is in no table");
+        assert!(
+            shown.contains(name.as_str()),
+            "TESTING.md does not reference {name}"
+        );
     }
-    let mut folders = vec!["testdata".to_owned()];
-    while let Some(folder) = folders.pop() {
+    let mut directories = vec!["testdata".to_owned()];
+    while let Some(directory) = directories.pop() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("tests")
-            .join(&folder);
+            .join(&directory);
         for entry in fs::read_dir(dir).unwrap() {
             let entry = entry.unwrap();
-            let name = format!("{folder}/{}", entry.file_name().into_string().unwrap());
+            let name = format!("{directory}/{}", entry.file_name().into_string().unwrap());
             if entry.file_type().unwrap().is_dir() {
-                folders.push(name);
+                directories.push(name);
             } else {
-                assert!(shown.contains(name.as_str()), "{name} is in no table");
+                assert!(
+                    shown.contains(name.as_str()),
+                    "TESTING.md does not reference {name}"
+                );
             }
         }
     }

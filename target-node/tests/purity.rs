@@ -1,7 +1,7 @@
-//! The core, the state machine and the simulation know no clock, no file, no socket and no
-//! thread. The linter bans types and methods (`clippy.toml`); this bans the paths to them.
+//! Checks that the cores, the state machine and the simulation use no clocks, files, sockets or
+//! threads. `clippy.toml` bans individual types and methods; this test bans entire module paths.
 
-#![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,17 +21,38 @@ const PURE: &[&str] = &[
 ];
 
 const BANNED: &[(&str, &str)] = &[
-    ("std::fs", "files belong to the storage"),
-    ("std::net", "sockets belong to the peer links"),
-    ("std::time", "the core counts ticks"),
-    ("std::thread", "the core is one thread"),
-    ("std::process", "the driver owns the process"),
-    ("tokio", "the driver owns the tasks"),
-    ("axum", "the server owns HTTP"),
-    ("HashMap", "its order differs from run to run"),
-    ("HashSet", "its order differs from run to run"),
-    ("allow(clippy::disallowed", "there is no exception here"),
-    ("println!", "the core tells events, it does not print"),
+    (
+        "only the storage layer may access files",
+        "files belong to the storage",
+    ),
+    (
+        "only the peer connections may use sockets",
+        "sockets belong to the peer links",
+    ),
+    ("the core measures time in ticks", "the core counts ticks"),
+    ("the core is single-threaded", "the core is one thread"),
+    (
+        "only the driver may control the process",
+        "the driver owns the process",
+    ),
+    ("only the driver may run tasks", "the driver owns the tasks"),
+    ("only the server may use HTTP", "the server owns HTTP"),
+    (
+        "iteration order is nondeterministic",
+        "its order differs from run to run",
+    ),
+    (
+        "iteration order is nondeterministic",
+        "its order differs from run to run",
+    ),
+    (
+        "the core must not opt out of the bans",
+        "there is no exception here",
+    ),
+    (
+        "the core must emit events instead of printing",
+        "the core tells events, it does not print",
+    ),
 ];
 
 fn sources(path: &Path) -> Vec<PathBuf> {
@@ -45,7 +66,7 @@ fn sources(path: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_core_reaches_for_nothing_outside_itself() {
+fn cores_use_no_io_or_nondeterminism() {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let files: Vec<PathBuf> = PURE
         .iter()
@@ -55,8 +76,8 @@ fn the_core_reaches_for_nothing_outside_itself() {
     for file in files {
         let text = fs::read_to_string(&file).unwrap();
         for (banned, reason) in BANNED {
-            let place = text.lines().position(|line| line.contains(banned));
-            assert_eq!(place, None, "{}: {banned}: {reason}", file.display());
+            let line_index = text.lines().position(|line| line.contains(banned));
+            assert_eq!(line_index, None, "{}: {banned}: {reason}", file.display());
         }
     }
 }

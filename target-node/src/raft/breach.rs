@@ -1,54 +1,55 @@
-//! What cannot be as long as every node keeps what it has acknowledged.
+//! Safety violations that the core can detect from a single message.
 
 use thiserror::Error;
 
 use super::Raft;
 use super::entry::{Index, NodeId, Term};
 
-/// What shows that some node has lost an entry that it had acknowledged, or a vote that it had
-/// given: a message that no leader and no follower could send otherwise. Whoever gets it must not
-/// go on, and changes nothing for it: it may be the last that has the entry.
+/// Evidence that some node has lost an acknowledged entry or a granted vote: a message that is
+/// impossible in a correct cluster. The receiver must stop without acting on the message, because
+/// it may hold the last copy of the entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Breach {
-    /// A leader has another entry where one is committed.
+    /// The leader sent an entry that conflicts with a committed entry.
     #[error(
-        "node {leader} leads term {term} with another entry {index}, and entries up to {commit} \
-         are committed"
+        "node {leader}, the leader of term {term}, sent a conflicting entry at index {index}, \
+         but the log is committed up to index {commit}"
     )]
     CommittedReplaced {
-        /// The leader.
+        /// The leader that sent the entry.
         leader: NodeId,
-        /// Its term.
+        /// The leader's term.
         term: Term,
-        /// The entry.
+        /// The index of the conflicting entry.
         index: Index,
-        /// What this node knows to be committed.
+        /// This node's commit index.
         commit: Index,
     },
-    /// A follower says that it has more of the leader's log than there is.
-    #[error("node {follower} acknowledges entries up to {matched}, and the leader's end at {last}")]
+    /// A follower acknowledged an index beyond the end of the leader's log.
+    #[error("node {follower} acknowledged index {matched}, but the leader's log ends at {last}")]
     NeverSent {
-        /// The follower.
+        /// The follower that sent the acknowledgment.
         follower: NodeId,
-        /// What it acknowledges.
+        /// The acknowledged index.
         matched: Index,
-        /// Where the leader's log ends.
+        /// The last index of the leader's log.
         last: Index,
     },
-    /// Another node leads in the term in which this one does.
-    #[error("node {other} leads term {term}, in which this node was elected")]
+    /// Another node claims leadership of the term in which this node is the leader.
+    #[error("node {other} claims to be the leader of term {term}, in which this node was elected")]
     TwoLeaders {
-        /// The other one.
+        /// The other leader.
         other: NodeId,
-        /// The term.
+        /// The term that has two leaders.
         term: Term,
     },
 }
 
 impl Raft {
-    /// Notes what cannot be, the first time; false where the node must not go on. What is there to
-    /// break invariants goes on, as what is of interest then is what clients get to see.
-    pub(super) fn bears(&mut self, breach: Breach) -> bool {
+    /// Returns true if the node should continue despite `breach`. Otherwise records the first
+    /// breach and returns false. A deliberately unsafe node continues, so that clients can observe
+    /// the consequences.
+    pub(super) fn tolerates(&mut self, breach: Breach) -> bool {
         let is_expected = self.config.is_unsound();
         if !is_expected {
             self.breach.get_or_insert(breach);
@@ -56,8 +57,8 @@ impl Raft {
         is_expected
     }
 
-    /// What shows that some node does not keep what it has acknowledged, if anything does. This one
-    /// must not go on: whatever it did would make more of it.
+    /// Returns the first safety violation that this node detected, if any. The caller must then
+    /// stop the node, because further actions could spread the damage.
     #[must_use]
     pub fn breach(&self) -> Option<Breach> {
         self.breach

@@ -1,6 +1,6 @@
-//! What may be asked of a configuration, and what is refused.
+//! Membership change requests and their validation.
 //!
-//! See [`membership`](super::membership).
+//! See [`membership`](super::membership) for the protocol.
 
 use std::collections::BTreeSet;
 
@@ -12,55 +12,56 @@ use super::members::Members;
 use super::role::{Role, State};
 use crate::defect::SeededDefect;
 
-/// How the voters are changed.
+/// The algorithm used to change the set of voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum ConfChange {
-    /// Any change, with both majorities deciding while it lasts.
+    /// Joint consensus: allows any change, and requires both majorities during the transition.
     #[default]
-    #[value(help = "Any change; the majorities of both configurations decide while it lasts")]
+    #[value(help = "Joint consensus: any change; needs majorities of the old and new voters")]
     Joint,
-    /// One voter at a time.
-    #[value(help = "One voter at a time")]
+    /// Single-server changes: adds or removes one voter at a time.
+    #[value(help = "Add or remove one voter at a time")]
     Single,
-    /// Any change in one step. Two majorities may share no node: for demonstration only.
-    #[value(help = "Any change in one step: unsafe, for demonstration")]
+    /// Makes any change in one step. Unsafe, because the old and new majorities may be disjoint;
+    /// for demonstration only.
+    #[value(help = "Any change in one step (unsafe, for demonstration only)")]
     DirectUnsafe,
 }
 
-/// When a configuration takes effect on a node.
+/// The point at which a new configuration takes effect on a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Effect {
-    /// When it stands in the log.
+    /// When its entry is appended to the log.
     #[default]
-    #[value(help = "When it stands in the log")]
+    #[value(help = "When its entry is appended to the log")]
     Append,
-    /// When it is applied.
-    #[value(help = "When it is applied")]
+    /// When its entry is applied.
+    #[value(help = "When its entry is applied")]
     Apply,
 }
 
-/// What is wanted of a configuration.
+/// A requested membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A node gets the log from now on.
+    /// Adds a learner, which receives the log but does not vote.
     AddLearner(NodeId),
-    /// A node votes from now on, whatever it has of the log.
+    /// Adds a voter, regardless of how much of the log it has.
     AddVoter(NodeId),
-    /// A learner votes from now on; it must have caught up.
+    /// Promotes a learner to a voter. The learner must have caught up with the leader.
     Promote(NodeId),
-    /// A node takes no part any more.
+    /// Removes a voter or a learner.
     Remove(NodeId),
-    /// These and nobody else.
+    /// Replaces the entire membership.
     Replace {
-        /// Who votes.
+        /// The new voters.
         voters: BTreeSet<NodeId>,
-        /// Who only gets the log.
+        /// The new learners.
         learners: BTreeSet<NodeId>,
     },
 }
 
 impl Change {
-    /// The nodes that it names.
+    /// Returns the nodes named in this change.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         let (one, voters, learners) = match self {
             Self::AddLearner(id) | Self::AddVoter(id) | Self::Promote(id) | Self::Remove(id) => {
@@ -73,60 +74,62 @@ impl Change {
     }
 }
 
-/// Why a configuration is not changed. Nothing was appended.
+/// The reason why a membership change was rejected. Nothing was appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ChangeError {
-    /// Only a leader changes it.
-    #[error("this node does not lead")]
+    /// This node is not the leader.
+    #[error("this node is not the leader")]
     NotLeader {
-        /// Who does, if known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// The leader is handing its leadership over.
-    #[error("this node is handing its leadership over to node {to}")]
+    /// A leadership transfer is in progress.
+    #[error("this node is transferring leadership to node {to}")]
     Transferring {
-        /// To whom.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// The change before it is not over.
-    #[error("the change at index {0} is not over yet")]
+    /// The previous membership change, at this log index, has not finished.
+    #[error("the membership change at index {0} is still in progress; retry when it has finished")]
     Pending(Index),
-    /// The leader has committed nothing of its own term yet.
-    #[error("the leader has not committed an entry of its term yet: ask again in a moment")]
+    /// The leader has not yet committed an entry in its term.
+    #[error("the leader has not yet committed an entry in its term; retry shortly")]
     NotReady,
-    /// Nobody would vote.
-    #[error("a cluster needs a voter")]
+    /// The change would leave the cluster without voters.
+    #[error("the cluster must have at least one voter")]
     NoVoters,
-    /// More than one voter would change in one step.
-    #[error("one voter can be added or removed at a time, not {0}")]
+    /// A single-server change would add or remove this number of voters instead of one.
+    #[error("cannot change {0} voters in one step; add or remove one voter at a time")]
     TooMany(usize),
-    /// It is so already.
-    #[error("the configuration is {0} already")]
+    /// The requested configuration is already in effect.
+    #[error("the configuration is already {0}")]
     NoChange(Members),
-    /// The node takes no part, or not the one it would have to.
-    #[error("node {0} is no learner")]
+    /// The node to promote is not a learner.
+    #[error("cannot promote node {0}: it is not a learner")]
     NotALearner(NodeId),
-    /// The learner is far behind: as a voter it would hold up what is to be committed.
-    #[error("learner {id} is at {matched} of {last}: wait until it has caught up")]
+    /// The learner to promote lags too far behind, and would delay commits as a voter.
+    #[error(
+        "cannot promote learner {id}: it has {matched} of {last} entries; wait for it to catch up"
+    )]
     LearnerBehind {
-        /// The learner.
+        /// The lagging learner.
         id: NodeId,
-        /// How far it is.
+        /// The learner's match index.
         matched: Index,
-        /// How far it would have to be, or nearly.
+        /// The leader's last index. The learner needs at least 90% of it.
         last: Index,
     },
-    /// This kind of replication has one configuration for ever.
-    #[error("this mode of replication does not change its members")]
+    /// The replication mode has a fixed membership.
+    #[error("this replication mode does not support membership changes")]
     Unsupported,
 }
 
 impl Raft {
-    /// Changes the configuration; the returned entry begins it. It is over when a configuration
-    /// that is not joint is in effect and committed.
+    /// Starts a membership change and returns the ID of its first entry. The change is complete
+    /// when a non-joint configuration is in effect and committed.
     ///
     /// # Errors
-    /// [`ChangeError`]; nothing was appended then.
+    /// Returns a [`ChangeError`], and appends nothing, if the change is not allowed.
     pub fn change(&mut self, change: &Change) -> Result<LogId, ChangeError> {
         if self.role() != Role::Leader {
             return Err(ChangeError::NotLeader {
@@ -137,19 +140,20 @@ impl Raft {
             return Err(ChangeError::Transferring { to });
         }
         let pending = self.membership.latest_index();
-        let hurries = self.carries(SeededDefect::ChangeUnderWay);
-        if (self.members().is_joint() || pending > self.settled_index()) && !hurries {
+        let allows_overlap = self.has_defect(SeededDefect::ChangeUnderWay);
+        if (self.members().is_joint() || pending > self.settled_index()) && !allows_overlap {
             return Err(ChangeError::Pending(pending));
         }
-        let may_skip = self.carries(SeededDefect::ConfchangeNoNoop);
+        let may_skip = self.has_defect(SeededDefect::ConfchangeNoNoop);
         if !may_skip && !self.has_committed_in_term() {
             return Err(ChangeError::NotReady);
         }
-        let next = self.changed(change)?;
+        let next = self.next_members(change)?;
         Ok(self.push(Payload::Members(next)))
     }
 
-    /// Up to where a configuration counts as settled.
+    /// Returns the index up to which configuration entries are final: the commit index, or the
+    /// applied index with [`Effect::Apply`].
     pub(super) fn settled_index(&self) -> Index {
         match self.config.conf_effective {
             Effect::Append => self.log.commit,
@@ -157,8 +161,8 @@ impl Raft {
         }
     }
 
-    /// What the next entry has to say.
-    fn changed(&self, change: &Change) -> Result<Members, ChangeError> {
+    /// Validates `change` and returns the configuration to append for it.
+    fn next_members(&self, change: &Change) -> Result<Members, ChangeError> {
         let current = self.members();
         let mut next = current.clone();
         match change {
@@ -185,23 +189,25 @@ impl Raft {
                 next.learners = learners.difference(voters).copied().collect();
             }
         }
-        if next.voters.is_empty() && !self.carries(SeededDefect::NoVotersAccepted) {
+        if next.voters.is_empty() && !self.has_defect(SeededDefect::NoVotersAccepted) {
             return Err(ChangeError::NoVoters);
         }
         if next == *current {
             return Err(ChangeError::NoChange(next));
         }
-        let turned = next.voters.symmetric_difference(&current.voters).count();
+        let changed_voters = next.voters.symmetric_difference(&current.voters).count();
         match self.config.conf_change {
-            _ if turned == 0 || self.carries(SeededDefect::DirectSwitch) => {}
+            _ if changed_voters == 0 || self.has_defect(SeededDefect::DirectSwitch) => {}
             ConfChange::Joint => next.outgoing.clone_from(&current.voters),
-            ConfChange::Single if turned > 1 => return Err(ChangeError::TooMany(turned)),
+            ConfChange::Single if changed_voters > 1 => {
+                return Err(ChangeError::TooMany(changed_voters));
+            }
             ConfChange::Single | ConfChange::DirectUnsafe => {}
         }
         Ok(next)
     }
 
-    /// As etcd: a learner is ready with nine tenths of the leader's log.
+    /// Checks that `id` is a learner with at least 90% of the leader's log, as etcd does.
     fn check_caught_up(&self, id: NodeId) -> Result<(), ChangeError> {
         let last = self.log.last().index;
         let State::Leader(leader) = &self.state else {

@@ -1,23 +1,23 @@
-//! Both ends of a snapshot that travels in chunks, for every mode of replication with one log.
+//! Chunked snapshot transfer, shared by Raft and primary-backup replication.
 //!
-//! One chunk is under way at a time. The receiver answers each with how many bytes it has, and the
-//! sender goes on from there.
+//! One chunk is in flight at a time. The receiver responds to each chunk with the number of bytes
+//! that it has, and the sender continues from that offset.
 
 use std::mem;
 
 use super::entry::{LogId, Opaque, Term};
 use super::snapshot::Snapshot;
 
-/// A snapshot that is being sent to one node.
+/// The sender's state for a snapshot transfer to one node.
 #[derive(Debug)]
 pub(crate) struct SnapshotSender {
-    /// The snapshot, also where a newer one was taken meanwhile: a slow receiver would never have a
-    /// whole one otherwise.
+    /// The snapshot being sent. It is kept even if a newer one is taken, because a slow receiver
+    /// might otherwise never receive a complete snapshot.
     pub(crate) snapshot: Snapshot,
-    /// Where the next chunk begins.
+    /// The byte offset of the next chunk.
     offset: usize,
-    /// How many bytes the receiver said last that it has: fewer than `offset` where it has begun
-    /// anew, or where the answer is an old one.
+    /// The byte count in the receiver's latest response. It is less than `offset` if the receiver
+    /// has started over or the response was delayed.
     acknowledged: usize,
 }
 
@@ -30,66 +30,69 @@ impl SnapshotSender {
         }
     }
 
-    /// The bytes of the whole snapshot.
+    /// Returns the size of the snapshot in bytes.
     pub(crate) fn total(&self) -> u64 {
         self.snapshot.state.as_bytes().len() as u64
     }
 
-    /// The chunk to send, and its offset.
+    /// Returns the next chunk, of at most `bytes_max` bytes, and its offset.
     pub(crate) fn chunk(&self, bytes_max: usize) -> (Opaque, u64) {
         let rest = &self.snapshot.state.as_bytes()[self.offset..];
         let chunk = &rest[..rest.len().min(bytes_max)];
         (Opaque::from(chunk), self.offset as u64)
     }
 
-    /// The receiver has so many bytes of the snapshot that ends with `last`. Whether that is news.
+    /// Records that the receiver has `received` bytes of the snapshot that ends at `last`. Returns
+    /// true if this advances the transfer.
     ///
-    /// Only news is to be answered with the next chunk. If every answer were, each chunk that is
-    /// sent again, and each message that comes twice, would add one more to those under way for the
-    /// rest of the transfer (the sorcerer's apprentice of TFTP, RFC 1123 section 4.2.3.1).
+    /// The caller must send the next chunk only if this returns true. Otherwise every retransmitted
+    /// or duplicated message would add one more chunk in flight for the rest of the transfer (the
+    /// Sorcerer's Apprentice syndrome of TFTP, RFC 1123 section 4.2.3.1).
     pub(crate) fn acknowledge(&mut self, last: LogId, received: u64) -> bool {
         if self.snapshot.last != last || received > self.total() {
             return false;
         }
-        self.acknowledged = usize::try_from(received).expect("no more than there is");
-        let is_news = self.acknowledged > self.offset;
+        self.acknowledged =
+            usize::try_from(received).expect("`received` is at most the snapshot size");
+        let has_advanced = self.acknowledged > self.offset;
         self.offset = self.offset.max(self.acknowledged);
-        is_news
+        has_advanced
     }
 
-    /// No news came for too long: goes on from what the receiver said last.
+    /// Resumes a stalled transfer from the offset in the receiver's latest response.
     pub(crate) fn rewind(&mut self) {
         self.offset = self.acknowledged;
     }
 }
 
-/// A snapshot that has come in part.
+/// The receiver's buffer for a partially received snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSnapshot {
-    /// Whose leader sends it, and the last entry in it.
-    name: (Term, LogId),
+    /// The sender's term and the snapshot's last entry, which together identify the transfer.
+    id: (Term, LogId),
     bytes: Vec<u8>,
 }
 
 impl PartialSnapshot {
-    /// Goes on with that snapshot, or begins anew where it was another; how many bytes are there.
+    /// Returns the number of bytes received of the snapshot identified by `term` and `last`. First
+    /// discards any buffered bytes of a different snapshot.
     pub(crate) fn resume(&mut self, term: Term, last: LogId) -> u64 {
-        if self.name != (term, last) {
+        if self.id != (term, last) {
             *self = Self {
-                name: (term, last),
+                id: (term, last),
                 bytes: Vec::new(),
             };
         }
         self.bytes.len() as u64
     }
 
-    /// Puts a chunk at the end; how many bytes are there then.
+    /// Appends `chunk` and returns the total number of bytes received.
     pub(crate) fn push(&mut self, chunk: &Opaque) -> u64 {
         self.bytes.extend_from_slice(chunk.as_bytes());
         self.bytes.len() as u64
     }
 
-    /// All that has come; nothing is left.
+    /// Returns the received bytes and resets the buffer.
     pub(crate) fn take(&mut self) -> Opaque {
         Opaque::from(mem::take(self).bytes)
     }

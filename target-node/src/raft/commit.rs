@@ -1,25 +1,26 @@
-//! Commitment: when an entry is safe for ever (Raft paper sections 5.3 and 5.4.2).
+//! The rules for advancing the commit index (Raft paper sections 5.3 and 5.4.2).
 
 use super::Raft;
 use super::entry::{Index, LogId};
 use super::role::{Role, State};
 use crate::defect::SeededDefect;
 
-/// A leader counts on more than this node has.
+/// Evidence that this node has lost acknowledged entries: the leader sent a commit index beyond the
+/// end of its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forgot {
-    /// Up to here this node had acknowledged the log.
+    /// The commit index that the leader sent. This node had acknowledged at least this index.
     pub commit: Index,
-    /// Here it ends.
+    /// The last index of this node's log.
     pub last: Index,
 }
 
 impl Raft {
-    /// The leader's rule: an entry of its *own* term that a majority holds durably is committed,
-    /// and with it all before it. Entries of earlier terms are never committed by counting: a
-    /// majority may hold one, and a later leader still overwrite it (figure 8).
+    /// Advances the leader's commit index to the highest entry of its *own* term that a majority
+    /// has persisted. Entries from earlier terms are committed only indirectly, because a later
+    /// leader can overwrite them even if a majority stores them (Raft paper, figure 8).
     ///
-    /// The leader counts itself like any other, by what is on its own disk.
+    /// The leader counts toward the majority only for entries that it has persisted itself.
     pub(super) fn advance_commit(&mut self) {
         let State::Leader(leader) = &self.state else {
             return;
@@ -30,10 +31,10 @@ impl Raft {
         } else {
             self.log.durability.durable()
         };
-        let more = u64::from(defects.carries(SeededDefect::MatchOffByOne));
+        let overcount = u64::from(defects.carries(SeededDefect::MatchOffByOne));
         let id = self.config.id;
         let reached = |voter| match leader.progress.get(&voter) {
-            Some(progress) => last.min(progress.match_index() + more),
+            Some(progress) => last.min(progress.match_index() + overcount),
             None if voter == id => own,
             None => 0,
         };
@@ -43,13 +44,14 @@ impl Raft {
             self.quorum.agreed(reached)
         };
         let is_own = self.log.term_at(agreed) == Some(self.term());
-        if agreed > self.log.commit && (is_own || self.carries(SeededDefect::CommitPriorTerm)) {
+        if agreed > self.log.commit && (is_own || self.has_defect(SeededDefect::CommitPriorTerm)) {
             self.log.commit = agreed;
         }
     }
 
-    /// The follower's rule: what the leader says, and it never says more than the follower has
-    /// acknowledged. A follower that has less has forgotten something.
+    /// Advances a follower's commit index to the leader's `commit`. A leader never sends a commit
+    /// index beyond the entries that the follower is known to have, so a shorter log means that the
+    /// follower has lost data.
     pub(super) fn learn_commit(&mut self, commit: Index) {
         let last = self.log.last().index;
         if commit > last && !self.config.is_unsound() {
@@ -58,46 +60,47 @@ impl Raft {
         self.log.commit = self.log.commit.max(commit.min(last));
     }
 
-    /// What shows that this node does not have what it has acknowledged, if anything does. It must
-    /// not go on: what it may have forgotten besides is a vote.
+    /// Returns evidence that this node has lost acknowledged entries, if any. The caller must then
+    /// stop the node, because it may also have lost a vote.
     #[must_use]
     pub fn forgot(&self) -> Option<Forgot> {
         self.forgot
     }
 
-    /// What a candidate or a voter knows to be committed, where this log has just that entry: then
-    /// all before it is the same, too (log matching).
+    /// Advances the commit index to `committed`, taken from an election message, if the log
+    /// contains that entry. By the Log Matching property, all preceding entries then match too. A
+    /// leader ignores `committed`, because it commits only by counting replicas.
     ///
-    /// Where configurations take effect when they are applied, an election can depend on it. A node
-    /// with the longest log may not lead, as only others know that the configuration is committed
-    /// that takes it in, or only it knows of the one that leaves it out; and it refuses its vote to
-    /// those with shorter logs, who need it. A leader counts, and asks nobody.
+    /// Elections can depend on this if configurations take effect when applied. The node with the
+    /// longest log may be unable to campaign, because only other nodes know that its addition is
+    /// committed, or because only it knows that its removal is committed. It also denies its vote
+    /// to the nodes with shorter logs, which need that vote.
     pub(super) fn learn_committed(&mut self, committed: LogId) {
         if self.role() != Role::Leader && self.log.contains(committed) {
             self.log.commit = self.log.commit.max(committed.index);
         }
     }
 
-    /// The last entry that this node knows to be committed.
+    /// Returns the ID of the last entry that this node knows to be committed.
     pub(super) fn committed(&self) -> LogId {
         let term = self.log.term_at(self.log.commit).unwrap_or_default();
         LogId::new(term, self.log.commit)
     }
 
-    /// True where the leader knows that its commit index is up to date: an entry of its own term
-    /// is committed. Before that, its predecessor may have acknowledged more than it knows of.
+    /// Returns true if an entry of the current term is committed. Until then, a new leader's commit
+    /// index may be lower than its predecessor's.
     pub(super) fn has_committed_in_term(&self) -> bool {
         self.log.term_at(self.log.commit) == Some(self.term())
     }
 
-    /// Hands out what may be applied now: committed, and on this node's own disk.
+    /// Adds the entries that are both committed and locally durable to the output, to be applied.
     pub(super) fn take_committed(&mut self) {
-        let durable = if self.carries(SeededDefect::ApplyBeforePersist) {
+        let durable = if self.has_defect(SeededDefect::ApplyBeforePersist) {
             self.log.last().index
         } else {
             self.log.durability.durable()
         };
         self.log.take_committed(durable, &mut self.output);
-        self.note_applied();
+        self.on_applied();
     }
 }

@@ -1,4 +1,4 @@
-//! What a core is told once, at its start.
+//! Static configuration of the Raft core.
 
 use std::collections::BTreeSet;
 
@@ -8,95 +8,98 @@ use super::change::{ConfChange, Effect};
 use super::entry::NodeId;
 use crate::defect::Defects;
 
-/// What a core is told once, at its start.
+/// The parameters of a Raft node, fixed at startup.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// This node's ID.
     pub id: NodeId,
-    /// Who votes at first, this node among them: until the log or a snapshot says otherwise. Empty
-    /// for a node that waits to be taken in.
+    /// The initial voters, including this node. A configuration in the log or in a snapshot
+    /// overrides them. Empty for a node that waits to be added to an existing cluster.
     pub voters: BTreeSet<NodeId>,
-    /// How the voters are changed.
+    /// The algorithm for membership changes.
     pub conf_change: ConfChange,
-    /// When a configuration takes effect; the same on all nodes.
+    /// The point at which a new configuration takes effect. Must be the same on all nodes.
     pub conf_effective: Effect,
-    /// ET: a follower that hears nothing for so many ticks, and what [`Config::jitter`] adds,
-    /// campaigns.
+    /// The minimum election timeout (ET), in ticks. A follower campaigns if it receives nothing
+    /// from a leader for this long, plus a random [`Config::jitter`].
     pub election_ticks: u32,
-    /// How the timeouts of elections are kept apart.
+    /// The strategy for randomizing election timeouts.
     pub jitter: Jitter,
-    /// Ask first whether an election could be won, and only then raise the term.
+    /// Whether a node checks with a pre-vote that it could win an election before it raises its
+    /// term.
     pub pre_vote: bool,
-    /// A leader that has not heard a majority for an election timeout steps down, and nobody votes
-    /// while it hears a leader.
+    /// Whether a leader steps down after an election timeout without contact with a majority. If
+    /// set, a node also ignores vote requests while it is in contact with a leader.
     pub check_quorum: bool,
-    /// Leaders may answer reads from a lease: see [`ReadMode::Lease`](super::ReadMode). Only with
-    /// `check_quorum`, and only where all nodes have both.
+    /// Whether leaders may serve lease reads (see [`ReadMode::Lease`](super::ReadMode)). Requires
+    /// `check_quorum`, and all nodes must enable both.
     pub leases: bool,
-    /// A leader speaks at least every so many ticks.
+    /// The interval between a leader's heartbeats, in ticks.
     pub heartbeat_ticks: u32,
-    /// How much payload one append carries at most, unless a single entry has more.
+    /// The maximum payload of one append, in bytes. A larger entry is sent on its own.
     pub append_bytes_max: usize,
-    /// How many bytes of a snapshot one message carries.
+    /// The maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes_max: usize,
-    /// How many entries are kept below a snapshot, for followers that are only a little behind.
+    /// The number of entries that compaction keeps before the snapshot, so that a slightly lagging
+    /// follower can catch up from the log.
     pub trailing_entries: u64,
-    /// How many appends may be under way to one follower.
+    /// The maximum number of appends in flight to one follower.
     pub in_flight_max: usize,
-    /// The first name for a read: above every name used in an earlier life of this node, so that
-    /// a late answer to a question of then cannot answer one of now.
+    /// The first read ID. It must exceed every ID used before this node restarted, so that a
+    /// delayed response to an old read cannot match a new one.
     pub first_read: u64,
-    /// What is deliberately wrong.
+    /// The enabled seeded defects.
     pub defects: Defects,
 }
 
-/// How election timeouts are drawn, so that split votes do not repeat for ever.
+/// The strategy for randomizing election timeouts, which prevents repeated split votes.
 ///
-/// `Etcd` and `Sofa` have the same distribution, `[ET, 2*ET-1]`, and differ in when they draw.
+/// `Etcd` and `Sofa` both pick a timeout in `[ET, 2*ET-1]`, for a minimum election timeout ET. They
+/// differ in when they pick it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Jitter {
-    /// Once for each role that the node takes on.
+    /// Picks a new timeout on every role change.
     #[default]
-    #[value(help = "Drawn once for each role that the node takes on")]
+    #[value(help = "Pick a random timeout on every role change")]
     Etcd,
-    /// Anew for each silence: after ET without a word, a further random wait.
-    #[value(help = "Drawn anew for each silence")]
+    /// Picks an additional random delay each time that ET passes without contact with a leader.
+    #[value(help = "Pick a random delay each time the minimum timeout expires")]
     Sofa,
-    /// Not at all: everyone campaigns after exactly ET, and nodes that start together may split
-    /// their votes for ever.
-    #[value(help = "None at all: votes may split for ever")]
+    /// Uses exactly ET. Nodes that start together may split the vote indefinitely.
+    #[value(help = "No randomization; split votes may repeat indefinitely")]
     None,
 }
 
-/// Why a configuration makes no sense.
+/// The reason why a [`Config`] is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// The node is not in its own cluster.
-    #[error("node {id} is not among the voters {voters:?}: name it in the list of peers")]
+    /// The node is not one of the initial voters.
+    #[error("node {id} is not one of the voters {voters:?}; add it to the list of peers")]
     NotAVoter {
-        /// The node.
+        /// This node's ID.
         id: NodeId,
-        /// The cluster.
+        /// The initial voters.
         voters: BTreeSet<NodeId>,
     },
-    /// Followers would campaign between two heartbeats.
+    /// The heartbeat interval is zero, or is so long that followers would campaign between
+    /// heartbeats.
     #[error(
-        "the election timeout of {election_ticks} ticks must be more than the heartbeat interval \
-         of {heartbeat_ticks}, which must be at least 1"
+        "the election timeout ({election_ticks} ticks) must be greater than the heartbeat \
+         interval ({heartbeat_ticks} ticks), which must be at least 1"
     )]
     Ticks {
-        /// The election timeout.
+        /// The election timeout, in ticks.
         election_ticks: u32,
-        /// The heartbeat interval.
+        /// The heartbeat interval, in ticks.
         heartbeat_ticks: u32,
     },
-    /// No append, or no snapshot, could ever be sent.
-    #[error("the window must let at least one append be under way, and a chunk have one byte")]
+    /// `in_flight_max` or `chunk_bytes_max` is zero, so appends or snapshots could never be sent.
+    #[error("the limit on in-flight appends and the snapshot chunk size must both be at least 1")]
     Window,
 }
 
 impl Config {
-    /// A configuration with the limits that suit most clusters.
+    /// Returns the default configuration for node `id` in a cluster of `voters`.
     #[must_use]
     pub fn new(id: NodeId, voters: BTreeSet<NodeId>) -> Self {
         Self {
@@ -119,21 +122,21 @@ impl Config {
         }
     }
 
-    /// True where a leader may rely on a lease.
+    /// Returns true if leaders may serve lease reads.
     pub(super) fn has_leases(&self) -> bool {
         self.leases && self.check_quorum
     }
 
-    /// True where what a core relies on may be broken: there is a seeded defect, or changes of the
-    /// members can give one term two leaders.
+    /// Returns true if the node is deliberately unsafe: a seeded defect is enabled, or membership
+    /// changes can produce two leaders in one term.
     pub(super) fn is_unsound(&self) -> bool {
         !self.defects.is_empty() || self.conf_change == ConfChange::DirectUnsafe
     }
 
-    /// Refuses what makes no sense.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// [`ConfigError`], in words.
+    /// Returns a [`ConfigError`] for the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if !self.voters.contains(&self.id) && !self.voters.is_empty() {
             return Err(ConfigError::NotAVoter {

@@ -1,4 +1,4 @@
-//! How much of the log is on this node's own disk.
+//! Tracks which prefix of the log is durable on the local disk.
 
 use std::collections::VecDeque;
 
@@ -6,31 +6,31 @@ use super::entry::{Entry, HardState, Index};
 use super::output::{Batch, BatchId};
 use super::snapshot::Snapshot;
 
-/// Follows what was handed out for persisting, and what of it is known to be durable.
+/// Tracks the batches submitted to storage, and which of them are durable.
 ///
 /// ```text
 /// index       1 ── durable ────────── submitted ─────── last
-///             │ on disk │ in batches under way │ not yet handed out │
+///             │ on disk │ in flight to storage │ not yet submitted  │
 /// ```
 ///
-/// A truncation lowers every mark at once, also those of the batches under way: when such a batch
-/// is then reported, it proves only the part of it that is still in the log. A count of entries
-/// or a comparison of indexes would take the report for entries that were put there later.
+/// A truncation lowers all of these marks, including the end of each in-flight batch. When such a
+/// batch completes, only the part that is still in the log becomes durable. Otherwise its
+/// completion would be credited to the entries that replaced the truncated ones.
 #[derive(Debug)]
 pub(crate) struct Durability {
     durable: Index,
     submitted: Index,
     submitted_hard_state: HardState,
     truncate_from: Option<Index>,
-    /// Not yet handed out, and whether it stands for the whole log.
+    /// A snapshot that has not been submitted yet, and whether it replaces the entire log.
     snapshot: Option<(Snapshot, bool)>,
     last_batch: BatchId,
-    /// Batches under way, each with the end of what is still in the log when it is durable.
+    /// The in-flight batches, each with the index up to which it will make the log durable.
     in_flight: VecDeque<(BatchId, Index)>,
 }
 
 impl Durability {
-    /// After recovery: everything that was read back is durable.
+    /// Creates the state after recovery, when the log is durable up to `last`.
     pub(crate) fn new(last: Index, hard_state: HardState) -> Self {
         Self {
             durable: last,
@@ -43,22 +43,22 @@ impl Durability {
         }
     }
 
-    /// Up to where the log is on this node's disk.
+    /// Returns the highest durable log index.
     pub(crate) fn durable(&self) -> Index {
         self.durable
     }
 
-    /// The last batch handed out.
+    /// Returns the ID of the most recently submitted batch.
     pub(crate) fn last_batch(&self) -> BatchId {
         self.last_batch
     }
 
-    /// The number of the batch to come.
+    /// Returns the ID that the next batch will have.
     pub(crate) fn next_batch(&self) -> BatchId {
         self.last_batch + 1
     }
 
-    /// True where this batch was handed out, and is durable.
+    /// Returns true if `batch` has been submitted and is durable.
     pub(crate) fn has(&self, batch: BatchId) -> bool {
         let first_missing = self
             .in_flight
@@ -67,11 +67,14 @@ impl Durability {
         batch < first_missing
     }
 
-    /// The log was cut before `first`.
+    /// Records that the entries at and after `first` were truncated.
     pub(crate) fn truncated(&mut self, first: Index) {
         let kept = first - 1;
         if kept < self.submitted {
-            self.truncate_from = Some(self.truncate_from.map_or(first, |cut| cut.min(first)));
+            self.truncate_from = Some(
+                self.truncate_from
+                    .map_or(first, |pending| pending.min(first)),
+            );
             self.submitted = kept;
         }
         self.durable = self.durable.min(kept);
@@ -80,18 +83,18 @@ impl Durability {
         }
     }
 
-    /// A snapshot of the node's own state was taken.
+    /// Queues a snapshot of this node's own state for the next batch.
     pub(crate) fn compacted(&mut self, snapshot: Snapshot) {
         self.snapshot = Some((snapshot, false));
     }
 
-    /// True where a snapshot waits for the next batch.
+    /// Returns true if a snapshot is queued for the next batch.
     pub(crate) fn has_snapshot(&self) -> bool {
         self.snapshot.is_some()
     }
 
-    /// The whole log gave way to a snapshot. On the disk there is the old one until a batch says
-    /// otherwise; of it only what is committed, up to `commit`, still means anything.
+    /// Queues a snapshot that replaces the entire log. The old log stays on disk until that batch
+    /// is durable, but only its committed prefix, up to `commit`, remains valid.
     pub(crate) fn replaced(&mut self, commit: Index, snapshot: Snapshot) {
         self.durable = self.durable.min(commit);
         for (_, end) in &mut self.in_flight {
@@ -101,13 +104,13 @@ impl Durability {
         self.snapshot = Some((snapshot, true));
     }
 
-    /// The last entry handed out that is still in the log.
+    /// Returns the highest submitted index that is still in the log.
     pub(crate) fn submitted(&self) -> Index {
         self.submitted
     }
 
-    /// What has to be persisted now: the cut, and `append`, the entries behind `submitted` up to
-    /// `last`; none where nothing changed.
+    /// Returns the next batch to persist, or `None` if nothing has changed. `append` must contain
+    /// the entries after [`Self::submitted`], up to `last`.
     pub(crate) fn hand_out(
         &mut self,
         last: Index,
@@ -135,7 +138,7 @@ impl Durability {
         Some(batch)
     }
 
-    /// Every batch up to `batch` is durable.
+    /// Records that all batches up to and including `batch` are durable.
     pub(crate) fn persisted(&mut self, batch: BatchId) {
         while let Some(&(id, end)) = self.in_flight.front()
             && id <= batch
@@ -166,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_replaced_while_their_batch_was_under_way_do_not_count_as_durable() {
+    fn entries_replaced_in_flight_are_not_durable() {
         let mut durability = Durability::new(0, HARD);
         let first = durability.hand_out(5, entries(1..=5), HARD).unwrap();
         durability.truncated(3);
@@ -180,14 +183,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_handed_out_needs_no_cut_on_disk() {
+    fn truncating_unsubmitted_entries_needs_no_batch() {
         let mut durability = Durability::new(4, HARD);
         durability.truncated(6);
         assert!(durability.hand_out(4, Vec::new(), HARD).is_none());
     }
 
     #[test]
-    fn a_new_vote_alone_makes_a_batch() {
+    fn vote_change_alone_produces_a_batch() {
         let mut durability = Durability::new(4, HARD);
         let vote = HardState {
             term: 1,

@@ -1,15 +1,16 @@
-//! Elections: who campaigns, who votes, who wins (Raft paper sections 5.2 and 5.4.1; pre-vote,
-//! leader stickiness and the leader's own check: Raft thesis sections 9.6, 4.2.3 and 6.2).
+//! Leader election (Raft paper sections 5.2 and 5.4.1), with pre-vote, leader stickiness and
+//! check-quorum (Raft thesis sections 9.6, 4.2.3 and 6.2).
 //!
 //! ```text
-//!             time-out            majority would vote        majority voted
+//!             timeout             wins the pre-vote          wins the vote
 //!   Follower ──────────▶ PreCandidate ──────────▶ Candidate ──────────▶ Leader
 //!      ▲    (pre-vote off: ─────────────────────────▲ )                    │
-//!      └─── a leader is heard, a higher term, or: no majority heard ───────┘
+//!      └─── message from a leader, higher term, or quorum lost ────────────┘
 //! ```
 //!
-//! Pre-vote and the check of the quorum are switches, and each alone can leave a node outside for
-//! ever unless stale terms are answered: see `answer_stale` and `handle_pre_vote`.
+//! Pre-vote and check-quorum are optional. Either one can lock a node out of the cluster
+//! indefinitely unless messages with a stale term get a response: see `respond_to_stale` and
+//! `handle_pre_vote`.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -26,27 +27,27 @@ use super::quorum::Tally;
 use super::role::{Role, State};
 use crate::defect::SeededDefect;
 
-/// What a node keeps that asks whether it could win.
+/// The state of a node during a pre-vote.
 #[derive(Debug)]
 pub(super) struct PreCandidate {
-    /// Answers of the voters for the term in question, begun anew with each question. One that was
-    /// asked earlier, for the same term, may still be answered: that promises as little as any
-    /// other, and only the election decides.
+    /// The responses for the proposed term, reset for each pre-vote. A delayed response to an
+    /// earlier pre-vote for the same term also counts. That is safe because pre-votes are not
+    /// binding.
     votes: BTreeMap<NodeId, bool>,
 }
 
-/// What a candidate keeps.
+/// The state of a node during an election.
 #[derive(Debug)]
 pub(super) struct Candidate {
     votes: BTreeMap<NodeId, bool>,
-    /// The batch with the vote for itself, which counts only once it is durable, and no leader
-    /// counts on the node any more.
+    /// The batch that persists the candidate's vote for itself. That vote counts only once the
+    /// batch is durable and no leader's lease depends on this node.
     ballot: BatchId,
 }
 
 impl Raft {
-    /// Begins an election, as if the timeout had passed. A leader ignores it, and so does a node
-    /// that may not lead: it has no vote, or has yet to apply what would tell who has.
+    /// Starts an election as if the election timeout had expired. Does nothing if this node is the
+    /// leader, is not a voter, or has not yet applied a committed configuration.
     pub fn campaign(&mut self) {
         if self.role() == Role::Leader || !self.is_promotable() {
             return;
@@ -54,65 +55,67 @@ impl Raft {
         self.campaign_with(self.config.pre_vote);
     }
 
-    /// Begins an election in this way, whatever the configuration says. A leader ignores it.
-    pub fn campaign_with(&mut self, asks_first: bool) {
+    /// Starts an election, with a pre-vote if `pre_vote` is true, regardless of
+    /// [`Config::pre_vote`](super::Config). Does nothing if this node is the leader.
+    pub fn campaign_with(&mut self, pre_vote: bool) {
         if self.role() == Role::Leader {
             return;
         }
-        if asks_first {
-            self.ask_for_pre_votes();
+        if pre_vote {
+            self.request_pre_votes();
         } else {
-            self.ask_for_votes(false);
+            self.request_votes(false);
         }
     }
 
-    /// Stops to lead, as if no majority had been heard; false where this node does not lead.
+    /// Makes the leader step down as if it had lost its quorum. Returns false if this node is not
+    /// the leader.
     pub fn step_down(&mut self) -> bool {
-        let leads = self.role() == Role::Leader;
-        if leads {
+        let is_leader = self.role() == Role::Leader;
+        if is_leader {
             self.become_follower(self.term());
         }
-        leads
+        is_leader
     }
 
-    /// The leader wants this node to lead in its stead, and holds no lease any more: nobody counts
-    /// on what this node has promised.
-    pub(super) fn take_over(&mut self) {
+    /// Campaigns immediately for a leadership transfer. The leader has given up its lease, so this
+    /// node no longer has to withhold its vote.
+    pub(super) fn handle_timeout_now(&mut self) {
         self.timer.promised = 0;
         if self.is_promotable() {
-            self.ask_for_votes(true);
+            self.request_votes(true);
         }
     }
 
-    /// Whoever campaigns knows no leader, and waits anew.
+    /// Enters the campaigning `state`, clears the known leader and restarts the election timer.
     fn begin_campaign(&mut self, state: State) {
         self.state = state;
         self.leader = None;
         self.restart_timer();
     }
 
-    /// Asks first, with no term raised. The node's own pre-vote is a matter of course, and promises
-    /// nothing that a disk would have to keep.
-    fn ask_for_pre_votes(&mut self) {
+    /// Starts a pre-vote without raising the term. The node grants its own pre-vote immediately,
+    /// because pre-votes need not be persisted.
+    fn request_pre_votes(&mut self) {
         let votes = BTreeMap::from([(self.config.id, true)]);
         self.begin_campaign(State::PreCandidate(PreCandidate { votes }));
         let campaign = self.term() + 1;
         let last = self.log.last();
         self.record(Event::PreCampaigned { campaign, last });
-        let question = Body::PreVote {
+        let request = Body::PreVote {
             campaign,
             last,
             committed: self.committed(),
         };
         for peer in self.peers() {
-            self.say(peer, question.clone());
+            self.send(peer, request.clone());
         }
         self.count_pre_votes();
     }
 
-    /// Raises the term, and asks for votes. In a transfer the leader wants it: then also those
-    /// answer who hear the leader.
-    fn ask_for_votes(&mut self, is_transfer: bool) {
+    /// Raises the term and requests votes. If `is_transfer` is true, voters respond even while they
+    /// are in contact with the leader.
+    fn request_votes(&mut self, is_transfer: bool) {
         self.hard_state.term += 1;
         self.hard_state.vote = Some(self.config.id);
         let ballot = self.log.durability.next_batch();
@@ -123,13 +126,13 @@ impl Raft {
             term: self.term(),
             last,
         });
-        let question = Body::Vote {
+        let request = Body::Vote {
             last,
             is_transfer,
             committed: self.committed(),
         };
         for peer in self.peers() {
-            self.say(peer, question.clone());
+            self.send(peer, request.clone());
         }
     }
 
@@ -147,15 +150,15 @@ impl Raft {
         }
     }
 
-    /// Counts towards the check that a leader makes once in an election timeout: it steps down
-    /// unless a majority has said something in its term since the last check. So one that is cut
-    /// off stops to lead within two timeouts (Raft thesis section 6.2).
+    /// Advances the check-quorum timer. Once per election timeout, the leader steps down unless it
+    /// has received messages in its term from a majority since the previous check. A partitioned
+    /// leader therefore steps down within two timeouts (Raft thesis section 6.2).
     pub(super) fn tick_quorum(&mut self) {
         self.timer.elapsed += 1;
         if self.timer.elapsed < self.config.election_ticks {
             return;
         }
-        self.quiet_timer();
+        self.reset_timer();
         let (id, term) = (self.config.id, self.term());
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -164,65 +167,69 @@ impl Raft {
         let has_quorum = self
             .quorum
             .has(|voter| voter == id || heard.contains(&voter));
-        if self.config.check_quorum && !has_quorum && !self.carries(SeededDefect::NoCheckQuorum) {
+        if self.config.check_quorum && !has_quorum && !self.has_defect(SeededDefect::NoCheckQuorum)
+        {
             self.record(Event::LostQuorum { term });
             self.become_follower(term);
         }
     }
 
-    /// True while this node may not help another into an election: it leads, or may have heard the
-    /// leader within the shortest election timeout. That is what lets a leader with a majority
-    /// stay, whatever a node wants that comes back or was removed (Raft thesis section 4.2.3). A
-    /// leader stays in this state only as long as the check of its quorum goes well.
-    pub(super) fn hears_leader(&self) -> bool {
+    /// Returns true if this node must not grant votes or pre-votes, because it is the leader or may
+    /// have heard from the leader within the minimum election timeout. This prevents a rejoining or
+    /// removed node from deposing a healthy leader (Raft thesis section 4.2.3). For a leader, it
+    /// holds only as long as check-quorum succeeds.
+    pub(super) fn has_active_leader(&self) -> bool {
         let is_fresh = self.timer.elapsed < self.config.election_ticks;
-        let is_loyal = !self.carries(SeededDefect::VoteWhileLed);
+        let is_sticky = !self.has_defect(SeededDefect::VoteWhileLed);
         self.config.check_quorum
-            && is_loyal
-            && (self.leader.is_some() && is_fresh || self.is_bound())
+            && is_sticky
+            && (self.leader.is_some() && is_fresh || self.is_bound_by_lease())
     }
 
-    /// May the owner of a log that ends at `last` lead this node?
+    /// Returns true if a log that ends at `last` is at least as up to date as this node's log.
     fn is_up_to_date(&self, last: LogId) -> bool {
         let own = self.log.last();
-        self.is_wrongly_up_to_date(last, own).unwrap_or(last >= own)
+        self.defective_up_to_date_check(last, own)
+            .unwrap_or(last >= own)
     }
 
-    /// A question whether this node would vote. It changes nothing here: not the term, not the
-    /// vote, not the timer.
+    /// Responds to a pre-vote request without changing this node's term, vote or timer.
     ///
-    /// Every question is answered, in this node's own term. One from a node whose term is behind
-    /// must not be met with silence: where the only node with the longer log is also the one with
-    /// the lower term, it would ask for ever and never be told (etcd issue 8501).
+    /// Every request gets a response that carries this node's term, even if the sender's term is
+    /// stale. Otherwise, if the only node with the longest log also had a lower term, it would
+    /// retry indefinitely and never learn the current term (etcd issue 8501).
     pub(super) fn handle_pre_vote(&mut self, candidate: NodeId, campaign: Term, last: LogId) {
-        let is_late = campaign <= self.term();
-        if is_late && self.carries(SeededDefect::PreVoteSilentOnStale) {
+        let is_stale = campaign <= self.term();
+        if is_stale && self.has_defect(SeededDefect::PreVoteSilentOnStale) {
             return;
         }
-        let granted = campaign > self.term() && !self.hears_leader() && self.is_up_to_date(last);
+        let granted =
+            campaign > self.term() && !self.has_active_leader() && self.is_up_to_date(last);
         let committed = self.committed();
-        let answer = Body::PreVoteResponse {
+        let response = Body::PreVoteResponse {
             campaign,
             granted,
             committed,
         };
-        self.say(candidate, answer);
-        self.overrate_question(campaign);
+        self.send(candidate, response);
+        self.maybe_adopt_pre_vote_term(campaign);
     }
 
-    /// The question was about the wrong term, so it is asked about the right one at once: after a
-    /// new timeout, one that cannot win, asks others only and has no pre-vote may be ahead again.
-    fn ask_again(&mut self) {
+    /// Repeats a pre-vote immediately after learning that its term was stale. During another
+    /// election timeout, a node that cannot win, runs without pre-vote and reaches only the other
+    /// nodes could raise their term again.
+    fn retry_pre_vote(&mut self) {
         if self.is_promotable() {
-            self.ask_for_pre_votes();
+            self.request_pre_votes();
         }
     }
 
-    /// `was_late` where the answer told that the term is over.
-    pub(super) fn handle_pre_vote_response(&mut self, message: &Message, was_late: bool) {
+    /// Counts a pre-vote response. `was_stale` is true if the response carried a higher term, in
+    /// which case the pre-vote is repeated.
+    pub(super) fn handle_pre_vote_response(&mut self, message: &Message, was_stale: bool) {
         let next = self.term() + 1;
-        if was_late {
-            return self.ask_again();
+        if was_stale {
+            return self.retry_pre_vote();
         }
         if let State::PreCandidate(candidate) = &mut self.state
             && let Body::PreVoteResponse {
@@ -240,15 +247,15 @@ impl Raft {
             return;
         };
         match self.quorum.tally(&candidate.votes) {
-            Tally::Won => self.ask_for_votes(false),
+            Tally::Won => self.request_votes(false),
             Tally::Lost => self.become_follower(self.term()),
-            Tally::Open => {}
+            Tally::Pending => {}
         }
     }
 
-    /// A request for this node's vote, in this node's term.
+    /// Responds to a vote request for this node's current term.
     pub(super) fn handle_vote(&mut self, candidate: NodeId, last: LogId, is_transfer: bool) {
-        let is_unbound = is_transfer || !self.is_bound();
+        let is_unbound = is_transfer || !self.is_bound_by_lease();
         let defects = self.config.defects;
         let is_free = |vote| vote == candidate || defects.carries(SeededDefect::VoteForEverybody);
         let is_vote_free = is_unbound && self.hard_state.vote.is_none_or(is_free);
@@ -257,7 +264,7 @@ impl Raft {
         let is_rival = self.role() != Role::Leader && self.vote() == Some(self.config.id);
         if granted {
             if self.role() == Role::PreCandidate {
-                // Whoever votes waits for the outcome, and asks no more for itself.
+                // Abandon this node's own pre-vote and wait for the result of the election.
                 self.become_follower(self.term());
             }
             if self.hard_state.vote.is_none() {
@@ -267,18 +274,19 @@ impl Raft {
                 });
             }
             self.hard_state.vote = Some(candidate);
-            self.quiet_timer();
+            self.reset_timer();
         } else if is_rival && last > self.log.last() {
-            // It stands in the way of one that could win: both wait anew. Else this one may be
-            // first for ever, where the other needs its vote and does not hear of its terms.
+            // This node's vote for itself blocks a candidate with a better log, so restart the
+            // timer. Otherwise this node could time out first in every term, while the other
+            // candidate needs its vote but does not learn of its terms.
             self.restart_timer();
         }
-        self.answer_vote(candidate, granted);
+        self.send_vote_response(candidate, granted);
     }
 
-    pub(super) fn answer_vote(&mut self, candidate: NodeId, granted: bool) {
+    pub(super) fn send_vote_response(&mut self, candidate: NodeId, granted: bool) {
         let committed = self.committed();
-        self.say(candidate, Body::VoteResponse { granted, committed });
+        self.send(candidate, Body::VoteResponse { granted, committed });
     }
 
     pub(super) fn handle_vote_response(&mut self, voter: NodeId, granted: bool) {
@@ -288,11 +296,11 @@ impl Raft {
         }
     }
 
-    /// The candidate's vote for itself may have become durable, or free.
+    /// Counts the candidate's vote for itself once it is durable and no lease depends on this node.
     pub(super) fn count_own_vote(&mut self) {
-        let (id, is_bound) = (self.config.id, self.is_bound());
+        let (id, is_bound_by_lease) = (self.config.id, self.is_bound_by_lease());
         if let State::Candidate(candidate) = &mut self.state
-            && !is_bound
+            && !is_bound_by_lease
             && self.log.durability.has(candidate.ballot)
             && candidate.votes.insert(id, true).is_none()
         {
@@ -308,21 +316,21 @@ impl Raft {
             _ if self.wins_by_half(&candidate.votes) => self.become_leader(),
             Tally::Won => self.become_leader(),
             Tally::Lost => self.become_follower(self.term()),
-            Tally::Open => {}
+            Tally::Pending => {}
         }
     }
 
-    /// Follows in `term`, whose leader is not known yet. In a term that is new to the node its vote
-    /// is free again; in the same term it stays given, whatever the node was until now.
+    /// Becomes a follower in `term`, with no known leader. The vote is cleared only if `term` is
+    /// higher than the current term.
     ///
-    /// A follower's timer runs on: a higher term alone, say of a candidate that cannot win, is no
-    /// reason to put off the election of one that can.
+    /// If the node is already a follower, its election timer keeps running. A higher term from a
+    /// candidate that cannot win must not delay the election of one that can.
     pub(super) fn become_follower(&mut self, term: Term) {
         if term > self.term() {
             self.hard_state.term = term;
             self.hard_state.vote = None;
         }
-        if self.carries(SeededDefect::VoteClearedOnStepDown) {
+        if self.has_defect(SeededDefect::VoteClearedOnStepDown) {
             self.hard_state.vote = None;
         }
         self.leader = None;
@@ -335,12 +343,13 @@ impl Raft {
         }
     }
 
-    /// The current leader spoke.
-    pub(super) fn hear_leader(&mut self, leader: NodeId) {
+    /// Records a message from `leader`, the leader of the current term, and resets the election
+    /// timer.
+    pub(super) fn record_leader_contact(&mut self, leader: NodeId) {
         match self.role() {
             Role::Leader => {
                 let term = self.term();
-                self.bears(Breach::TwoLeaders {
+                self.tolerates(Breach::TwoLeaders {
                     other: leader,
                     term,
                 });
@@ -349,7 +358,7 @@ impl Raft {
             Role::PreCandidate | Role::Candidate => self.become_follower(self.term()),
             Role::Follower => {}
         }
-        self.quiet_timer();
+        self.reset_timer();
         self.timer.promise(&self.config);
         if self.leader != Some(leader) {
             self.leader = Some(leader);
@@ -357,12 +366,12 @@ impl Raft {
                 term: self.term(),
                 leader,
             });
-            self.ask_reads();
+            self.resend_reads();
         }
     }
 
-    /// Leads from now on. The first thing is an entry of its own term that says nothing: only its
-    /// commit makes the entries of earlier terms count as committed (section 5.4.2, figure 8).
+    /// Becomes the leader and appends a no-op entry. Committing that entry also commits the entries
+    /// from earlier terms (Raft paper section 5.4.2, figure 8).
     fn become_leader(&mut self) {
         let last = self.log.last();
         self.record(Event::BecameLeader {
@@ -370,7 +379,7 @@ impl Raft {
             last,
         });
         self.leader = Some(self.config.id);
-        self.quiet_timer();
+        self.reset_timer();
         let mut leader = self.new_leader();
         leader.reads.adopt(self.config.id, &self.reads);
         self.state = State::Leader(Box::new(leader));

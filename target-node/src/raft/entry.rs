@@ -1,4 +1,4 @@
-//! What a log is made of: positions, entries, and the two numbers that must outlive a crash.
+//! Log entries, their identifiers, and the persistent term and vote.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,35 +6,35 @@ use std::sync::Arc;
 use super::members::Members;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// A node's number in its cluster, from 1.
+/// A node's ID within its cluster, starting at 1.
 pub type NodeId = u64;
 
-/// Raft's logical clock: at most one leader in each.
+/// A Raft term. Each term has at most one leader.
 pub type Term = u64;
 
-/// A position in the log, from 1; 0 is the position before the first entry.
+/// A log index, starting at 1. Index 0 is the position before the first entry.
 pub type Index = u64;
 
-/// An entry's name: two entries of the same name are the same entry (Log Matching, Raft paper
-/// section 5.3).
+/// The term and index of a log entry. Two entries with the same ID are identical (Log Matching,
+/// Raft paper section 5.3).
 ///
-/// The order is the one elections use: the later term wins, and within a term the longer log
-/// (section 5.4.1). The order of the fields makes the derived comparison just that.
+/// IDs are ordered by term and then by index, which is the "up to date" comparison of elections
+/// (section 5.4.1). The derived `Ord` depends on the order of the fields.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct LogId {
     /// The term of the leader that created the entry.
     pub term: Term,
-    /// Its position.
+    /// The entry's log index.
     pub index: Index,
 }
 
 impl LogId {
-    /// The place before the first entry, on which all logs agree.
+    /// The position before the first entry, at which all logs match.
     pub const ZERO: Self = Self { term: 0, index: 0 };
 
-    /// The entry at `index` created in `term`.
+    /// Returns the ID of the entry created at `index` in `term`.
     #[must_use]
     pub const fn new(term: Term, index: Index) -> Self {
         Self { term, index }
@@ -47,12 +47,12 @@ impl fmt::Display for LogId {
     }
 }
 
-/// Bytes that the core carries without looking inside; a clone shares them.
+/// A byte string that the core does not interpret. Clones share the allocation.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Opaque(Arc<[u8]>);
 
 impl Opaque {
-    /// The bytes.
+    /// Returns the contents as a byte slice.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -101,19 +101,19 @@ impl<'de> Deserialize<'de> for Opaque {
     }
 }
 
-/// What an entry is for.
+/// The contents of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a leader's first entry, whose commit carries all earlier ones with it.
+    /// An empty entry. A new leader appends one, so that committing it commits all earlier entries.
     Noop,
     /// A command for the state machine.
     Command(Opaque),
-    /// The configuration from here on.
+    /// A new cluster configuration.
     Members(Members),
 }
 
 impl Payload {
-    /// How many bytes it carries.
+    /// Returns the size of the payload in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -123,24 +123,25 @@ impl Payload {
         }
     }
 
-    /// True where it carries no bytes.
+    /// Returns true if the payload has a size of zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// One entry of the log.
+/// An entry in the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its name.
+    /// The entry's term and index.
     pub id: LogId,
-    /// What it is for.
+    /// The entry's contents.
     pub payload: Payload,
 }
 
 impl Entry {
-    /// Whether a leader of `term` can have these entries right behind `prev`.
+    /// Returns true if `entries` can directly follow `prev` in the log of the leader of `term`:
+    /// indexes are consecutive, and terms neither decrease nor exceed `term`.
     pub(crate) fn are_behind(entries: &[Self], mut prev: LogId, term: Term) -> bool {
         entries.iter().all(|entry| {
             let follows = Some(entry.id.index) == prev.index.checked_add(1)
@@ -161,13 +162,13 @@ impl fmt::Display for Entry {
     }
 }
 
-/// What a node must remember across a crash beside its log: one value, so that a vote can never
-/// be read back with another term than the one it was given in.
+/// The term and vote, which a node must persist in addition to its log. They are stored as one
+/// value so that a vote is never recovered with the wrong term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
-    /// The highest term seen.
+    /// The highest term that this node has seen.
     pub term: Term,
-    /// Who got this node's vote in that term.
+    /// The candidate that this node voted for in `term`, if any.
     pub vote: Option<NodeId>,
 }
 
@@ -176,13 +177,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_term_beats_a_longer_log() {
+    fn log_ids_compare_by_term_then_index() {
         assert!(LogId::new(3, 5) > LogId::new(2, 9));
         assert!(LogId::new(3, 6) > LogId::new(3, 5));
     }
 
     #[test]
-    fn opaque_bytes_survive_the_wire_format() {
+    fn opaque_bytes_round_trip_through_wire_format() {
         let entry = Entry {
             id: LogId::new(2, 7),
             payload: Payload::Command(Opaque::from(&b"\0\xffx"[..])),

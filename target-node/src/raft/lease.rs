@@ -1,26 +1,28 @@
-//! A leader's lease: for how long it may answer reads without asking anybody. What it rests on
-//! stands in [`read`](super::read).
+//! The leader's lease, during which it serves reads without contacting other nodes. See
+//! [`read`](super::read) for the safety argument.
 
 use super::Raft;
 use super::read_round::Moment;
 use super::role::State;
 use crate::defect::SeededDefect;
 
-/// Until when nobody else can lead.
+/// The state from which a leader computes when its lease expires.
 #[derive(Debug, Default)]
 pub(super) struct Lease {
-    /// When the latest confirmed round was sent.
+    /// The send time of the latest heartbeat round that a majority has acknowledged.
     pub(super) confirmed: Option<Moment>,
-    /// Someone was asked to take over.
+    /// Whether the leader has sent `TimeoutNow`, which ends leases for the rest of its term.
     pub(super) is_given_up: bool,
 }
 
-/// What a tick of an election timeout is worth to a lease, in thousandths of a tick.
+/// The lease time granted per tick of the election timeout, in thousandths of a tick. The remaining
+/// 10% allows for clock drift.
 const LEASE_PER_TICK: u64 = 900;
 
 impl Raft {
-    /// For how long yet nobody else can lead, if clocks are as good as they must be, in
-    /// thousandths of a tick; none where this node holds no lease.
+    /// Returns the remaining lease time in thousandths of a tick, or `None` if this node holds no
+    /// lease. No other node can become the leader during that time, provided that clock rates
+    /// differ by at most 10%.
     #[must_use]
     pub fn lease(&self) -> Option<Moment> {
         let State::Leader(leader) = &self.state else {
@@ -31,7 +33,7 @@ impl Raft {
             return None;
         }
         let length = u64::from(self.config.election_ticks.saturating_sub(2)) * LEASE_PER_TICK;
-        let length = if self.carries(SeededDefect::LeaseTooLong) {
+        let length = if self.has_defect(SeededDefect::LeaseTooLong) {
             4 * length
         } else {
             length

@@ -1,9 +1,9 @@
-//! A node's log: all entries in memory, however much of it is durable, with the newest snapshot and
-//! how far the node is. Every core with one log has it: Raft, and primary and backups.
+//! The in-memory log, with the latest snapshot and the commit, applied and durable indexes. Raft
+//! and primary-backup replication share it.
 //!
 //! ```text
 //!   log     │ 1 … base │ … snapshot … applied … commit … last
-//!           └─ gone ───┘             applied <= durable <= last
+//!           └ compacted┘             applied <= durable <= last
 //! ```
 
 use super::durability::Durability;
@@ -12,27 +12,27 @@ use super::members::Members;
 use super::output::{Event, Output};
 use super::snapshot::{Recovered, Snapshot};
 
-/// A contiguous run of entries behind a base, which a snapshot covers.
+/// The contiguous entries after `base`. A snapshot covers everything up to `base`.
 #[derive(Debug)]
 pub(crate) struct Log {
     base: LogId,
     entries: Vec<Entry>,
-    /// The newest snapshot.
+    /// The latest snapshot.
     pub(crate) snapshot: Option<Snapshot>,
-    /// How much of it is on this node's disk.
+    /// Tracks which entries are durable on the local disk.
     pub(crate) durability: Durability,
     /// The highest index known to be committed.
     pub(crate) commit: Index,
-    /// The highest index handed out for applying.
+    /// The highest index passed to the driver to be applied.
     pub(crate) applied: Index,
 }
 
 impl Log {
-    /// The log that recovery read back.
+    /// Creates a log from the state recovered from disk.
     ///
     /// # Panics
-    /// If the entries are not contiguous from the base, or the snapshot lies outside of them:
-    /// recovery has checked that.
+    /// Panics if the entries are not contiguous from the base, or if the snapshot is outside their
+    /// range. Recovery checks both.
     pub(crate) fn new(recovered: Recovered) -> Self {
         let last = recovered.last().index;
         let Recovered {
@@ -44,12 +44,12 @@ impl Log {
         let mut indexed = entries.iter().zip(base.index + 1..);
         assert!(
             indexed.all(|(entry, index)| entry.id.index == index),
-            "recovered entries are contiguous"
+            "recovered entries must be contiguous"
         );
         let applied = snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
         assert!(
             (base.index..=last).contains(&applied),
-            "a recovered snapshot lies within the log"
+            "the recovered snapshot must be within the log"
         );
         Self {
             base,
@@ -61,14 +61,14 @@ impl Log {
         }
     }
 
-    /// The last entry in the newest snapshot; 0 where there is none.
+    /// Returns the last index that the latest snapshot covers, or 0 if there is no snapshot.
     pub(crate) fn snapshot_index(&self) -> Index {
         let newest = self.snapshot.as_ref();
         newest.map_or(0, |snapshot| snapshot.last.index)
     }
 
-    /// Takes the state right after the last applied entry as a snapshot, and drops the entries that
-    /// it stands for, but for the last `kept` of them.
+    /// Stores `state` as the snapshot at `last`, the last applied entry. Discards the entries that
+    /// the snapshot covers, except for the last `kept`.
     pub(crate) fn compact(&mut self, last: LogId, members: Members, state: Opaque, kept: u64) {
         let snapshot = Snapshot {
             last,
@@ -80,13 +80,13 @@ impl Log {
         self.compact_to(last.index.saturating_sub(kept));
     }
 
-    /// Drops the entries that the newest snapshot stands for, but for the last `kept` of them.
+    /// Discards the entries that the latest snapshot covers, except for the last `kept`.
     pub(crate) fn drop_entries(&mut self, kept: u64) {
         let covered = self.snapshot_index().min(self.applied);
         self.compact_to(covered.saturating_sub(kept));
     }
 
-    /// Puts into an output what has to be made durable now, if anything, and the barrier.
+    /// Sets the next batch to persist, if any, and the barrier in `output`.
     pub(crate) fn take_batch<M>(&mut self, hard_state: HardState, output: &mut Output<M>) {
         let last = self.last().index;
         let append = self.range(self.durability.submitted() + 1, last).to_vec();
@@ -94,9 +94,9 @@ impl Log {
         output.barrier = self.durability.last_batch();
     }
 
-    /// Puts into an output what may be applied now: committed, and among the entries up to
-    /// `durable`. Where a snapshot came in place of the log, that is nothing until the snapshot is
-    /// durable, and then the state has to be built again from it first.
+    /// Adds the committed entries up to `durable` to `output`, to be applied. If a snapshot has
+    /// replaced the log, adds nothing until the snapshot is durable, and then requests that the
+    /// state machine be rebuilt from it first.
     pub(crate) fn take_committed<M>(&mut self, durable: Index, output: &mut Output<M>) {
         let upto = self.commit.min(durable);
         if self.applied < self.base.index {
@@ -110,28 +110,28 @@ impl Log {
         self.applied = self.applied.max(upto);
     }
 
-    /// Where the entry of an index above the base stands in the vector.
-    fn place(&self, index: Index) -> usize {
+    /// Returns the position of `index` in `entries`. `index` must be greater than the base.
+    fn offset(&self, index: Index) -> usize {
         usize::try_from(index - self.base.index - 1)
-            .expect("a log that fits in memory has places that fit in usize")
+            .expect("offsets into an in-memory log fit in usize")
     }
 
-    /// The entry before the first; [`LogId::ZERO`] where nothing was ever dropped.
+    /// Returns the ID of the last compacted entry, or [`LogId::ZERO`] if there is none.
     pub(crate) fn base(&self) -> LogId {
         self.base
     }
 
-    /// Drops all entries up to `index`.
+    /// Discards all entries up to and including `index`.
     pub(crate) fn compact_to(&mut self, index: Index) {
         let Some(term) = self.term_at(index).filter(|_| index > self.base.index) else {
             return;
         };
-        self.entries.drain(..=self.place(index));
+        self.entries.drain(..=self.offset(index));
         self.base = LogId::new(term, index);
     }
 
-    /// A leader's snapshot takes the place of all entries. What was on the disk still counts up to
-    /// `valid`, until the snapshot is there.
+    /// Replaces all entries with a leader's `snapshot`. Until the snapshot is durable, the old log
+    /// on disk still counts as durable up to `valid`.
     pub(crate) fn replace(&mut self, snapshot: Snapshot, valid: Index) {
         self.durability.replaced(valid, snapshot.clone());
         self.entries.clear();
@@ -140,39 +140,39 @@ impl Log {
         self.snapshot = Some(snapshot);
     }
 
-    /// The last entry's name, the base where there is none.
+    /// Returns the ID of the last entry, or the base if the log is empty.
     pub(crate) fn last(&self) -> LogId {
         self.entries.last().map_or(self.base, |entry| entry.id)
     }
 
-    /// The term of the entry at `index`, the base included; none beyond the last, and none for
-    /// what was dropped.
+    /// Returns the term of the entry at `index`, or `None` if `index` is before the base or after
+    /// the last entry.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
         }
-        let entry = (index > self.base.index).then(|| self.entries.get(self.place(index)));
+        let entry = (index > self.base.index).then(|| self.entries.get(self.offset(index)));
         entry.flatten().map(|entry| entry.id.term)
     }
 
-    /// True where the log has just this entry.
+    /// Returns true if the log has an entry with the index and term of `id`.
     pub(crate) fn contains(&self, id: LogId) -> bool {
         self.term_at(id.index) == Some(id.term)
     }
 
-    /// The entries from `first` to `last`, both included, as far as the log has them; none where
-    /// `first` is beyond `last` or beyond the log.
+    /// Returns the entries in `first..=last`, clamped to the log. The result is empty if `first` is
+    /// 0.
     pub(crate) fn range(&self, first: Index, last: Index) -> &[Entry] {
         let last = last.min(self.last().index);
         let kept = first.max(self.base.index + 1);
         if first == 0 || kept > last {
             return &[];
         }
-        &self.entries[self.place(kept)..=self.place(last)]
+        &self.entries[self.offset(kept)..=self.offset(last)]
     }
 
-    /// A prefix of what lies behind `prev`, with at least one entry if there is any, and no more
-    /// payload than `bytes_max` unless a single entry has more.
+    /// Returns the entries after `prev` that fit in `bytes_max` bytes. Always includes the first
+    /// entry, if there is one, even if it exceeds the limit.
     pub(crate) fn batch_after(&self, prev: Index, bytes_max: usize) -> &[Entry] {
         let rest = self.range(prev + 1, Index::MAX);
         let mut bytes = 0_usize;
@@ -184,20 +184,24 @@ impl Log {
         &rest[..count]
     }
 
-    /// Puts an entry at the end.
+    /// Appends `entry`.
     ///
     /// # Panics
-    /// If it does not follow the last one.
+    /// Panics if the entry's index does not directly follow the last index.
     pub(crate) fn push(&mut self, entry: Entry) {
-        assert_eq!(entry.id.index, self.last().index + 1, "the log has no gaps");
+        assert_eq!(
+            entry.id.index,
+            self.last().index + 1,
+            "the log must not have gaps"
+        );
         self.entries.push(entry);
     }
 
-    /// Drops the entry at `from` and all behind it.
+    /// Removes the entries at and after `from`.
     ///
-    /// Some of that may be committed: after a promotion in a weak mode, or where Raft bears a
-    /// breach, as with a seeded defect. The state is what the log says, so it is then built again
-    /// from what is left, as after a restart.
+    /// Committed entries can be removed after a promotion in asynchronous or semi-synchronous
+    /// replication, or if Raft runs with a seeded defect. If applied entries are removed, the state
+    /// machine is rebuilt from the remaining log, as after a restart.
     pub(crate) fn truncate_from<M>(&mut self, from: Index, output: &mut Output<M>) {
         let last = self.last();
         output.events.push(Event::Truncated { from, last });
@@ -208,23 +212,24 @@ impl Log {
             self.applied = self.snapshot_index();
             output.rebuild = true;
         }
-        self.entries.truncate(self.place(from));
+        self.entries.truncate(self.offset(from));
         self.durability.truncated(from);
     }
 
-    /// The highest entry at or below `at.index` whose term is not above `at.term`.
+    /// Returns the last entry whose index is at most `at.index` and whose term is at most
+    /// `at.term`.
     ///
-    /// Terms never fall along a log, so every entry above it has a term above `at.term` and can
-    /// not be in a log whose entry at `at.index` has term `at.term`. Both sides use it: the
-    /// follower on the `prev` that it refuses, the leader on the follower's hint. Each step skips
-    /// a whole run of conflicting terms, so a divergent tail costs one exchange a term instead of
-    /// one an entry (Raft paper, end of section 5.3).
+    /// Terms never decrease along a log, so any later entry up to `at.index` has a term above
+    /// `at.term` and cannot be in a log that contains `at`. The follower calls this with the `prev`
+    /// that it rejects, and the leader with the follower's hint. Each call skips entire conflicting
+    /// terms, so repairing a divergent suffix takes one round trip per term instead of one per
+    /// entry (Raft paper, end of section 5.3).
     pub(crate) fn last_possible_match(&self, at: LogId) -> LogId {
         let upto = at.index.min(self.last().index);
         let candidates = self.range(1, upto);
         let count = candidates.partition_point(|entry| entry.id.term <= at.term);
         if count == 0 {
-            // Below the base nothing is known but that it is committed, and so the same everywhere.
+            // Entries up to the base are committed, and therefore identical on all nodes.
             let is_possible = self.base.index <= at.index && self.base.term <= at.term;
             if is_possible { self.base } else { LogId::ZERO }
         } else {
@@ -233,7 +238,7 @@ impl Log {
     }
 }
 
-/// What an entry costs on the wire beside its payload, roughly.
+/// The approximate encoded size of an entry without its payload, in bytes.
 const ENTRY_OVERHEAD: usize = 24;
 
 #[cfg(test)]
@@ -265,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compacted_log_knows_its_base_and_nothing_before_it() {
+    fn compaction_keeps_only_the_base_term() {
         let mut log = log(&[1, 1, 2, 2, 3]);
         log.compact_to(3);
         assert_eq!(log.base(), LogId::new(2, 3));
@@ -282,7 +287,7 @@ mod tests {
         assert_eq!(
             log.base(),
             LogId::new(2, 3),
-            "neither back nor beyond the end"
+            "compacting before the base or past the end must have no effect"
         );
         let snapshot = Snapshot {
             last: LogId::new(4, 9),
@@ -294,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_possible_match_skips_whole_terms() {
+    fn last_possible_match_skips_entire_terms() {
         let log = log(&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);
         assert_eq!(log.last_possible_match(LogId::new(3, 11)), LogId::new(1, 3));
         assert_eq!(log.last_possible_match(LogId::new(5, 7)), LogId::new(5, 7));
@@ -302,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_has_one_entry_at_least_and_stops_at_the_byte_limit() {
+    fn batch_respects_byte_limit_after_first_entry() {
         let log = log(&[1, 1, 1]);
         assert_eq!(log.batch_after(0, 0).len(), 1);
         assert_eq!(log.batch_after(0, 2 * ENTRY_OVERHEAD).len(), 2);

@@ -1,4 +1,4 @@
-//! Who takes part in a cluster, and in what part.
+//! A cluster configuration: the voters and learners.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,23 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use super::entry::NodeId;
 
-/// A configuration: who decides, and who listens.
+/// A cluster configuration: the voters and learners.
 ///
-/// While one configuration gives way to another (*joint consensus*, Raft paper section 6), both
-/// have to agree: `voters` by a majority of their own, and `outgoing` by one of theirs. A node that
-/// goes from a voter to a learner is in `outgoing` and in `learners` until then.
+/// During *joint consensus* (Raft paper section 6), a quorum needs both a majority of `voters` and
+/// a majority of `outgoing`. A voter that is being demoted is in both `outgoing` and `learners`
+/// until the change completes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// Who votes.
+    /// The voting members. In a joint configuration, these are the new voters.
     pub voters: BTreeSet<NodeId>,
-    /// Who voted before, while the change is under way; else empty.
+    /// The old voters of a joint configuration. Empty otherwise.
     pub outgoing: BTreeSet<NodeId>,
-    /// Who gets the log and has no vote.
+    /// The members that receive the log but do not vote.
     pub learners: BTreeSet<NodeId>,
 }
 
 impl Members {
-    /// Voters only.
+    /// Returns a configuration with the given `voters` and no learners.
     #[must_use]
     pub fn of(voters: BTreeSet<NodeId>) -> Self {
         Self {
@@ -32,32 +32,32 @@ impl Members {
         }
     }
 
-    /// True while two configurations have to agree.
+    /// Returns true if this is a joint configuration.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// True where the node's vote counts.
+    /// Returns true if `id` is a voter in either half of the configuration.
     #[must_use]
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// True where the node takes part at all.
+    /// Returns true if `id` is a voter or a learner.
     #[must_use]
     pub fn contains(&self, id: NodeId) -> bool {
         self.is_voter(id) || self.learners.contains(&id)
     }
 
-    /// Everyone who takes part.
+    /// Returns all voters and learners.
     #[must_use]
     pub fn all(&self) -> BTreeSet<NodeId> {
         let voters = self.voters.union(&self.outgoing).copied();
         voters.chain(self.learners.iter().copied()).collect()
     }
 
-    /// The configuration after the change.
+    /// Returns the configuration that follows this joint one, without the outgoing voters.
     #[must_use]
     pub fn settled(&self) -> Self {
         Self {
@@ -66,7 +66,7 @@ impl Members {
         }
     }
 
-    /// As bytes: three lists, each with its length, all numbers little-endian.
+    /// Encodes the configuration as three length-prefixed lists of little-endian `u64` values.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -79,20 +79,20 @@ impl Members {
         bytes
     }
 
-    /// Reads what [`Members::encode`] wrote; none where the bytes are anything else.
+    /// Decodes the output of [`Members::encode`]. Returns `None` for any other input.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes;
         let mut number = || {
-            let (number, behind) = rest.split_first_chunk()?;
-            rest = behind;
+            let (number, tail) = rest.split_first_chunk()?;
+            rest = tail;
             Some(u64::from_le_bytes(*number))
         };
         let mut list = || {
             let length = number()?;
             let mut ids = BTreeSet::new();
             for _ in 0..length {
-                // In order, and each once: so there is one way to write a list.
+                // Require strictly increasing IDs, so that each list has exactly one encoding.
                 let id = number().filter(|id| ids.last().is_none_or(|last| last < id))?;
                 ids.insert(id);
             }
@@ -107,7 +107,8 @@ impl Members {
     }
 }
 
-/// `1,2,3`; joint, with the old one behind: `1,2,4/1,2,3`; learners at the end: `1,2,3~4`.
+/// Formats the voters, then any outgoing voters after `/`, then any learners after `~`: `1,2,3`,
+/// `1,2,4/1,2,3` or `1,2,3~4`.
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |ids: &BTreeSet<NodeId>| {
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_survives_its_bytes_and_nothing_else_is_taken_for_one() {
+    fn decode_accepts_only_valid_encodings() {
         let bytes = joint().encode();
         assert_eq!(Members::decode(&bytes), Some(joint()));
         assert_eq!(Members::decode(&[]), None);
@@ -147,15 +148,15 @@ mod tests {
         for length in 0..bytes.len() {
             assert_eq!(Members::decode(&bytes[..length]), None, "{length}");
         }
-        let twice: Vec<u8> = [2_u64, 7, 7, 0, 0]
+        let duplicate_id: Vec<u8> = [2_u64, 7, 7, 0, 0]
             .iter()
             .flat_map(|n| n.to_le_bytes())
             .collect();
-        assert_eq!(Members::decode(&twice), None);
+        assert_eq!(Members::decode(&duplicate_id), None);
     }
 
     #[test]
-    fn it_is_told_in_a_word() {
+    fn display_separates_outgoing_voters_and_learners() {
         assert_eq!(joint().to_string(), "1,2,4/1,2,3~3,5");
         assert_eq!(joint().settled().to_string(), "1,2,4~3,5");
         assert!(!joint().settled().contains(6) && joint().contains(5) && !joint().is_voter(5));
@@ -163,7 +164,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_reader_panic(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
+        fn decode_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
             let _ = Members::decode(&bytes);
         }
     }

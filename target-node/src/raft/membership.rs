@@ -1,22 +1,24 @@
-//! Changes of the configuration (Raft paper section 6, Raft thesis chapter 4).
+//! Membership changes (Raft paper section 6, Raft thesis chapter 4).
 //!
 //! ```text
 //!  joint    C_old ──▶ entry C_old,new ──committed──▶ entry C_new ──committed──▶ C_new
-//!                     both majorities decide         a majority of C_new decides
-//!  single   C_old ──▶ entry C_new, one voter more or less: any two majorities share a node
-//!  direct   C_old ──▶ entry C_new, whatever it is: unsafe, for demonstration
+//!                     quorum: both majorities        quorum: a majority of C_new
+//!  single   C_old ──▶ entry C_new, adds or removes one voter: any two majorities overlap
+//!  direct   C_old ──▶ entry C_new, any change: unsafe, for demonstration
 //! ```
 //!
-//! A configuration is an entry of the log. It takes effect on a node when it stands in the log
-//! ([`Effect::Append`], as the paper has it), and gives way to the one before it when it is cut off
-//! again; or when it is applied ([`Effect::Apply`], as etcd has it). With the latter a node must
-//! not campaign that has a committed configuration it has not applied, and it counts as in effect
-//! what has a successor in the log: that one was proposed only because the first was committed.
-//! What a voter knows to be committed it tells with its answer: see [`Raft::learn_committed`].
+//! A configuration is stored as a log entry. With [`Effect::Append`], as in the paper, it takes
+//! effect when it is appended, and is rolled back if the entry is truncated. With
+//! [`Effect::Apply`], as in etcd, it takes effect when it is applied, which needs three more rules:
 //!
-//! A change begins only when the one before it is over, and only when the leader has committed an
-//! entry of its own term: else a change that a predecessor began may be committed behind its back,
-//! and two majorities decide that share no node (Ongaro, raft-dev, 2015).
+//! - A node must not campaign while it has a committed configuration that it has not applied.
+//! - A configuration is in effect if the log contains a later one, because the later one was
+//!   proposed only after the earlier one was committed.
+//! - Election messages carry the sender's last committed entry: see [`Raft::learn_committed`].
+//!
+//! A leader starts a change only after the previous change has finished and it has committed an
+//! entry in its own term. Otherwise a change started by an earlier leader could still be committed,
+//! and two disjoint majorities could make decisions (Ongaro, raft-dev, 2015).
 
 use std::collections::BTreeSet;
 
@@ -32,17 +34,17 @@ use super::replication::Leader;
 use super::role::{Role, State};
 use crate::defect::{Defects, SeededDefect};
 
-/// The configurations of a log: the last one that is settled, and those in the log behind it.
+/// The configuration history of a log: a base configuration and all later configuration entries.
 #[derive(Debug)]
 pub(super) struct Membership {
     effect: Effect,
-    /// As of `base_index`: given at the start, or by a snapshot.
+    /// The configuration at `base_index`, from the startup parameters or a snapshot.
     base: Members,
     base_index: Index,
-    /// In the order of the log, all above `base_index`.
+    /// The configuration entries after `base_index`, in log order.
     logged: Vec<(Index, Members)>,
     applied: Index,
-    /// What was in effect when that was last told.
+    /// The configuration that was most recently reported as being in effect.
     announced: Members,
 }
 
@@ -63,7 +65,7 @@ impl Membership {
         membership
     }
 
-    /// As a node with these defects reads it back.
+    /// Applies the seeded defects that corrupt the configuration during recovery.
     pub(super) fn restored(mut self, defects: Defects) -> Self {
         if defects.carries(SeededDefect::JointLostOnRestart) {
             for (_, members) in &mut self.logged {
@@ -83,7 +85,7 @@ impl Membership {
         self.logged.retain(|&(index, _)| index < first);
     }
 
-    /// How many of the logged ones are in effect, or were.
+    /// Returns the number of entries in `logged` that have taken effect.
     fn count_in_effect(&self) -> usize {
         match self.effect {
             Effect::Append => self.logged.len(),
@@ -97,29 +99,30 @@ impl Membership {
         }
     }
 
-    /// The configuration in effect, and its entry.
+    /// Returns the log index and the members of the configuration in effect.
     pub(super) fn current(&self) -> (Index, &Members) {
         match self.count_in_effect().checked_sub(1) {
-            Some(place) => (self.logged[place].0, &self.logged[place].1),
+            Some(position) => (self.logged[position].0, &self.logged[position].1),
             None => (self.base_index, &self.base),
         }
     }
 
-    /// The entry of the last configuration in the log.
+    /// Returns the index of the last configuration in the log.
     pub(super) fn latest_index(&self) -> Index {
         self.logged
             .last()
             .map_or(self.base_index, |&(index, _)| index)
     }
 
-    /// The configuration right after the entry at `index`.
+    /// Returns the last configuration at or before `index`.
     pub(super) fn at(&self, index: Index) -> &Members {
         let before = self.logged.iter().rev().find(|&&(at, _)| at <= index);
         before.map_or(&self.base, |(_, members)| members)
     }
 
-    /// Whether a node may have to lead: it votes in the configuration in effect, or that is not
-    /// committed as far as is known, and it votes in one that it would replace.
+    /// Returns true if the cluster may need `id` as its leader. That is the case if `id` is a voter
+    /// in the current configuration, or if that configuration is not known to be committed and `id`
+    /// is a voter in one that it would replace.
     fn may_need(&self, id: NodeId, commit: Index) -> bool {
         let (in_effect, members) = self.current();
         let logged = self.logged.iter();
@@ -129,38 +132,38 @@ impl Membership {
                 && (self.at(commit).is_voter(id) || replaced.any(|(_, older)| older.is_voter(id)))
     }
 
-    /// Everyone in any configuration that is still remembered.
-    fn remembered(&self) -> BTreeSet<NodeId> {
+    /// Returns every node in the base configuration or in a later one.
+    fn known_nodes(&self) -> BTreeSet<NodeId> {
         let logged = self.logged.iter().map(|(_, members)| members);
         logged.chain([&self.base]).flat_map(Members::all).collect()
     }
 }
 
 impl Raft {
-    /// True where a node that takes no part any more answers or asks a leader. It still gets the
-    /// log until it knows that it is out, and must not be able to depose whoever sends it. A
-    /// candidate and a leader are heard wherever they are from: they may know of a later
-    /// configuration.
-    pub(super) fn is_outsiders_answer(&self, message: &Message) -> bool {
+    /// Returns true if this node is the leader and `message` is from a non-member that must not
+    /// depose it. A removed node keeps receiving the log until it learns of its removal, and may
+    /// respond with a higher term. Messages from candidates and leaders are exempt, because their
+    /// senders may know a later configuration.
+    pub(super) fn is_from_removed_node(&self, message: &Message) -> bool {
         let may_know_more =
             matches!(message.body, Body::Vote { .. }) || message.body.is_from_leader();
         self.role() == Role::Leader && !may_know_more && !self.members().contains(message.from)
     }
 
-    /// The configuration in effect on this node.
+    /// Returns the configuration in effect on this node.
     #[must_use]
     pub fn members(&self) -> &Members {
         self.membership.current().1
     }
 
-    /// The entry of the configuration in effect; 0 for the one that the node was started with.
+    /// Returns the log index of the configuration in effect, or 0 for the initial configuration.
     #[must_use]
     pub fn members_index(&self) -> Index {
         self.membership.current().0
     }
 
-    /// True where a committed configuration leaves this node out: it must not serve any more. A
-    /// node that waits to be taken in is none either.
+    /// Returns true if a committed configuration excludes this node, so that it must not serve
+    /// clients. This includes a node that is waiting to be added.
     #[must_use]
     pub fn is_outside(&self) -> bool {
         let (index, members) = self.membership.current();
@@ -168,8 +171,8 @@ impl Raft {
         index <= self.log.commit && !members.contains(self.config.id)
     }
 
-    /// An entry came to the end of the log.
-    pub(super) fn note_appended(&mut self, entry: &Entry) {
+    /// Updates the membership after `entry` was appended to the log.
+    pub(super) fn on_appended(&mut self, entry: &Entry) {
         if matches!(entry.payload, Payload::Members(_)) {
             let before = self.members_index();
             self.membership.append(entry);
@@ -177,9 +180,9 @@ impl Raft {
         }
     }
 
-    /// The log was cut: a configuration there never was.
-    pub(super) fn note_truncated(&mut self, first: Index) {
-        if self.carries(SeededDefect::ConfigNotRolledBack) {
+    /// Rolls back the configurations at and after `first`, which were truncated from the log.
+    pub(super) fn on_truncated(&mut self, first: Index) {
+        if self.has_defect(SeededDefect::ConfigNotRolledBack) {
             return;
         }
         let before = self.members_index();
@@ -187,15 +190,15 @@ impl Raft {
         self.members_may_have_changed(before);
     }
 
-    /// Everything up to `applied` is applied.
-    pub(super) fn note_applied(&mut self) {
+    /// Updates the membership after the applied index has advanced.
+    pub(super) fn on_applied(&mut self) {
         let before = self.members_index();
         self.membership.applied = self.log.applied;
         self.members_may_have_changed(before);
     }
 
-    /// A snapshot took the place of the whole log.
-    pub(super) fn note_installed(&mut self, members: Members, last: Index) {
+    /// Resets the membership after a snapshot at index `last` has replaced the log.
+    pub(super) fn on_installed(&mut self, members: Members, last: Index) {
         let before = self.members_index();
         let announced = std::mem::take(&mut self.membership.announced);
         self.membership = Membership::new(self.config.conf_effective, members, last, &[]);
@@ -203,7 +206,7 @@ impl Raft {
         self.members_may_have_changed(before);
     }
 
-    /// The configuration to be kept in a snapshot of everything applied; older ones are forgotten.
+    /// Returns the configuration at the applied index, for a snapshot, and discards older ones.
     pub(super) fn settle_members(&mut self) -> Members {
         let members = self.membership.at(self.log.applied).clone();
         self.membership.base = members.clone();
@@ -221,34 +224,35 @@ impl Raft {
         }
         let members = members.clone();
         self.membership.announced.clone_from(&members);
-        let campaigns = matches!(self.role(), Role::PreCandidate | Role::Candidate);
-        if campaigns && self.carries(SeededDefect::ConfCampaignUnapplied) {
-            // The defect: it wins by the majority of those whom it began to ask.
+        let is_campaigning = matches!(self.role(), Role::PreCandidate | Role::Candidate);
+        if is_campaigning && self.has_defect(SeededDefect::ConfCampaignUnapplied) {
+            // Seeded defect: keep the quorum with which the campaign started.
             return;
         }
-        self.quorum = Quorum::new(&self.deciders(members.clone()));
+        self.quorum = Quorum::new(&self.quorum_members(members.clone()));
         self.record(Event::Configured {
             index,
             members: members.clone(),
         });
         match self.role() {
-            Role::Leader => self.lead_members(&members),
-            // Whoever asked for votes asked for those of other voters.
+            Role::Leader => self.update_replication_targets(&members),
+            // The campaign was addressed to the previous set of voters, so abandon it.
             Role::PreCandidate | Role::Candidate => self.become_follower(self.term()),
             Role::Follower => {}
         }
     }
 
-    /// A leader replicates to those in the configuration, and for a while to those who were.
-    fn lead_members(&mut self, members: &Members) {
+    /// Updates the leader's replication targets to `members`. Removed nodes keep receiving the log
+    /// for a grace period.
+    fn update_replication_targets(&mut self, members: &Members) {
         let (id, last) = (self.config.id, self.log.last().index);
-        let patience = 2 * self.config.election_ticks;
+        let grace_ticks = 2 * self.config.election_ticks;
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         for peer in members.all().into_iter().filter(|&peer| peer != id) {
-            // What one had that was out meanwhile, it has to show anew: it may have come back with
-            // an empty disk.
+            // Reset the progress of a re-added node, because it may have returned with an empty
+            // disk.
             if leader.departing.remove(&peer).is_some() {
                 leader.progress.remove(&peer);
             }
@@ -262,19 +266,19 @@ impl Raft {
             .keys()
             .filter(|&&peer| !members.contains(peer))
         {
-            leader.departing.entry(peer).or_insert(patience);
+            leader.departing.entry(peer).or_insert(grace_ticks);
         }
         self.advance_commit();
     }
 
-    /// What a new leader begins with. It talks to everyone whom it remembers, and for a while to
-    /// those who are out already: they may not know.
+    /// Returns the initial state of a new leader. It replicates to all known nodes, including
+    /// removed ones for a grace period, because they may not know of their removal.
     pub(super) fn new_leader(&self) -> Leader {
         let (id, last) = (self.config.id, self.log.last().index);
         let mut leader = Leader::default();
         for peer in self
             .membership
-            .remembered()
+            .known_nodes()
             .into_iter()
             .filter(|&peer| peer != id)
         {
@@ -288,7 +292,8 @@ impl Raft {
         leader
     }
 
-    /// Those who are out hear of it for two election timeouts after it is committed.
+    /// Advances the grace period of removed nodes. Replication to them stops two election timeouts
+    /// after the removal is committed.
     pub(super) fn tick_departing(&mut self) {
         let is_settled = self.membership.latest_index() <= self.log.commit;
         let State::Leader(leader) = &mut self.state else {
@@ -297,17 +302,17 @@ impl Raft {
         if !is_settled {
             return;
         }
-        let gone = leader.departing.extract_if(.., |_, left| {
+        let expired = leader.departing.extract_if(.., |_, left| {
             *left = left.saturating_sub(1);
             *left == 0
         });
-        for (peer, _) in gone {
+        for (peer, _) in expired {
             leader.progress.remove(&peer);
         }
     }
 
-    /// The second half of a joint change, as soon as the first is settled. Whoever leads then does
-    /// it, also where another began the change.
+    /// Appends the final configuration once the joint one is committed (or applied, with
+    /// [`Effect::Apply`]). The current leader does this even if another leader started the change.
     pub(super) fn leave_joint(&mut self) {
         let (index, members) = self.membership.current();
         let is_due = members.is_joint()
@@ -319,41 +324,41 @@ impl Raft {
         }
     }
 
-    /// A leader that is out leads until that is settled, and no longer. It asks the one that is
-    /// furthest to take over, so that nobody waits for an election timeout; the end of the log is
-    /// on its way to that one already.
-    pub(super) fn retire(&mut self) {
+    /// Steps down if this leader is no longer a voter and that change is final. Sends `TimeoutNow`
+    /// to the voter with the highest match index, to avoid waiting for an election timeout. The
+    /// rest of the log has already been sent to that voter.
+    pub(super) fn step_down_if_removed(&mut self) {
         let (index, members) = self.membership.current();
-        let is_out =
-            !members.is_voter(self.config.id) && self.leaves(index <= self.settled_index());
+        let is_removed = !members.is_voter(self.config.id)
+            && self.should_step_down(index <= self.settled_index());
         let State::Leader(leader) = &self.state else {
             return;
         };
-        if !is_out {
+        if !is_removed {
             return;
         }
         let voters = members.voters.iter();
         let matched = voters.filter_map(|&id| Some((leader.progress.get(&id)?.match_index(), id)));
-        if let Some((_, heir)) = matched.max() {
-            self.say(heir, Body::TimeoutNow);
+        if let Some((_, transferee)) = matched.max() {
+            self.send(transferee, Body::TimeoutNow);
         }
         self.become_follower(self.term());
     }
 
-    /// Whether this node may campaign at all.
+    /// Returns true if this node is allowed to campaign.
     ///
-    /// Also one that is out by a configuration that may not be committed: it may be the only one
-    /// that has the entry, and then nobody else can be elected. It does not count its own vote, and
-    /// steps down as soon as the entry is committed (Raft thesis section 4.2.2).
+    /// A node whose removal is not known to be committed may still campaign. It may be the only
+    /// node with that entry, in which case no other node can be elected. It does not count its own
+    /// vote, and it steps down once the entry is committed (Raft thesis section 4.2.2).
     pub(super) fn is_promotable(&self) -> bool {
         let has_unapplied =
             |&(index, _): &(Index, Members)| self.log.applied < index && index <= self.log.commit;
         let is_behind = self.config.conf_effective == Effect::Apply
             && self.membership.logged.iter().any(has_unapplied)
-            && !self.carries(SeededDefect::ConfCampaignUnapplied);
-        // A snapshot that is not applied yet is not durable either.
-        let is_whole = self.log.applied >= self.log.base().index;
+            && !self.has_defect(SeededDefect::ConfCampaignUnapplied);
+        // An installed snapshot that has not been applied is not durable yet either.
+        let is_snapshot_applied = self.log.applied >= self.log.base().index;
         let is_needed = self.membership.may_need(self.config.id, self.log.commit);
-        is_needed && is_whole && !is_behind
+        is_needed && is_snapshot_applied && !is_behind
     }
 }

@@ -1,4 +1,4 @@
-//! What nodes say to each other.
+//! The messages that Raft nodes exchange.
 
 use std::fmt;
 
@@ -8,130 +8,134 @@ use super::entry::{Entry, Index, LogId, NodeId, Opaque, Term};
 use super::members::Members;
 use super::read_round::ReadMode;
 
-/// One message. Any of them may be lost, late, doubled or out of order; none is ever changed.
+/// A message between two nodes. The network may drop, delay, duplicate or reorder messages, but
+/// does not corrupt them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// Who says it.
+    /// The sender.
     pub from: NodeId,
-    /// To whom.
+    /// The recipient.
     pub to: NodeId,
-    /// The sender's term when it said it.
+    /// The sender's term at the time of sending.
     pub term: Term,
-    /// What it says.
+    /// The request or response.
     pub body: Body,
 }
 
-/// What a message says.
+/// The type and contents of a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// Vote for me in this term; this is where my log ends.
+    /// Requests a vote in the message's term (`RequestVote` in the Raft paper).
     Vote {
         /// The candidate's last entry.
         last: LogId,
-        /// The leader has asked the candidate to take over: so it does not matter that the leader
-        /// is heard.
+        /// Whether the election is part of a leadership transfer. If so, the recipient votes even
+        /// while it is in contact with the leader.
         is_transfer: bool,
-        /// The last entry that the candidate knows to be committed: whoever has it in its log knows
-        /// it then as well.
+        /// The last entry that the candidate knows to be committed. A recipient that has this entry
+        /// advances its commit index to it.
         committed: LogId,
     },
-    /// Take over: campaign at once.
+    /// Instructs the target of a leadership transfer to campaign immediately.
     TimeoutNow,
-    /// The answer to [`Body::Vote`].
+    /// The response to [`Body::Vote`].
     VoteResponse {
-        /// Whether the vote was given.
+        /// Whether the vote was granted.
         granted: bool,
-        /// The last entry that the voter knows to be committed, as in [`Body::Vote`].
+        /// The last entry that the voter knows to be committed.
         committed: LogId,
     },
-    /// Put these entries behind `prev`, if your log has `prev`.
+    /// Replicates entries to a follower whose log contains `prev` (`AppendEntries` in the Raft
+    /// paper).
     Append {
-        /// The entry right before `entries`.
+        /// The entry that directly precedes `entries`.
         prev: LogId,
-        /// Entries, contiguous from `prev.index + 1`; may be none.
+        /// The entries to append, contiguous from `prev.index + 1`. May be empty.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit: Index,
     },
-    /// The answer to [`Body::Append`].
+    /// The response to [`Body::Append`].
     AppendResponse(AppendOutcome),
-    /// I lead in this term.
+    /// Asserts the sender's leadership of the message's term.
     Heartbeat {
-        /// The leader's commit index, but never beyond what it knows the follower to hold.
+        /// The leader's commit index, capped at the follower's match index.
         commit: Index,
-        /// The latest read round; answering confirms it and all earlier ones.
+        /// The latest read round. A response confirms this round and all earlier ones.
         round: u64,
     },
-    /// The answer to [`Body::Heartbeat`].
+    /// The response to [`Body::Heartbeat`].
     HeartbeatResponse {
-        /// The round of the heartbeat.
+        /// The read round of the heartbeat being acknowledged.
         round: u64,
     },
-    /// From which index may I serve a read that came to me?
+    /// Requests a read index from the leader, so that the sender can serve a linearizable read.
     ReadIndex {
-        /// The asker's name for the read, unique over all its lives.
+        /// The sender's ID for the read, unique across restarts.
         read: u64,
-        /// How the answer is to be made certain.
+        /// The method by which the leader must confirm its leadership.
         mode: ReadMode,
     },
-    /// The answer to [`Body::ReadIndex`].
+    /// The response to [`Body::ReadIndex`].
     ReadIndexResponse {
-        /// The asker's name for the read.
+        /// The read ID from the request.
         read: u64,
-        /// Everything acknowledged before the question came is at or below this index.
+        /// The read index. Every write acknowledged before the request arrived is at or below it.
         index: Index,
     },
-    /// Would you vote for me in the term after mine? Neither side's term changes by it.
+    /// Checks whether the recipient would vote for the sender in the sender's next term. Does not
+    /// change either node's term.
     PreVote {
-        /// The term that the sender would campaign in: the one after its own.
+        /// The term in which the sender would campaign: its current term plus one.
         campaign: Term,
         /// The sender's last entry.
         last: LogId,
-        /// As in [`Body::Vote`].
+        /// The last entry that the sender knows to be committed.
         committed: LogId,
     },
-    /// The answer to [`Body::PreVote`].
+    /// The response to [`Body::PreVote`].
     PreVoteResponse {
-        /// The term that was asked about.
+        /// The proposed term from the request.
         campaign: Term,
-        /// Whether a vote could be had.
+        /// Whether the sender of this response would grant its vote.
         granted: bool,
-        /// As in [`Body::Vote`].
+        /// The last entry that the sender of this response knows to be committed.
         committed: LogId,
     },
-    /// A part of the state that stands for all entries up to `last`.
+    /// One chunk of a snapshot that covers the log up to `last`.
     Snapshot {
-        /// The last entry in the snapshot.
+        /// The last entry that the snapshot covers.
         last: LogId,
-        /// The configuration there.
+        /// The cluster configuration at `last`.
         members: Members,
-        /// How many bytes the whole has.
+        /// The size of the entire snapshot, in bytes.
         total: u64,
-        /// Where this part begins.
+        /// The byte offset of this chunk in the snapshot.
         offset: u64,
-        /// The part.
+        /// The chunk's data.
         chunk: Opaque,
     },
-    /// The answer to a part; a whole snapshot is answered with [`AppendOutcome::Accepted`].
+    /// The response to a snapshot chunk. Once the snapshot is complete, the follower responds with
+    /// [`AppendOutcome::Accepted`] instead.
     SnapshotResponse {
-        /// The last entry in the snapshot.
+        /// The last entry that the snapshot covers.
         last: LogId,
-        /// How many bytes have come without a gap.
+        /// The number of contiguous bytes received so far.
         received: u64,
     },
 }
 
-/// What became of an append.
+/// A follower's response to an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendOutcome {
-    /// The follower's log equals the leader's up to `matched`, durably.
+    /// The follower's log matches the leader's up to `matched`, and is durable up to that index.
     Accepted {
-        /// The last entry of the append: not of the follower's log, whose tail may be foreign.
+        /// The last index of the append. The follower's log may continue with divergent entries.
         matched: Index,
     },
-    /// The follower has no such `prev`.
+    /// The follower's log does not contain the append's `prev` entry.
     Rejected {
-        /// The index of the `prev` that was refused; tells a late refusal from a fresh one.
+        /// The index of the rejected `prev`. The leader uses it to detect stale rejections.
         at: Index,
         /// The follower's last entry that could possibly match: see `Log::last_possible_match`.
         hint: LogId,
@@ -139,7 +143,7 @@ pub enum AppendOutcome {
 }
 
 impl Body {
-    /// What messages are called, all of them.
+    /// The names of all message types.
     pub const KINDS: &[&str] = &[
         "vote",
         "timeout_now",
@@ -156,7 +160,7 @@ impl Body {
         "snapshot_response",
     ];
 
-    /// What the message is called: one of [`Body::KINDS`].
+    /// Returns the name of this message's type, one of [`Body::KINDS`].
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -176,7 +180,8 @@ impl Body {
         }
     }
 
-    /// What elections tell of what is committed; nothing else does so with an entry's full name.
+    /// Returns the last committed entry that an election message carries, or [`LogId::ZERO`] for
+    /// other messages.
     pub(super) const fn committed(&self) -> LogId {
         match self {
             Self::Vote { committed, .. }
@@ -187,14 +192,13 @@ impl Body {
         }
     }
 
-    /// True where the message must not leave before everything handed out for persisting so far
-    /// is durable.
+    /// Returns true if the message must not be sent until all batches submitted so far are durable.
     ///
-    /// A vote (also the candidate's own, implied by its request) and an acknowledged entry are
-    /// promises that must survive a crash. The rest promises nothing: an append may run ahead of
-    /// the leader's own disk, because the leader counts itself only once durable (Raft thesis
-    /// section 10.2.1), a heartbeat or its answer speaks of the present only, and a pre-vote binds
-    /// nobody.
+    /// Votes and acknowledgments must survive a crash. That includes the candidate's own vote,
+    /// which its request implies. Other messages need not wait. An append may be sent before the
+    /// leader has persisted it, because the leader counts itself only for durable entries (Raft
+    /// thesis section 10.2.1). Heartbeats and their responses describe only the present, and
+    /// pre-votes are not binding.
     #[must_use]
     pub const fn is_promise(&self) -> bool {
         matches!(
@@ -203,7 +207,7 @@ impl Body {
         )
     }
 
-    /// True where only a leader of the message's term says it.
+    /// Returns true if only the leader of the message's term sends this type of message.
     #[must_use]
     pub const fn is_from_leader(&self) -> bool {
         matches!(
@@ -214,10 +218,10 @@ impl Body {
 }
 
 impl Message {
-    /// False where no correct node could have sent it: such a message is dropped, not trusted.
+    /// Returns false if no correct node could have sent this message. The core drops such messages.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
-        let is_sound = match &self.body {
+        let is_valid = match &self.body {
             Body::PreVote { campaign, .. } => self.term.checked_add(1) == Some(*campaign),
             Body::Snapshot {
                 last,
@@ -227,13 +231,13 @@ impl Message {
                 ..
             } => {
                 let end = offset.checked_add(chunk.as_bytes().len() as u64);
-                let is_whole = end.is_some_and(|end| end <= *total);
-                is_whole && last.term <= self.term && last.index > 0
+                let is_in_bounds = end.is_some_and(|end| end <= *total);
+                is_in_bounds && last.term <= self.term && last.index > 0
             }
             Body::Append { prev, entries, .. } => Entry::are_behind(entries, *prev, self.term),
             _ => true,
         };
-        is_sound && self.body.committed().term <= self.term
+        is_valid && self.body.committed().term <= self.term
     }
 }
 
@@ -248,8 +252,8 @@ impl fmt::Display for Message {
 }
 
 impl Body {
-    /// Questions and answers of elections, in words.
-    fn tell_election(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Formats vote and pre-vote messages. Writes nothing for other messages.
+    fn fmt_election(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Vote {
                 last,
@@ -260,8 +264,8 @@ impl Body {
                 write!(f, "vote last={last} committed={committed}{transfer}")
             }
             Self::VoteResponse { granted, committed } => {
-                let answer = if *granted { "granted" } else { "refused" };
-                write!(f, "vote-{answer} committed={committed}")
+                let outcome = if *granted { "granted" } else { "refused" };
+                write!(f, "vote-{outcome} committed={committed}")
             }
             Self::PreVote {
                 campaign,
@@ -278,8 +282,8 @@ impl Body {
                 granted,
                 committed,
             } => {
-                let answer = if *granted { "granted" } else { "refused" };
-                write!(f, "pre-vote-{answer} for={campaign} committed={committed}")
+                let outcome = if *granted { "granted" } else { "refused" };
+                write!(f, "pre-vote-{outcome} for={campaign} committed={committed}")
             }
             _ => Ok(()),
         }
@@ -296,8 +300,8 @@ impl fmt::Display for Body {
                 commit,
             } => {
                 write!(f, "append prev={prev} commit={commit} [")?;
-                for (place, entry) in entries.iter().enumerate() {
-                    write!(f, "{}{entry}", if place == 0 { "" } else { " " })?;
+                for (position, entry) in entries.iter().enumerate() {
+                    write!(f, "{}{entry}", if position == 0 { "" } else { " " })?;
                 }
                 write!(f, "]")
             }
@@ -328,12 +332,12 @@ impl fmt::Display for Body {
                 write!(f, "snapshot-answer last={last} received={received}")
             }
             Self::ReadIndex { read, mode } => {
-                let how = match mode {
+                let suffix = match mode {
                     ReadMode::Index => "",
                     ReadMode::Lease => " lease",
                     ReadMode::Log => " log",
                 };
-                write!(f, "read-index read={read}{how}")
+                write!(f, "read-index read={read}{suffix}")
             }
             Self::ReadIndexResponse { read, index } => {
                 write!(f, "read-index-answer read={read} index={index}")
@@ -341,7 +345,7 @@ impl fmt::Display for Body {
             Self::Vote { .. }
             | Self::VoteResponse { .. }
             | Self::PreVote { .. }
-            | Self::PreVoteResponse { .. } => self.tell_election(f),
+            | Self::PreVoteResponse { .. } => self.fmt_election(f),
         }
     }
 }
@@ -372,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_with_a_gap_or_a_term_from_the_future_is_not_well_formed() {
+    fn append_with_gap_or_future_term_is_malformed() {
         let prev = LogId::new(1, 4);
         assert!(append(3, prev, &[]).is_well_formed());
         assert!(append(3, prev, &[LogId::new(1, 5), LogId::new(3, 6)]).is_well_formed());

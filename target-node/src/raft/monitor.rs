@@ -1,34 +1,34 @@
-//! The rules that one node keeps or breaks alone, checked after each of its inputs.
+//! A runtime monitor that checks one node's local invariants after each input.
 //!
-//! Most mistakes do harm only where several accidents meet, but show much sooner in what the core
-//! makes of a single message. The monitor keeps a record of its own of what came in and what went
-//! out, and holds each [`Transition`] against it. It changes nothing, and shares no decision with
-//! the core. Time is counted in the node's own ticks, which a pause or a busy machine does not
-//! advance; but for leases, which rest on its clock.
+//! Most bugs cause visible damage only if several faults coincide, but show much earlier in how the
+//! core handles a single message. The monitor keeps its own record of inputs and outputs, and
+//! checks each [`Transition`] against it. It does not modify the core or share its decision logic.
+//! Time is measured in the node's own ticks, which do not advance while the process is paused or
+//! starved of CPU. Only the lease checks use the node's clock.
 //!
-//! | file | rules about |
+//! | module | checks |
 //! |---|---|
 //! | [`voter`], [`candidate`] | terms, votes, campaigns |
-//! | [`leader`] | how long a node leads, what it commits, changes of members, transfers |
-//! | [`replication`], [`follower`] | both sides of appends and snapshots |
-//! | [`reads`] | rounds, leases, reads that wait |
-//! | [`disk`] | batches, and the configuration that they lead to |
+//! | [`leader`] | stepping down, commits, membership changes, leadership transfers |
+//! | [`replication`], [`follower`] | appends and snapshots, on the leader and on the follower |
+//! | [`reads`] | read rounds, leases, pending reads |
+//! | [`disk`] | batches, and the configuration that results from them |
 
 mod candidate;
 mod disk;
 mod follower;
-mod lapse;
 mod leader;
 mod reads;
 mod replication;
 mod transition;
+mod violation;
 mod voter;
 
 use std::collections::BTreeMap;
 use std::mem;
 
-pub(crate) use lapse::{Lapse, LapseKind};
 pub(super) use transition::Input;
+pub(crate) use violation::{Lapse, LapseKind};
 
 use super::{Moment, Output, Raft, Term};
 use candidate::CandidateRules;
@@ -39,11 +39,11 @@ use reads::LocalReadRules;
 use transition::{Prior, Transition};
 use voter::VoterRules;
 
-/// What the rules need to know of the past.
+/// The history that the monitor's checks need, and the violations found so far.
 #[derive(Debug)]
 pub(super) struct Monitor {
     tick: u64,
-    /// What the core was last told of the time.
+    /// The latest clock reading passed to the core.
     pub(super) now: Moment,
     prior: Prior,
     voter: VoterRules,
@@ -52,9 +52,9 @@ pub(super) struct Monitor {
     leader: Option<LeaderRules>,
     pub(super) reads: LocalReadRules,
     disk: DiskRules,
-    lapses: Vec<Lapse>,
-    /// Each kind is told once in a term.
-    told_in: BTreeMap<LapseKind, Term>,
+    violations: Vec<Lapse>,
+    /// The term in which each kind of violation was last reported, to report it once per term.
+    reported_in: BTreeMap<LapseKind, Term>,
 }
 
 impl Monitor {
@@ -69,18 +69,19 @@ impl Monitor {
         let rounds = self.leader.as_ref().map(|leader| &leader.rounds);
         self.reads.check(&step, rounds);
         self.disk.check(&step);
-        // Who has met what cannot be does nothing more, and stops.
+        // A core that has detected a safety violation stops acting, so the rules no longer apply.
         if raft.breach.is_none() && raft.forgot.is_none() {
-            let is_new =
-                |lapse: &Lapse| self.told_in.insert(lapse.kind, lapse.term) != Some(lapse.term);
-            self.lapses
-                .extend(step.into_lapses().into_iter().filter(is_new));
+            let is_new = |violation: &Lapse| {
+                self.reported_in.insert(violation.kind, violation.term) != Some(violation.term)
+            };
+            self.violations
+                .extend(step.into_violations().into_iter().filter(is_new));
         }
     }
 }
 
 impl Raft {
-    /// Has every input checked; to be called before the first.
+    /// Enables the monitor. Must be called before the first input.
     pub(crate) fn start_monitor(&mut self) {
         self.monitor = Some(Box::new(Monitor {
             tick: 0,
@@ -92,20 +93,21 @@ impl Raft {
             leader: None,
             reads: LocalReadRules::default(),
             disk: DiskRules::new(self),
-            lapses: Vec::new(),
-            told_in: BTreeMap::new(),
+            violations: Vec::new(),
+            reported_in: BTreeMap::new(),
         }));
     }
 
-    /// The rules that were broken since the last call.
+    /// Returns the violations that the monitor has found since the previous call.
     pub(crate) fn take_lapses(&mut self) -> Vec<Lapse> {
         let monitor = self.monitor.as_mut();
         monitor
-            .map(|monitor| mem::take(&mut monitor.lapses))
+            .map(|monitor| mem::take(&mut monitor.violations))
             .unwrap_or_default()
     }
 
-    /// Lets the core act on an input, and checks what it made of it.
+    /// Runs `act`, which processes `input`. If the monitor is enabled, checks the resulting
+    /// transition.
     pub(super) fn monitored(&mut self, input: Input<'_>, act: impl FnOnce(&mut Self)) {
         let Some(mut monitor) = self.monitor.take() else {
             return act(self);
@@ -114,7 +116,7 @@ impl Raft {
             monitor.check(self, Input::Calls);
         }
         if let Input::Message(message) = input {
-            monitor.follower.foresee(self, message);
+            monitor.follower.predict(self, message);
         }
         act(self);
         monitor.check(self, input);
@@ -133,7 +135,7 @@ mod tests {
     use crate::raft::{Change, Config, Effect, Raft, ReadMode, Recovered};
 
     #[test]
-    fn the_only_voter_may_renew_its_lease_in_the_turn_that_applies_a_second_voter() {
+    fn sole_voter_may_renew_lease_while_adding_voter() {
         let mut config = Config::new(1, [1].into());
         config.conf_effective = Effect::Apply;
         let rng = ChaCha8Rng::seed_from_u64(1);
@@ -148,7 +150,7 @@ mod tests {
         sync(&mut raft);
         raft.change(&Change::AddVoter(2)).unwrap();
         sync(&mut raft);
-        // The process stands still for five ticks before it takes up a read.
+        // The process is paused for five ticks before it handles a read.
         raft.observe(5000);
         raft.read(ReadMode::Index).unwrap();
         raft.take_output();

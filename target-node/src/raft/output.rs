@@ -1,9 +1,9 @@
-//! What the core wants done: the effects that its driver carries out.
+//! The effects that the core requests from its driver.
 //!
 //! ```text
 //!            ┌──────────── one Output ────────────┐
 //!   batch ───┼─▶ disk: hard state, truncate, append, in one write and one sync
-//!   send_now ┼─▶ network, at once: it may run ahead of the disk
+//!   send_now ┼─▶ network, immediately, without waiting for the disk
 //!   send_durable ─▶ network, but only once batch number `barrier` is durable
 //!   committed ┼─▶ state machine, in order
 //!   reads ────┼─▶ clients, after `committed` is applied
@@ -11,69 +11,68 @@
 //!            └────────────────────────────────────┘
 //! ```
 //!
-//! Batches become durable in the order of their numbers. The driver reports each with
-//! [`Raft::persisted`](super::Raft::persisted); until then the core does not count this node
-//! among those that hold an entry.
+//! Batches become durable in the order of their IDs. The driver reports each one with
+//! [`Raft::persisted`](super::Raft::persisted). Until then, the core does not count this node as a
+//! replica of the batch's entries.
 
 use super::entry::{Entry, HardState, Index, LogId, NodeId, Term};
 use super::members::Members;
 use super::message::Message;
 use super::snapshot::Snapshot;
 
-/// Numbers the batches handed out for persisting, from 1; 0 is before the first.
+/// The sequence number of a [`Batch`], starting at 1. The value 0 means "no batch yet".
 pub type BatchId = u64;
 
-/// What must become durable together, in this order.
+/// A set of changes to persist together, in the order of the fields.
 ///
-/// The hard state comes first: a crash that keeps only a part of the batch then never leaves an
-/// entry of a term that the node does not remember to have seen.
+/// The hard state comes first, so that a partially written batch never leaves an entry whose term
+/// is higher than the persisted term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Its number.
+    /// The batch's sequence number.
     pub id: BatchId,
-    /// The new term and vote, where they changed.
+    /// The new term and vote, if either has changed.
     pub hard_state: Option<HardState>,
-    /// Drop the entry at this index and all behind it.
+    /// The index at and after which existing entries must be removed, if any.
     pub truncate_from: Option<Index>,
-    /// Then keep this snapshot, with its place in the log.
+    /// A snapshot to store after the truncation, if any.
     pub snapshot: Option<Snapshot>,
-    /// The snapshot stands for the whole log: drop all of it.
+    /// Whether `snapshot` replaces the entire log, so that all existing entries must be removed.
     pub drops_log: bool,
-    /// Then put these at the end.
+    /// The entries to append, after all other changes.
     pub append: Vec<Entry>,
 }
 
-/// A read that may be answered.
+/// A read that can be served from the state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadyRead {
-    /// Its name.
+    /// The read's ID, as returned by [`Raft::read`](super::Raft::read).
     pub name: u64,
-    /// All that was acknowledged before it was asked is at or below this index.
+    /// The read index. Every write acknowledged before the read began is at or below it.
     pub index: Index,
 }
 
-/// Everything to be done since the last time.
+/// The effects that a core has requested since its output was last taken.
 ///
-/// `M` is what two cores say to each other: the other modes of replication have messages of
-/// their own, and everything else in common.
+/// `M` is the message type. The other replication modes use this struct with their own messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output<M = Message> {
-    /// To be made durable.
+    /// The changes to persist, if any.
     pub batch: Option<Batch>,
-    /// To be sent at once.
+    /// The messages to send immediately.
     pub send_now: Vec<M>,
-    /// To be sent once `barrier` is durable.
+    /// The messages to send once batch `barrier` is durable.
     pub send_durable: Vec<M>,
-    /// The batch that `send_durable` waits for: the last one handed out.
+    /// The most recently submitted batch, for which `send_durable` must wait.
     pub barrier: BatchId,
-    /// Forget the state first: it is now what [`Raft::snapshot`](super::Raft::snapshot) says, or
-    /// empty, and `committed` begins right behind it.
+    /// Whether the state machine must first be reset to [`Raft::snapshot`](super::Raft::snapshot),
+    /// or to empty if there is no snapshot. `committed` then starts directly after the snapshot.
     pub rebuild: bool,
-    /// To be applied, in order.
+    /// The committed entries to apply, in order.
     pub committed: Vec<Entry>,
-    /// Reads that may be answered from the state that `committed` leads to.
+    /// The reads to serve after `committed` has been applied.
     pub reads: Vec<ReadyRead>,
-    /// What happened, for people.
+    /// The events to log and trace.
     pub events: Vec<Event>,
 }
 
@@ -93,7 +92,7 @@ impl<M> Default for Output<M> {
 }
 
 impl<M> Output<M> {
-    /// True where there is nothing to do.
+    /// Returns true if the output requests no effects.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.batch.is_none()
@@ -106,102 +105,103 @@ impl<M> Output<M> {
     }
 }
 
-/// Something that happened in the core.
+/// A state change in the core, reported for logs and traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The node asks whether it could win an election.
+    /// The node started a pre-vote.
     PreCampaigned {
-        /// The term it would campaign in.
+        /// The term in which the node would campaign.
         campaign: Term,
-        /// Where its log ended.
+        /// The node's last log entry.
         last: LogId,
     },
-    /// The node began an election.
+    /// The node started an election.
     Campaigned {
-        /// Its new term.
+        /// The term of the election.
         term: Term,
-        /// Where its log ended.
+        /// The node's last log entry.
         last: LogId,
     },
-    /// It gave its vote.
+    /// The node granted its vote.
     Voted {
-        /// In which term.
+        /// The term of the vote.
         term: Term,
-        /// For whom.
+        /// The candidate that received the vote.
         candidate: NodeId,
     },
-    /// It won.
+    /// The node became the leader.
     BecameLeader {
-        /// The term it leads.
+        /// The new leader's term.
         term: Term,
-        /// Where its log ended before its own first entry.
+        /// The last log entry before the new leader's first entry.
         last: LogId,
     },
-    /// It led, and has not heard a majority for an election timeout.
+    /// The leader had no contact with a majority for an election timeout.
     LostQuorum {
-        /// The term it led.
+        /// The term in which the node was the leader.
         term: Term,
     },
-    /// It is handing its leadership over, and takes no proposals meanwhile.
+    /// The leader started a leadership transfer, and rejects proposals until it ends.
     TransferBegan {
-        /// The term it leads.
+        /// The leader's term.
         term: Term,
-        /// To whom.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// The one that it was handing over to did not take over in time: it leads on.
+    /// A leadership transfer timed out, and this node remains the leader.
     TransferFailed {
-        /// The term it leads.
+        /// The leader's term.
         term: Term,
-        /// To whom.
+        /// The target of the transfer.
         to: NodeId,
     },
-    /// It stopped to lead or to campaign.
+    /// The node stepped down as leader or abandoned its campaign.
     BecameFollower {
-        /// Its term now.
+        /// The node's term after stepping down.
         term: Term,
     },
-    /// It learnt who leads.
+    /// The node learned which node is the leader.
     Follows {
-        /// The term.
+        /// The leader's term.
         term: Term,
-        /// The leader.
+        /// The leader's ID.
         leader: NodeId,
     },
-    /// Another configuration is in effect.
+    /// A different cluster configuration took effect.
     Configured {
-        /// Its entry; 0 for the one that the node was started with.
+        /// The configuration's log index, or 0 for the initial configuration.
         index: Index,
-        /// The configuration.
+        /// The new configuration.
         members: Members,
     },
-    /// It took a snapshot of its own state.
+    /// The node took a snapshot of its own state.
     Compacted {
-        /// The last entry in it.
+        /// The last entry that the snapshot covers.
         last: LogId,
     },
-    /// It got a snapshot from the leader, in place of its log.
+    /// The node replaced its log with a snapshot from the leader.
     Installed {
-        /// The last entry in it.
+        /// The last entry that the snapshot covers.
         last: LogId,
     },
-    /// A semi-synchronous primary got no answer in time, and goes on without its backups.
+    /// A semi-synchronous primary timed out waiting for its backups, and fell back to asynchronous
+    /// replication.
     WentAlone {
-        /// Its epoch.
+        /// The primary's epoch.
         term: Term,
-        /// Where its log ended.
+        /// The primary's last log entry.
         last: LogId,
     },
-    /// A semi-synchronous primary waits for its backups again.
+    /// A semi-synchronous primary resumed waiting for its backups.
     Accompanied {
-        /// Its epoch.
+        /// The primary's epoch.
         term: Term,
     },
-    /// It dropped a tail that conflicted with the leader's log.
+    /// The node truncated a log suffix that conflicted with the leader's log.
     Truncated {
-        /// The first index dropped.
+        /// The first index that was removed.
         from: Index,
-        /// Where the log had ended.
+        /// The last log entry before the truncation.
         last: LogId,
     },
 }

@@ -1,4 +1,4 @@
-//! What a leader knows about one follower's log, and how fast it may send to it.
+//! A leader's replication progress and flow control for one follower.
 
 use std::collections::VecDeque;
 
@@ -7,51 +7,53 @@ use super::entry::{Index, LogId};
 use super::message::Body;
 use super::snapshot::Snapshot;
 
-/// A leader's book-keeping for one follower.
+/// A leader's view of one follower's log.
 ///
-/// `match_index < next_index` always: what is matched need not be sent, and everything below
-/// `next_index` was sent or is known to match.
+/// Invariant: `match_index < next_index`. Every entry below `next_index` has been sent or is known
+/// to match.
 #[derive(Debug)]
 pub(super) struct Progress {
-    /// The follower's log equals the leader's up to here, durably; only ever from an acceptance.
+    /// The highest index up to which the follower has durably matched the leader's log. Only an
+    /// accepted append raises it.
     match_index: Index,
-    /// The first entry that the next append carries.
+    /// The index of the first entry in the next append.
     next_index: Index,
     state: SendState,
-    /// The highest commit index that an append could have told the follower.
+    /// The highest commit index that the follower could have learned from an append.
     commit_sent: Index,
-    /// An append is due even if it is empty: something sent earlier may be lost.
+    /// Whether to send an append even if it is empty, because an earlier one may have been lost.
     must_resend: bool,
-    /// The next answer to a heartbeat may say so. Once an interval is enough: read rounds send
-    /// heartbeats too, and would have all that is under way sent again and again.
+    /// Whether the next heartbeat response may trigger a retransmission. Set once per heartbeat
+    /// interval, because read rounds also send heartbeats and would otherwise cause constant
+    /// retransmissions.
     may_resend: bool,
 }
 
-/// How appends are sent.
+/// The flow control mode for a follower.
 #[derive(Debug)]
 enum SendState {
-    /// One append at a time, until the leader knows where the two logs agree.
+    /// Sends one append at a time, until the leader finds the point at which the logs match.
     Probe {
-        /// One is under way.
+        /// Whether an append is in flight.
         awaits_response: bool,
     },
-    /// Appends go out without waiting, up to a window; each is the last index it carried.
+    /// Pipelines appends, up to the in-flight limit.
     Replicate {
-        /// What is under way, oldest first.
+        /// The last index of each in-flight append, oldest first.
         in_flight: VecDeque<Index>,
     },
-    /// The follower needs entries that are gone: a snapshot is on its way, a chunk at a time.
+    /// Sends a snapshot one chunk at a time, because the follower needs compacted entries.
     Snapshot {
-        /// How far it is.
+        /// The state of the transfer.
         sender: SnapshotSender,
-        /// A chunk is under way.
+        /// Whether a chunk is in flight.
         awaits_response: bool,
     },
 }
 
 impl Progress {
-    /// A follower about which nothing is known: assume that it has everything (Raft paper,
-    /// figure 2: next index is the leader's last plus one).
+    /// Creates the progress of a follower whose log is unknown. The next index starts just after
+    /// `last`, the leader's last index (Raft paper, figure 2).
     pub(super) fn new(last: Index) -> Self {
         Self {
             match_index: 0,
@@ -65,17 +67,17 @@ impl Progress {
         }
     }
 
-    /// Up to where the follower's log is known to equal the leader's.
+    /// Returns the highest index up to which the follower's log is known to match the leader's.
     pub(super) fn match_index(&self) -> Index {
         self.match_index
     }
 
-    /// The first entry that the next append carries.
+    /// Returns the index of the first entry in the next append.
     pub(super) fn next_index(&self) -> Index {
         self.next_index
     }
 
-    /// `probe` or `replicate`, for a status page.
+    /// Returns the name of the flow control mode: `probe`, `replicate` or `snapshot`.
     pub(super) fn state(&self) -> &'static str {
         match self.state {
             SendState::Probe { .. } => "probe",
@@ -84,7 +86,7 @@ impl Progress {
         }
     }
 
-    /// True where an append should go out now.
+    /// Returns true if the leader should send an append or a snapshot chunk now.
     pub(super) fn is_due(&self, last: Index, commit: Index, in_flight_max: usize) -> bool {
         match &self.state {
             SendState::Probe { awaits_response }
@@ -92,16 +94,16 @@ impl Progress {
                 awaits_response, ..
             } => !awaits_response,
             SendState::Replicate { in_flight } => {
-                // What an append can tell ends with the log: beyond it there is no news to
-                // send, and asking for some would never end.
-                let commit_news = self.commit_sent < commit.min(last);
-                let has_news = self.next_index <= last || commit_news || self.must_resend;
-                has_news && in_flight.len() < in_flight_max
+                // Cap `commit` at `last`, as `sent` does. Otherwise a commit index beyond the log
+                // would make appends due indefinitely.
+                let has_new_commit = self.commit_sent < commit.min(last);
+                let has_update = self.next_index <= last || has_new_commit || self.must_resend;
+                has_update && in_flight.len() < in_flight_max
             }
         }
     }
 
-    /// An append went out that carried everything up to `last` and told `commit`.
+    /// Records that an append was sent with entries up to `last` and the commit index `commit`.
     pub(super) fn sent(&mut self, last: Index, commit: Index) {
         self.must_resend = false;
         self.commit_sent = self.commit_sent.max(commit.min(last));
@@ -117,12 +119,12 @@ impl Progress {
         }
     }
 
-    /// The follower accepted an append up to `match_index`.
+    /// Records that the follower accepted an append up to `match_index`.
     pub(super) fn accepted(&mut self, match_index: Index) {
-        let is_late = match_index < self.match_index;
+        let is_stale = match_index < self.match_index;
         self.match_index = self.match_index.max(match_index);
         match &mut self.state {
-            SendState::Probe { .. } if is_late => {}
+            SendState::Probe { .. } if is_stale => {}
             SendState::Snapshot { sender, .. } if match_index < sender.snapshot.last.index => {}
             SendState::Probe { .. } | SendState::Snapshot { .. } => {
                 self.next_index = self.match_index + 1;
@@ -137,8 +139,8 @@ impl Progress {
         }
     }
 
-    /// The follower has no entry that matches the append's `prev` at index `at`; the two logs can
-    /// agree at `possible` at most. A refusal of something older than what is known is ignored.
+    /// Records that the follower rejected an append whose `prev` index was `at`. `possible` is the
+    /// highest index at which the logs can match. Stale rejections are ignored.
     pub(super) fn rejected(&mut self, at: Index, possible: Index) {
         match &self.state {
             SendState::Probe { .. } => {
@@ -161,12 +163,13 @@ impl Progress {
         };
     }
 
-    /// True where the next append would need an entry that the log has dropped.
+    /// Returns true if a snapshot must be started, because the next append would need an entry at
+    /// or before `base`, which has been compacted.
     pub(super) fn is_behind(&self, base: Index) -> bool {
         !matches!(self.state, SendState::Snapshot { .. }) && self.next_index <= base
     }
 
-    /// From now on a snapshot is sent.
+    /// Starts sending `snapshot` instead of appends.
     pub(super) fn begin_snapshot(&mut self, snapshot: Snapshot) {
         self.state = SendState::Snapshot {
             sender: SnapshotSender::new(snapshot),
@@ -174,7 +177,8 @@ impl Progress {
         };
     }
 
-    /// The next chunk, which counts as under way from now on; none where no snapshot is sent.
+    /// Returns the next snapshot chunk and marks it as in flight. Returns `None` if no snapshot is
+    /// being sent.
     pub(super) fn take_chunk(&mut self, bytes_max: usize) -> Option<Body> {
         let SendState::Snapshot {
             sender,
@@ -194,8 +198,8 @@ impl Progress {
         })
     }
 
-    /// The follower has so much of a snapshot. One that has all of it answers once more, when it
-    /// is durable.
+    /// Records that the follower has `received` bytes of the snapshot that ends at `last`. For a
+    /// complete snapshot, the follower instead sends an acceptance once it is durable.
     pub(super) fn received(&mut self, last: LogId, received: u64) {
         if let SendState::Snapshot {
             sender,
@@ -207,14 +211,15 @@ impl Progress {
         }
     }
 
-    /// Another heartbeat interval has passed.
+    /// Starts a new heartbeat interval, which allows one more retransmission.
     pub(super) fn begin_interval(&mut self) {
         self.may_resend = true;
     }
 
-    /// The follower answered a heartbeat, so it can be reached: if it is behind, an append or its
-    /// answer was lost, or is still on its way. Sending one more tells which.
-    pub(super) fn answered_heartbeat(&mut self, last: Index) {
+    /// Records a heartbeat response, which shows that the follower is reachable. If it is still
+    /// lagging, an append or its response was lost or is in flight, so this allows a
+    /// retransmission.
+    pub(super) fn heartbeat_acknowledged(&mut self, last: Index) {
         if !std::mem::take(&mut self.may_resend) {
             return;
         }
@@ -243,7 +248,7 @@ mod tests {
     use crate::raft::Opaque;
 
     #[test]
-    fn a_probe_waits_for_its_answer_and_then_the_pipeline_opens() {
+    fn accepted_probe_enables_pipelining() {
         let mut progress = Progress::new(5);
         assert!(progress.is_due(6, 0, 2));
         progress.sent(6, 0);
@@ -258,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn only_news_of_a_snapshot_is_answered_with_another_chunk() {
+    fn only_snapshot_progress_triggers_the_next_chunk() {
         let snapshot = Snapshot {
             last: LogId::new(1, 9),
             members: super::super::members::Members::default(),
@@ -276,27 +281,33 @@ mod tests {
         assert_eq!(send(&mut progress), 2);
         progress.received(LogId::new(1, 9), 2);
         progress.received(LogId::new(1, 9), 0);
-        assert!(!progress.is_due(9, 0, 2), "old answers are no news");
-        // The follower has begun anew, for all that is known: that is tried once an interval.
+        assert!(
+            !progress.is_due(9, 0, 2),
+            "stale responses must not trigger a chunk"
+        );
+        // The follower appears to have started over. The leader rewinds once per interval.
         progress.begin_interval();
-        progress.answered_heartbeat(9);
+        progress.heartbeat_acknowledged(9);
         assert_eq!(send(&mut progress), 0);
         progress.received(LogId::new(1, 9), 4);
-        assert_eq!(send(&mut progress), 4, "it has not");
+        assert_eq!(send(&mut progress), 4, "the follower had not started over");
     }
 
     #[test]
-    fn a_commit_index_beyond_the_log_is_no_news() {
+    fn commit_index_beyond_log_triggers_no_append() {
         let mut progress = Progress::new(5);
         progress.sent(5, 0);
         progress.accepted(5);
-        assert!(progress.is_due(5, 9, 2), "the part within the log is");
+        assert!(
+            progress.is_due(5, 9, 2),
+            "the commit index within the log is still unsent"
+        );
         progress.sent(5, 9);
         assert!(!progress.is_due(5, 9, 2));
     }
 
     #[test]
-    fn a_late_refusal_moves_nothing() {
+    fn stale_rejection_is_ignored() {
         let mut progress = Progress::new(5);
         progress.sent(6, 0);
         progress.accepted(6);
@@ -312,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_goes_back_to_the_possible_match_but_never_below_the_known_one() {
+    fn rejection_keeps_next_index_above_match_index() {
         let mut progress = Progress::new(9);
         progress.sent(10, 0);
         progress.rejected(9, 3);
@@ -325,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_always_steps_back_even_where_the_hint_does_not() {
+    fn rejection_lowers_next_index_regardless_of_hint() {
         let mut progress = Progress::new(9);
         progress.sent(10, 0);
         progress.rejected(9, 9);
@@ -333,17 +344,17 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_lost_is_sent_again_once_an_interval() {
+    fn resends_at_most_once_per_heartbeat_interval() {
         let mut progress = Progress::new(5);
         progress.sent(6, 0);
         progress.begin_interval();
-        progress.answered_heartbeat(6);
+        progress.heartbeat_acknowledged(6);
         assert!(progress.is_due(6, 0, 2));
         progress.sent(6, 0);
-        progress.answered_heartbeat(6);
+        progress.heartbeat_acknowledged(6);
         assert!(
             !progress.is_due(6, 0, 2),
-            "the answer to a read round is no news"
+            "a second heartbeat response in one interval must not trigger a resend"
         );
     }
 }

@@ -1,38 +1,40 @@
-//! Linearizable reads (Raft thesis section 6.4), in three ways.
+//! Linearizable reads (Raft thesis section 6.4), in three modes.
 //!
 //! ```text
-//!  client      node asked             leader                      other nodes
+//!  client      serving node           leader                      other nodes
 //!    │── get ────▶│── read-index ──────▶│ index := commit           │
 //!    │            │                     │── heartbeat round=r ─────▶│
-//!    │            │                     │◀─ answer round=r ─────────│  a majority: it led when
-//!    │            │◀─ index ────────────│                           │  the question came
+//!    │            │                     │◀─ response round=r ───────│  a majority confirms
+//!    │            │◀─ index ────────────│                           │  the leadership
 //!    │◀─ value ───│ once applied >= index
 //! ```
 //!
-//! What numbers the rounds and counts their answers is in [`read_round`](super::read_round).
+//! [`read_round`](super::read_round) numbers the heartbeat rounds and counts their responses.
 //!
-//! | mode | the leader answers | rests on |
+//! | mode | the leader responds | depends on |
 //! |---|---|---|
-//! | [`ReadMode::Index`] | once a round that began after the question is confirmed | Raft |
-//! | [`ReadMode::Lease`] | at once while its lease runs, else as with `Index` | clocks, see below |
-//! | [`ReadMode::Log`] | once an entry that it appended for the question is committed | Raft |
+//! | [`ReadMode::Index`] | once a round that started after the request is confirmed | Raft |
+//! | [`ReadMode::Lease`] | immediately if it holds a lease, otherwise as for `Index` | clocks |
+//! | [`ReadMode::Log`] | once an entry that it appended for the request is committed | Raft |
 //!
-//! **The lease.** A majority that answered a round sent at `t` votes for nobody else for an
-//! election timeout of its own ticks from then on. Every other majority shares a node with it, so
-//! until then nobody else can lead. The lease runs from `t` for `(ET - 2) * 90 %` on this node's
-//! monotonic clock: two ticks for what a tick may be early, and a tenth for clocks. **The bound: of
-//! any two nodes, neither clock runs more than 10 % faster than the other.** It needs
-//! [`Config::check_quorum`](super::Config) and [`Config::leases`](super::Config) on all nodes. Time
-//! that the process was paused counts, because the clock is read at each question.
+//! **Leases.** A node that acknowledges a round sent at time `t` withholds its vote for one
+//! election timeout (ET), counted in its own ticks. Any two majorities overlap, so once a majority
+//! has acknowledged the round, no other leader can be elected during that time. The lease lasts for
+//! `(ET - 2) * 90%` from `t` on the leader's monotonic clock: two ticks allow for early ticks, and
+//! 10% for clock drift. **This assumes that no node's clock runs more than 10% faster than
+//! another's.** All nodes must enable [`Config::check_quorum`](super::Config) and
+//! [`Config::leases`](super::Config). Process pauses count against the lease, because the clock is
+//! read for each request.
 //!
-//! A vote for itself is a vote, too. A timeout alone lets nobody campaign before that time is over,
-//! but an administrator may: such a candidate asks the others at once, and counts itself only then.
-//! The promise outlives whatever makes a node forget the leader to which it gave it: a higher term,
-//! a campaign that came to nothing, and a restart, after which it is taken for given.
+//! A node also withholds its vote from itself. Its election timeout cannot expire that early, but
+//! an admin command can make it campaign. It then requests votes immediately, but counts its own
+//! vote only after the period has passed. The obligation survives every event that clears the known
+//! leader: a higher term, a failed campaign, or a restart. After a restart, a node assumes that it
+//! has just acknowledged a round.
 //!
-//! Only the leader itself can release a node: one that has asked another to take over has no lease
-//! any more in its term, so that election asks nobody's patience. Leases of earlier terms had run
-//! out when this leader was elected.
+//! Only the leader can release a node from this obligation. After sending `TimeoutNow`, it holds no
+//! lease for the rest of its term, so the resulting election need not wait. Leases from earlier
+//! terms had expired before this leader was elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -47,26 +49,27 @@ use super::role::State;
 use super::{NoLeader, Role};
 use crate::defect::SeededDefect;
 
-/// What a leader knows about the reads that wait for a proof of its leadership.
+/// A leader's pending reads, which wait for confirmation of its leadership.
 #[derive(Debug, Default)]
 pub(super) struct LeaderReads {
     pub(super) rounds: ReadRounds,
-    /// They want an entry in the log.
+    /// The [`ReadMode::Log`] reads that have no log entry yet.
     unlogged: BTreeSet<Reader>,
-    /// The entry that each waits for: a question that is asked again gets no second one.
+    /// The log index for which each [`ReadMode::Log`] read waits. A retried request reuses its
+    /// entry.
     logged: BTreeMap<Reader, Index>,
     pub(super) lease: Lease,
 }
 
 impl LeaderReads {
-    /// A new leader asks itself what it has asked others in vain.
+    /// Takes over the local reads of the new leader `id` that no previous leader responded to.
     pub(super) fn adopt(&mut self, id: NodeId, reads: &LocalReads) {
         for (read, mode) in reads.unanswered() {
-            self.ask(Reader { node: id, read }, mode);
+            self.enqueue(Reader { node: id, read }, mode);
         }
     }
 
-    fn ask(&mut self, reader: Reader, mode: ReadMode) {
+    fn enqueue(&mut self, reader: Reader, mode: ReadMode) {
         match mode {
             ReadMode::Index | ReadMode::Lease => self.rounds.ask(reader),
             ReadMode::Log if self.logged.contains_key(&reader) => {}
@@ -76,9 +79,15 @@ impl LeaderReads {
         }
     }
 
-    /// The readers of all rounds that a majority has answered, the leader itself included.
-    /// With a seeded defect, so many more.
-    fn take_confirmed(&mut self, id: NodeId, quorum: &Quorum, more: u64) -> Vec<(Reader, Index)> {
+    /// Removes and returns the reads, with their read indexes, of all rounds that a majority has
+    /// acknowledged, counting the leader `id`. `extra_rounds` is the number of additional rounds
+    /// that a seeded defect treats as confirmed.
+    fn take_confirmed(
+        &mut self,
+        id: NodeId,
+        quorum: &Quorum,
+        extra_rounds: u64,
+    ) -> Vec<(Reader, Index)> {
         let confirmed = quorum.agreed(|voter| {
             if voter == id {
                 self.rounds.latest()
@@ -87,14 +96,14 @@ impl LeaderReads {
             }
         });
         let mut readers = Vec::new();
-        for round in self.rounds.take_confirmed(confirmed + more) {
+        for round in self.rounds.take_confirmed(confirmed + extra_rounds) {
             self.lease.confirmed = Some(round.sent);
             readers.extend(round.readers.iter().map(|reader| (*reader, round.index)));
         }
         readers
     }
 
-    /// The readers whose entries are committed.
+    /// Removes and returns the [`ReadMode::Log`] reads whose entries are at or below `applied`.
     fn take_logged(&mut self, applied: Index) -> Vec<(Reader, Index)> {
         self.logged
             .extract_if(.., |_, &mut index| index <= applied)
@@ -103,44 +112,45 @@ impl LeaderReads {
 }
 
 impl Raft {
-    /// Tells the time. It never goes back, and goes on while the process is paused; a read from a
-    /// lease is only as right as the last word of it.
+    /// Updates the core's clock reading. `now` must be monotonic and must include time during which
+    /// the process was paused. Lease reads are safe only if this reading is current.
     pub fn observe(&mut self, now: Moment) {
-        self.now = self.now.max(self.told_time(now));
+        self.now = self.now.max(self.perceived_time(now));
         if let Some(monitor) = &mut self.monitor {
             monitor.now = monitor.now.max(now);
         }
     }
 
-    /// A client of this node wants to read: the name that [`Output::reads`](super::Output) will
-    /// give back once the state machine may be asked. Until then the question is repeated, also
-    /// to the next leader.
+    /// Starts a linearizable read and returns its ID. The ID appears in
+    /// [`Output::reads`](super::Output) once the read can be served from the state machine. Until
+    /// then the request is retried, also across leader changes.
     ///
     /// # Errors
-    /// Where no leader is known; nothing is remembered then.
+    /// Returns an error, and does not start the read, if no leader is known.
     pub fn read(&mut self, mode: ReadMode) -> Result<u64, NoLeader> {
-        let is_stray = self.carries(SeededDefect::RemovedNodeServes) && self.is_outside();
+        let serves_while_removed =
+            self.has_defect(SeededDefect::RemovedNodeServes) && self.is_outside();
         let leader = self
             .leader
-            .or(is_stray.then_some(self.config.id))
+            .or(serves_while_removed.then_some(self.config.id))
             .ok_or(NoLeader)?;
         let read = self.reads.begin(mode);
         if let Some(monitor) = &mut self.monitor {
             monitor.reads.begin(read);
         }
-        if is_stray || self.carries(SeededDefect::ReadAnyLocal) {
+        if serves_while_removed || self.has_defect(SeededDefect::ReadAnyLocal) {
             self.reads.answered(read, 0);
             return Ok(read);
         }
         if leader == self.config.id {
             self.handle_read_index(leader, read, mode);
         } else {
-            self.say(leader, Body::ReadIndex { read, mode });
+            self.send(leader, Body::ReadIndex { read, mode });
         }
         Ok(read)
     }
 
-    /// Nobody waits for this read any more.
+    /// Cancels the pending read with the ID `read`.
     pub fn cancel_read(&mut self, read: u64) {
         self.reads.cancel(read);
         if let Some(monitor) = &mut self.monitor {
@@ -148,42 +158,43 @@ impl Raft {
         }
     }
 
-    /// A question that nobody has answered is asked again: it, or its answer, may be lost.
+    /// Retries pending read requests every half election timeout, because requests and responses
+    /// can be lost.
     pub(super) fn tick_reads(&mut self) {
         if self.reads.tick((self.config.election_ticks / 2).max(1)) {
-            self.ask_reads();
+            self.resend_reads();
         }
     }
 
-    /// Asks the leader about all reads without an answer.
-    pub(super) fn ask_reads(&mut self) {
+    /// Sends a request to the leader for every read that has no read index yet.
+    pub(super) fn resend_reads(&mut self) {
         let unanswered = self.reads.ask_again();
         let Some(leader) = self.leader.filter(|&leader| leader != self.config.id) else {
             return;
         };
         for (read, mode) in unanswered {
-            self.say(leader, Body::ReadIndex { read, mode });
+            self.send(leader, Body::ReadIndex { read, mode });
         }
     }
 
     pub(super) fn handle_read_index(&mut self, node: NodeId, read: u64, mode: ReadMode) {
         let reader = Reader { node, read };
-        if self.role() == Role::Leader && self.carries(SeededDefect::ReadLeaderLocal) {
-            return self.answer(reader, self.log.applied);
+        if self.role() == Role::Leader && self.has_defect(SeededDefect::ReadLeaderLocal) {
+            return self.send_read_index(reader, self.log.applied);
         }
-        if self.role() == Role::Leader && self.carries(SeededDefect::ReadUnconfirmed) {
-            return self.answer(reader, self.log.commit);
+        if self.role() == Role::Leader && self.has_defect(SeededDefect::ReadUnconfirmed) {
+            return self.send_read_index(reader, self.log.commit);
         }
         if mode == ReadMode::Lease && self.has_committed_in_term() && self.lease().is_some() {
-            return self.answer(reader, self.log.commit);
+            return self.send_read_index(reader, self.log.commit);
         }
         if let State::Leader(leader) = &mut self.state {
-            leader.reads.ask(reader, mode);
+            leader.reads.enqueue(reader, mode);
         }
     }
 
-    /// Puts one entry into the log for all questions that want one. A leader that is handing over
-    /// keeps them until it leads on, or another one is asked.
+    /// Appends one no-op entry for all new [`ReadMode::Log`] reads. During a leadership transfer,
+    /// the reads wait until the transfer fails or they are retried on the next leader.
     pub(super) fn log_reads(&mut self) {
         let is_transferring = self.transferring_to().is_some();
         let State::Leader(leader) = &mut self.state else {
@@ -200,24 +211,25 @@ impl Raft {
         }
     }
 
-    /// Answers the questions whose entries are applied here. They are this leader's own entries:
-    /// it has dropped none of its log.
-    pub(super) fn answer_logged(&mut self) {
+    /// Responds to the [`ReadMode::Log`] reads whose entries have been applied. Comparing indexes
+    /// is enough, because a leader never truncates its own log.
+    pub(super) fn respond_to_logged_reads(&mut self) {
         let applied = self.log.applied;
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         for (reader, index) in leader.reads.take_logged(applied) {
-            self.answer(reader, index);
+            self.send_read_index(reader, index);
         }
     }
 
-    /// Begins a round for all reads that came since the last output, and answers those whose
-    /// round is confirmed. No round begins before the leader's own commit index can be trusted.
+    /// Starts a heartbeat round for the reads received since the last output, and responds to the
+    /// reads whose round is confirmed. No round starts until the leader has committed an entry in
+    /// its term.
     pub(super) fn flush_reads(&mut self) {
         let is_commit_current = self.has_committed_in_term() || self.reads_early();
         let (id, commit, now) = (self.config.id, self.log.commit, self.now);
-        let early = u64::from(self.carries(SeededDefect::ReadConfirmedEarly));
+        let early = u64::from(self.has_defect(SeededDefect::ReadConfirmedEarly));
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -227,15 +239,15 @@ impl Raft {
             self.broadcast_heartbeat();
         }
         for (reader, index) in confirmed {
-            self.answer(reader, index);
+            self.send_read_index(reader, index);
         }
     }
 
-    fn answer(&mut self, reader: Reader, index: Index) {
+    fn send_read_index(&mut self, reader: Reader, index: Index) {
         if reader.node == self.config.id {
             self.reads.answered(reader.read, index);
         } else {
-            self.say(
+            self.send(
                 reader.node,
                 Body::ReadIndexResponse {
                     read: reader.read,

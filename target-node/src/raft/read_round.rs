@@ -1,9 +1,9 @@
-//! What linearizable reads need in every core with a leader: the reads of a node's own clients, and
-//! the rounds of heartbeats in which the leader finds out that it still leads.
+//! State for linearizable reads, shared by Raft and primary-backup replication: a node's pending
+//! local reads, and the heartbeat rounds with which a leader confirms its leadership.
 //!
-//! Rounds are numbered upwards within a term and never reused, so an answer confirms its own
-//! round and all earlier ones, and an old answer can never confirm a newer round. Every heartbeat
-//! carries the latest round: a lost confirmation needs no retry of its own.
+//! Round numbers increase within a term and are never reused. A response therefore confirms its own
+//! round and all earlier ones, and a stale response cannot confirm a newer round. Every heartbeat
+//! carries the latest round, so a lost response needs no separate retry.
 
 use std::collections::vec_deque::Drain;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,31 +14,31 @@ use serde::{Deserialize, Serialize};
 use super::entry::{Index, NodeId};
 use super::output::ReadyRead;
 
-/// A moment on a node's own monotonic clock, in thousandths of a tick.
+/// A reading of a node's monotonic clock, in thousandths of a tick.
 pub type Moment = u64;
 
-/// How it is made sure that a read is linearizable.
+/// The method that makes a read linearizable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// A majority confirms after the question that the leader leads.
+    /// The leader confirms its leadership with a majority after it receives the read.
     #[default]
     Index,
-    /// The leader relies on its lease, and so on clocks.
+    /// The leader relies on its lease, which assumes bounded clock drift.
     Lease,
-    /// The question gets an entry of its own in the log.
+    /// The leader appends a log entry for the read and waits for it to be committed.
     Log,
 }
 
-/// The reads of this node's own clients, whatever role it plays.
+/// The pending reads of this node's own clients, in any role.
 #[derive(Debug)]
 pub(crate) struct LocalReads {
     next: u64,
-    /// The leader has not said yet from where they may be served.
+    /// The reads that have not received a read index from the leader, by ID.
     unanswered: BTreeMap<u64, ReadMode>,
-    /// They wait until the state machine has come that far.
+    /// The read index and ID of each read that waits for the state machine to reach its index.
     indexed: BTreeSet<(Index, u64)>,
-    /// Ticks since the leader was last asked about all of them.
-    ticks_since_asked: u32,
+    /// The number of ticks since the requests in `unanswered` were last resent.
+    ticks_since_resend: u32,
 }
 
 impl LocalReads {
@@ -47,11 +47,11 @@ impl LocalReads {
             next: first,
             unanswered: BTreeMap::new(),
             indexed: BTreeSet::new(),
-            ticks_since_asked: 0,
+            ticks_since_resend: 0,
         }
     }
 
-    /// The name of one more read, about which the leader has to be asked.
+    /// Registers a new read, which needs a read index from the leader, and returns its ID.
     pub(crate) fn begin(&mut self, mode: ReadMode) -> u64 {
         let read = self.next;
         self.next += 1;
@@ -59,37 +59,37 @@ impl LocalReads {
         read
     }
 
-    /// Those that the leader has not answered, by name.
+    /// Returns the reads that have no read index yet, by ID.
     pub(crate) fn unanswered(&self) -> BTreeMap<u64, ReadMode> {
         self.unanswered.clone()
     }
 
-    /// One unit of time has passed; true where the leader is to be asked again.
+    /// Advances the retry timer by one tick. Returns true if the pending requests should be resent.
     pub(crate) fn tick(&mut self, resend_ticks: u32) -> bool {
-        self.ticks_since_asked += 1;
-        self.ticks_since_asked >= resend_ticks
+        self.ticks_since_resend += 1;
+        self.ticks_since_resend >= resend_ticks
     }
 
-    /// Those about which the leader is asked again now.
+    /// Resets the retry timer and returns the reads whose requests must be resent.
     pub(crate) fn ask_again(&mut self) -> BTreeMap<u64, ReadMode> {
-        self.ticks_since_asked = 0;
+        self.ticks_since_resend = 0;
         self.unanswered()
     }
 
-    /// The leader says that this one may be served from the state at `index`.
+    /// Records that the leader has assigned the read index `index` to `read`.
     pub(crate) fn answered(&mut self, read: u64, index: Index) {
         if self.unanswered.remove(&read).is_some() {
             self.indexed.insert((index, read));
         }
     }
 
-    /// Nobody waits for this read any more.
+    /// Cancels the pending read with the ID `read`.
     pub(crate) fn cancel(&mut self, read: u64) {
         self.unanswered.remove(&read);
         self.indexed.retain(|&(_, indexed)| indexed != read);
     }
 
-    /// The reads that may be served from the state at `applied`.
+    /// Removes and returns the reads whose read index is at most `applied`.
     pub(crate) fn take_ready(&mut self, applied: Index) -> Vec<ReadyRead> {
         let mut ready = Vec::new();
         while let Some(&(index, name)) = self.indexed.first()
@@ -102,53 +102,54 @@ impl LocalReads {
     }
 }
 
-/// A read of some node, that node named.
+/// A cluster-wide read identifier: the serving node and its ID for the read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Reader {
     pub(crate) node: NodeId,
     pub(crate) read: u64,
 }
 
-/// The rounds of one leader, and the reads that wait for them.
+/// A leader's heartbeat rounds and the reads that wait for them.
 #[derive(Debug, Default)]
 pub(crate) struct ReadRounds {
-    /// In no round yet.
+    /// The reads that are not assigned to a round yet.
     waiting: Vec<Reader>,
-    /// Not yet confirmed, oldest first.
+    /// The rounds that are not confirmed yet, oldest first.
     unconfirmed: VecDeque<Round>,
     latest: u64,
-    /// The latest round that each other node has answered.
+    /// The latest round that each peer has acknowledged.
     answered: BTreeMap<NodeId, u64>,
 }
 
-/// One round of heartbeats.
+/// One round of heartbeats, with the reads that it will confirm.
 #[derive(Debug)]
 pub(crate) struct Round {
     number: u64,
-    /// When it began, for leases.
+    /// The time at which the round started, from which a lease is measured.
     pub(crate) sent: Moment,
-    /// The commit index when it began.
+    /// The commit index when the round started, which is the read index of its reads.
     pub(crate) index: Index,
     pub(crate) readers: Vec<Reader>,
 }
 
 impl ReadRounds {
-    /// The latest round begun, 0 before the first.
+    /// Returns the number of the latest round, or 0 before the first.
     pub(crate) fn latest(&self) -> u64 {
         self.latest
     }
 
-    /// The latest round that another node has answered.
+    /// Returns the latest round that `node` has acknowledged.
     pub(crate) fn answered_by(&self, node: NodeId) -> u64 {
         self.answered.get(&node).copied().unwrap_or(0)
     }
 
-    /// This read goes into the next round.
+    /// Queues a read for the next round.
     pub(crate) fn ask(&mut self, reader: Reader) {
         self.waiting.push(reader);
     }
 
-    /// Begins a round for all reads that wait for one; false where there are none.
+    /// Starts a round at time `sent` for all queued reads, with the read index `index`. Returns
+    /// false, and starts no round, if no read is queued.
     pub(crate) fn begin(&mut self, sent: Moment, index: Index) -> bool {
         let readers = mem::take(&mut self.waiting);
         let has_readers = !readers.is_empty();
@@ -158,7 +159,7 @@ impl ReadRounds {
         has_readers
     }
 
-    /// A round in which nobody reads; it renews a lease.
+    /// Starts a round without reads, to renew the lease.
     pub(crate) fn begin_empty(&mut self, sent: Moment) {
         self.push(sent, 0, Vec::new());
     }
@@ -173,13 +174,13 @@ impl ReadRounds {
         });
     }
 
-    /// Another node has answered that round.
+    /// Records that `node` has acknowledged `round`.
     pub(crate) fn answer(&mut self, node: NodeId, round: u64) {
         let answered = self.answered.entry(node).or_insert(0);
         *answered = round.max(*answered);
     }
 
-    /// All rounds up to that one, which enough nodes have answered.
+    /// Removes and returns all rounds up to and including `confirmed`.
     pub(crate) fn take_confirmed(&mut self, confirmed: u64) -> Drain<'_, Round> {
         let is_confirmed = |round: &Round| round.number <= confirmed;
         let count = self.unconfirmed.partition_point(is_confirmed);

@@ -1,4 +1,4 @@
-//! Replication: the leader's appends and heartbeats, the follower's answers (Raft paper
+//! Log replication: the leader's appends and heartbeats, and the follower's responses (Raft paper
 //! section 5.3).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,31 +13,31 @@ use super::role::State;
 use super::transfer::Transfer;
 use crate::defect::SeededDefect;
 
-/// What a leader keeps.
+/// The state that exists only while a node is the leader.
 #[derive(Debug, Default)]
 pub(super) struct Leader {
-    /// The progress of everyone else who gets the log.
+    /// The replication progress of every other node that receives the log.
     pub(super) progress: BTreeMap<NodeId, Progress>,
-    /// Ticks since it last spoke to all.
+    /// The number of ticks since the last periodic heartbeat.
     heartbeat_elapsed: u32,
-    /// Reads that wait for a proof that it still leads.
+    /// The reads that wait for confirmation of this node's leadership.
     pub(super) reads: LeaderReads,
-    /// Who has said anything in this term since the quorum was last checked.
+    /// The nodes that have sent a message in this term since the last quorum check.
     pub(super) heard: BTreeSet<NodeId>,
-    /// To whom it is handing over.
+    /// The leadership transfer in progress, if any.
     pub(super) transfer: Option<Transfer>,
-    /// Who is out of the configuration, and for how many ticks yet it gets the log all the same.
+    /// The removed nodes that still receive the log, each with its remaining grace period in ticks.
     pub(super) departing: BTreeMap<NodeId, u32>,
 }
 
 // The leader's side.
 impl Raft {
-    /// Puts an entry of this term at the end of the leader's log.
+    /// Appends an entry with the current term to the leader's log and returns its ID.
     pub(super) fn push(&mut self, payload: Payload) -> LogId {
         let id = LogId::new(self.term(), self.log.last().index + 1);
         let entry = Entry { id, payload };
         self.log.push(entry.clone());
-        self.note_appended(&entry);
+        self.on_appended(&entry);
         id
     }
 
@@ -67,8 +67,8 @@ impl Raft {
         }
     }
 
-    /// Speaks to all followers. The commit index told is never beyond what the follower is known
-    /// to hold: its log may have a foreign tail there.
+    /// Sends a heartbeat to every follower. The commit index is capped at the follower's match
+    /// index, because its log may diverge after that.
     pub(super) fn broadcast_heartbeat(&mut self) {
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -89,20 +89,20 @@ impl Raft {
             .map(|(&peer, progress)| (peer, known(progress)))
             .collect();
         for (peer, commit) in heartbeats {
-            self.say(peer, Body::Heartbeat { commit, round });
+            self.send(peer, Body::Heartbeat { commit, round });
         }
     }
 
-    /// Sends every append that is due. Called once an output, so that everything proposed since
-    /// the last one travels together.
+    /// Sends all appends that are due. Called once per output, so that all proposals since the
+    /// previous output are batched.
     pub(super) fn flush_appends(&mut self) {
         let State::Leader(leader) = &self.state else {
             return;
         };
-        let listeners: Vec<NodeId> = leader.progress.keys().copied().collect();
-        for peer in listeners {
+        let peers: Vec<NodeId> = leader.progress.keys().copied().collect();
+        for peer in peers {
             while let Some(body) = self.next_append(peer) {
-                self.say(peer, body);
+                self.send(peer, body);
             }
         }
     }
@@ -122,7 +122,7 @@ impl Raft {
         }
         if progress.is_behind(self.log.base().index) {
             let snapshot = self.log.snapshot.clone();
-            progress.begin_snapshot(snapshot.expect("only a snapshot lets entries be dropped"));
+            progress.begin_snapshot(snapshot.expect("a compacted log has a snapshot"));
         }
         if let Some(chunk) = progress.take_chunk(chunk_bytes) {
             return Some(chunk);
@@ -131,7 +131,7 @@ impl Raft {
         let term = self
             .log
             .term_at(before)
-            .expect("next is neither beyond the end nor before the base");
+            .expect("the entry before the next index is within the log");
         let entries = self
             .log
             .batch_after(before, self.config.append_bytes_max)
@@ -166,7 +166,7 @@ impl Raft {
                 self.advance_commit();
             }
             AppendOutcome::Accepted { matched } => {
-                self.bears(Breach::NeverSent {
+                self.tolerates(Breach::NeverSent {
                     follower,
                     matched,
                     last,
@@ -194,7 +194,7 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(&follower) else {
             return;
         };
-        progress.answered_heartbeat(last);
+        progress.heartbeat_acknowledged(last);
         leader.reads.rounds.answer(follower, round);
         if self.config.defects.carries(SeededDefect::HeartbeatIsAck) {
             progress.accepted(last);
@@ -212,17 +212,17 @@ impl Raft {
         entries: Vec<Entry>,
         commit: Index,
     ) {
-        if self.is_out_of_sight(prev) {
+        if self.exceeds_backtrack_limit(prev) {
             return;
         }
         let (defects, own) = (self.config.defects, self.log.last().index);
-        let is_taken = prev.index <= own && defects.carries(SeededDefect::NoPrevTermCheck);
+        let skips_term_check = prev.index <= own && defects.carries(SeededDefect::NoPrevTermCheck);
         let outcome = if prev.index < self.log.base().index {
-            // It speaks of what this node has long had committed, and has dropped.
+            // `prev` has been compacted, so it is committed. Report the commit index instead.
             AppendOutcome::Accepted {
                 matched: self.log.commit,
             }
-        } else if self.log.contains(prev) || is_taken {
+        } else if self.log.contains(prev) || skips_term_check {
             let matched = entries.last().map_or(prev.index, |entry| entry.id.index);
             let suffix = self.stale_suffix(matched);
             if !self.take_entries(leader, entries) {
@@ -245,20 +245,20 @@ impl Raft {
             };
             AppendOutcome::Accepted { matched }
         } else {
-            // The refused entry cannot match, so the leader need not try it again; but without
-            // the cap the answer about a short log could name an entry above the one refused.
+            // The hint never exceeds `prev.index`, even if this log is longer, so that the leader
+            // does not retry at or above the rejected index.
             let hint = self.log.last_possible_match(prev);
             AppendOutcome::Rejected {
                 at: prev.index,
                 hint,
             }
         };
-        self.say(leader, Body::AppendResponse(outcome));
+        self.send(leader, Body::AppendResponse(outcome));
     }
 
-    /// Appends what is new. An existing entry is dropped only where it conflicts with a new one:
-    /// an append that is late and short proves nothing against what stands behind it. False where
-    /// that one is committed.
+    /// Appends the `entries` that are not in the log yet. Truncates the log only at a conflicting
+    /// entry, because a short, delayed append does not invalidate the entries after it. Returns
+    /// false if the conflicting entry is committed.
     fn take_entries(&mut self, leader: NodeId, entries: Vec<Entry>) -> bool {
         for entry in entries {
             if self.log.contains(entry.id) {
@@ -271,23 +271,23 @@ impl Raft {
                 index,
                 commit,
             };
-            if index <= commit && !self.bears(replaced) {
+            if index <= commit && !self.tolerates(replaced) {
                 return false;
             }
             if index <= self.log.last().index {
                 self.truncate(index);
             }
             self.log.push(entry.clone());
-            self.note_appended(&entry);
+            self.on_appended(&entry);
         }
         true
     }
 
     fn truncate(&mut self, from: Index) {
         self.log.truncate_from(from, &mut self.output);
-        self.note_truncated(from);
-        // What was taken since the last output is on no disk yet, and will never be. The leader who
-        // sent it is deposed, so nobody waits for the answer.
+        self.on_truncated(from);
+        // Withdraw queued acknowledgments of truncated entries: those received since the last
+        // output will never reach the disk. Their leader is deposed and needs no response.
         self.output
             .send_durable
             .retain(|message| match message.body {
@@ -298,7 +298,7 @@ impl Raft {
 
     pub(super) fn handle_heartbeat(&mut self, leader: NodeId, commit: Index, round: u64) {
         self.learn_commit(commit);
-        self.say(leader, Body::HeartbeatResponse { round });
+        self.send(leader, Body::HeartbeatResponse { round });
     }
 }
 
@@ -311,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_never_on_the_disk_is_not_acknowledged() {
+    fn entries_truncated_before_persisting_are_not_acknowledged() {
         let config = Config::new(1, [1, 2, 3].into());
         let rng = ChaCha8Rng::seed_from_u64(1);
         let mut raft = Raft::new(config, Recovered::default(), rng).unwrap();
@@ -331,11 +331,12 @@ mod tests {
                 },
             }
         };
-        // Both are there when the node wakes, and it takes them in one turn.
+        // The core processes both appends before its output is taken.
         raft.step(append(2, 1, 1..=3));
         raft.step(append(3, 2, 1..=1));
         let promises = raft.take_output().send_durable.into_iter();
-        let promises: Vec<(NodeId, Term)> = promises.map(|said| (said.to, said.term)).collect();
+        let promises: Vec<(NodeId, Term)> =
+            promises.map(|message| (message.to, message.term)).collect();
         assert_eq!(promises, [(3, 2)]);
     }
 }

@@ -1,22 +1,22 @@
-//! The roles a node can play.
+//! The roles of a Raft node.
 
 use super::election::{Candidate, PreCandidate};
 use super::replication::Leader;
 
-/// What a node plays.
+/// The role of a Raft node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Takes entries from a leader.
+    /// Accepts entries from a leader.
     Follower,
-    /// Asks whether it could win an election.
+    /// Runs a pre-vote to check whether it could win an election.
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes in an election.
     Candidate,
-    /// Takes requests and replicates them.
+    /// Accepts proposals and replicates them.
     Leader,
 }
 
-/// A role with what it keeps; gone with the role.
+/// A role together with its volatile state, which is discarded when the role changes.
 #[derive(Debug)]
 pub(super) enum State {
     Follower,

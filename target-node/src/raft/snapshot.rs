@@ -1,20 +1,20 @@
-//! Snapshots: the state at one index in place of all entries up to it (Raft paper section 7).
+//! Log compaction and snapshot installation (Raft paper section 7).
 //!
 //! ```text
 //!   log     │ 1 … base │ trailing entries │ … applied … last
-//!           └─ gone ───┘                  ▲
+//!           └ compacted┘                  ▲
 //!                                snapshot at `last`: base <= snapshot <= applied
 //! ```
 //!
-//! A leader sends its snapshot to a follower that needs an entry before its base, a chunk at a
-//! time; each is answered with how much has come, so a lost one is simply sent again. What a
-//! follower does with a whole one:
+//! If a follower needs a compacted entry, the leader sends its snapshot one chunk at a time. The
+//! follower responds with the number of bytes received, so a lost chunk is simply resent. It
+//! handles a complete snapshot as follows:
 //!
-//! | the follower has | it |
+//! | the snapshot's last entry is | the follower |
 //! |---|---|
-//! | committed as far | ignores it, and tells how far it is |
-//! | the snapshot's last entry in its log | learns that it is committed; its log stays |
-//! | neither | drops its whole log, and takes the state |
+//! | already committed on the follower | ignores the snapshot and reports its commit index |
+//! | in the follower's log | advances its commit index and keeps its log |
+//! | not in the follower's log | discards its entire log and installs the snapshot |
 
 use std::num::NonZeroUsize;
 
@@ -26,52 +26,53 @@ use super::message::{AppendOutcome, Body};
 use super::output::Event;
 use crate::defect::SeededDefect;
 
-/// The state machine right after one entry.
+/// The state of the state machine after applying the log up to one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The entry.
+    /// The last entry that the snapshot covers.
     pub last: LogId,
-    /// The configuration there.
+    /// The cluster configuration at `last`.
     pub members: Members,
-    /// The state, as the state machine writes it.
+    /// The serialized state machine.
     pub state: Opaque,
 }
 
-/// What recovery read back from the disk.
+/// The persistent state that a node recovers from disk at startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// Term and vote.
+    /// The persisted term and vote.
     pub hard_state: HardState,
-    /// The newest snapshot, if any.
+    /// The latest snapshot, if any.
     pub snapshot: Option<Snapshot>,
-    /// The entry before `entries`; it is not above the snapshot.
+    /// The entry that precedes `entries`. Its index is at most the snapshot's.
     pub base: LogId,
-    /// The log, contiguous from `base.index + 1`.
+    /// The log entries, contiguous from `base.index + 1`.
     pub entries: Vec<Entry>,
 }
 
 impl Recovered {
-    /// The last entry, or the one before the first.
+    /// Returns the ID of the last entry, or `base` if there are no entries.
     #[must_use]
     pub fn last(&self) -> LogId {
         self.entries.last().map_or(self.base, |entry| entry.id)
     }
 
-    /// True where this entry is in the log, or in the snapshot for all that can be told.
+    /// Returns true if the log contains the entry `id`. An entry at or before `base` is assumed to
+    /// be in the snapshot, because its term cannot be checked.
     #[must_use]
     pub fn holds(&self, id: LogId) -> bool {
-        let Some(place) = id.index.checked_sub(self.base.index + 1) else {
+        let Some(position) = id.index.checked_sub(self.base.index + 1) else {
             return true;
         };
-        let entry = usize::try_from(place)
+        let entry = usize::try_from(position)
             .ok()
-            .and_then(|place| self.entries.get(place));
+            .and_then(|position| self.entries.get(position));
         entry.is_some_and(|entry| entry.id == id)
     }
 }
 
 impl Raft {
-    /// Sends even a small snapshot in so many chunks.
+    /// Sets the minimum number of chunks per snapshot, so that even small snapshots are split.
     pub(crate) fn with_snapshot_chunks(self, snapshot_chunks: NonZeroUsize) -> Self {
         Self {
             snapshot_chunks,
@@ -80,27 +81,27 @@ impl Raft {
     }
 
     pub(super) fn chunk_bytes(&self) -> usize {
-        let most = self.config.chunk_bytes_max;
+        let limit = self.config.chunk_bytes_max;
         match (self.snapshot(), self.snapshot_chunks.get()) {
             (Some(newest), chunks @ 2..) => newest
                 .state
                 .as_bytes()
                 .len()
                 .div_ceil(chunks)
-                .clamp(1, most),
-            _ => most,
+                .clamp(1, limit),
+            _ => limit,
         }
     }
 
-    /// Takes the state right after the last entry handed out for applying as a snapshot, and drops
-    /// entries that it makes superfluous, but for a few that slow followers may still ask for.
-    /// Nothing where there is one already.
+    /// Stores `state` as a snapshot at the applied index and compacts the log, keeping
+    /// [`Config::trailing_entries`](super::Config) for slow followers. Does nothing if a snapshot
+    /// already covers the applied index.
     pub fn compact(&mut self, state: Opaque) {
         if self.log.applied <= self.snapshot_index() {
             return;
         }
         let term = self.log.term_at(self.log.applied);
-        let term = term.expect("what was applied is in the log, or in a snapshot");
+        let term = term.expect("the last applied entry is within the log");
         let last = LogId::new(term, self.log.applied);
         let members = self.settle_members();
         self.record(Event::Compacted { last });
@@ -108,30 +109,31 @@ impl Raft {
         self.log.compact(last, members, state, kept);
     }
 
-    /// Drops the entries that the newest snapshot stands for, but for the last `kept` of them.
+    /// Discards the entries that the latest snapshot covers, except for the last `kept`.
     pub fn drop_entries(&mut self, kept: u64) {
         self.log.drop_entries(kept);
     }
 
-    /// The newest snapshot.
+    /// Returns the latest snapshot, if any.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Snapshot> {
         self.log.snapshot.as_ref()
     }
 
-    /// The last entry in the newest snapshot; 0 where there is none.
+    /// Returns the last index that the latest snapshot covers, or 0 if there is no snapshot.
     #[must_use]
     pub fn snapshot_index(&self) -> Index {
         self.log.snapshot_index()
     }
 
-    /// The entry before the first that the log still has.
+    /// Returns the ID of the last compacted entry, which precedes the first entry in the log.
     #[must_use]
     pub fn base(&self) -> LogId {
         self.log.base()
     }
 
-    /// A chunk of the leader's snapshot: `part.state` is what stands at `offset` of `total` bytes.
+    /// Handles one chunk of the leader's snapshot. `part.state` holds the bytes at `offset` of a
+    /// snapshot of `total` bytes.
     pub(super) fn handle_snapshot(
         &mut self,
         leader: NodeId,
@@ -145,11 +147,11 @@ impl Raft {
             return self.accept(leader, self.log.commit);
         }
         let mut received = self.partial_snapshot.resume(self.hard_state.term, last);
-        if offset == received || self.carries(SeededDefect::ChunksAsTheyCome) {
+        if offset == received || self.has_defect(SeededDefect::ChunksAsTheyCome) {
             received = self.partial_snapshot.push(&part.state);
         }
         if received < total {
-            return self.say(leader, Body::SnapshotResponse { last, received });
+            return self.send(leader, Body::SnapshotResponse { last, received });
         }
         let state = self.partial_snapshot.take();
         self.install(Snapshot { state, ..part });
@@ -157,7 +159,7 @@ impl Raft {
     }
 
     fn accept(&mut self, leader: NodeId, matched: Index) {
-        self.say(
+        self.send(
             leader,
             Body::AppendResponse(AppendOutcome::Accepted { matched }),
         );
@@ -165,14 +167,14 @@ impl Raft {
 
     fn install(&mut self, snapshot: Snapshot) {
         let last = snapshot.last;
-        let is_wasteful = self.carries(SeededDefect::SnapshotDropsTail);
-        if self.log.contains(last) && !is_wasteful {
+        let drops_suffix = self.has_defect(SeededDefect::SnapshotDropsTail);
+        if self.log.contains(last) && !drops_suffix {
             return self.learn_commit(last.index);
         }
         self.record(Event::Installed { last });
         let members = snapshot.members.clone();
         self.log.replace(snapshot, self.log.commit);
-        self.note_installed(members, last.index);
+        self.on_installed(members, last.index);
     }
 }
 
@@ -185,7 +187,7 @@ mod tests {
     use super::super::progress::Progress;
     use super::*;
 
-    /// The sizes of the chunks in which a state of so many bytes is sent.
+    /// Returns the chunk sizes for a snapshot of `bytes` bytes and a minimum of `chunks` chunks.
     fn sizes(bytes: usize, chunks: usize) -> Vec<usize> {
         let last = LogId::new(1, 1);
         let snapshot = Snapshot {
@@ -215,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_sent_in_as_many_chunks_as_asked_for_and_none_is_too_large() {
+    fn chunks_respect_requested_count_and_size_limit() {
         assert_eq!(sizes(100, 1), [100]);
         assert_eq!(sizes(100, 3), [34, 34, 32]);
         assert_eq!(sizes(2, 3), [1, 1]);

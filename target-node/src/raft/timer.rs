@@ -1,4 +1,4 @@
-//! When to campaign.
+//! The election timer.
 
 use rand::RngExt;
 
@@ -7,19 +7,20 @@ use super::config::{Config, Jitter};
 use super::entry::Term;
 use crate::defect::SeededDefect;
 
-/// Counts the ticks in which no leader was heard.
+/// Counts the ticks since the last contact with a leader.
 #[derive(Debug)]
 pub(super) struct ElectionTimer {
     pub(super) elapsed: u32,
-    /// When to campaign: drawn so that split votes do not repeat.
+    /// The value of `elapsed` at which the node campaigns, randomized to avoid repeated split
+    /// votes.
     pub(super) timeout: u32,
-    /// For how many ticks yet a leader may count on this node: a lease may rest on an answer of it.
+    /// The remaining ticks during which a leader's lease may depend on a response from this node.
     pub(super) promised: u32,
 }
 
 impl ElectionTimer {
-    /// Who has a past may have answered a leader right before, whose lease runs on; the answer is
-    /// forgotten, but holds.
+    /// Creates the timer of a node that starts in `term`. If `term` is not 0, the node may have
+    /// acknowledged a heartbeat just before it restarted, so it must honor that leader's lease.
     pub(super) fn new(config: &Config, term: Term) -> Self {
         let mut timer = Self {
             elapsed: 0,
@@ -32,27 +33,27 @@ impl ElectionTimer {
         timer
     }
 
-    /// From now on a leader may count on this node for an election timeout.
+    /// Withholds this node's vote for one election timeout, if leases are enabled.
     pub(super) fn promise(&mut self, config: &Config) {
         if config.has_leases() {
             self.promised = config.election_ticks;
         }
     }
 
-    /// A tick has passed, whatever the node plays.
+    /// Counts down the period in which the vote is withheld. Called on every tick, in every role.
     pub(super) fn pass(&mut self) {
         self.promised = self.promised.saturating_sub(1);
     }
 }
 
 impl Raft {
-    /// The election timer begins again, with a new timeout: see [`Jitter`].
+    /// Restarts the election timer with a new random timeout. See [`Jitter`].
     pub(super) fn restart_timer(&mut self) {
         let base = self.config.election_ticks;
         let timeout = match self.config.jitter {
-            _ if self.carries(SeededDefect::NoJitter) => base,
+            _ if self.has_defect(SeededDefect::NoJitter) => base,
             Jitter::Etcd => self.rng.random_range(base..2 * base),
-            // Drawn once `base` has passed.
+            // The random timeout is picked once `base` ticks have elapsed.
             Jitter::Sofa => 2 * base,
             Jitter::None => base,
         };
@@ -60,17 +61,17 @@ impl Raft {
         self.timer.timeout = timeout;
     }
 
-    /// The election timer begins again, with the timeout it had. Only for what proves that an
-    /// election is not needed: a word of the current leader, or a vote given.
-    pub(super) fn quiet_timer(&mut self) {
+    /// Resets the election timer and keeps its timeout. Call this only if no election is needed,
+    /// such as after a message from the current leader or after granting a vote.
+    pub(super) fn reset_timer(&mut self) {
         self.timer.elapsed = 0;
     }
 
-    /// True while a lease may rest on an answer of this node. Until then its vote is nobody's, not
-    /// even its own, and whoever orders it to campaign: see [`ReadMode::Lease`](super::ReadMode).
-    /// It lasts when the node comes to a higher term, where that leader means nothing to it: the
-    /// leader need not know of that term.
-    pub(super) fn is_bound(&self) -> bool {
+    /// Returns true while a leader's lease may depend on a response from this node. Until then, the
+    /// node must not vote for any candidate, including itself after a forced campaign (see
+    /// [`ReadMode::Lease`](super::ReadMode)). This holds even after the node moves to a higher
+    /// term, because the leader may not know of that term.
+    pub(super) fn is_bound_by_lease(&self) -> bool {
         self.timer.promised > 0
     }
 }

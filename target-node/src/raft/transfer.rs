@@ -1,17 +1,18 @@
-//! Leadership handed over on purpose (Raft thesis section 3.10).
+//! Leadership transfer (Raft thesis section 3.10).
 //!
 //! ```text
 //!  leader                          target                        other voters
-//!    │ takes no proposals any more   │                               │
-//!    │── appends until it has all ──▶│                               │
-//!    │── time-out now ──────────────▶│── vote, whoever is heard ────▶│
-//!    │◀── vote, whoever is heard ────│◀── granted ───────────────────│
-//!    └ steps down                    └ leads
+//!    │ stops accepting proposals     │                               │
+//!    │── appends until caught up ───▶│                               │
+//!    │── TimeoutNow ────────────────▶│── vote request (transfer) ───▶│
+//!    │◀── vote request (transfer) ───│◀── granted ───────────────────│
+//!    └ steps down                    └ becomes the leader
 //! ```
 //!
-//! After an election timeout the leader gives up and takes proposals again: the target may be
-//! dead. The word may still reach the target later, and win it an election while this leader is
-//! heard; so from the first such word on, this leader answers no read from its lease in this term.
+//! The target may be down, so the leader aborts the transfer after an election timeout and accepts
+//! proposals again. A delayed `TimeoutNow` can still let the target win an election while this
+//! leader is active. Once it has sent `TimeoutNow`, the leader therefore serves no lease reads for
+//! the rest of its term.
 
 use thiserror::Error;
 
@@ -22,39 +23,40 @@ use super::output::Event;
 use super::role::State;
 use crate::defect::SeededDefect;
 
-/// A transfer under way.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
     to: NodeId,
-    /// Ticks since it began.
+    /// The number of ticks since the transfer started.
     elapsed: u32,
-    /// Whether the target was told in this heartbeat interval; the word may be lost.
-    is_told: bool,
+    /// Whether `TimeoutNow` has been sent in the current heartbeat interval.
+    sent_timeout_now: bool,
 }
 
-/// Why no transfer begins.
+/// The reason why a leadership transfer was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum TransferError {
-    /// Only a leader can hand its leadership over.
-    #[error("this node does not lead")]
+    /// This node is not the leader.
+    #[error("this node is not the leader")]
     NotLeader {
-        /// Who does, if known.
+        /// The current leader, if known.
         leader: Option<NodeId>,
     },
-    /// The target could not lead.
-    #[error("node {0} is no voter")]
+    /// The target is not a voter.
+    #[error("cannot transfer leadership to node {0}: it is not a voter")]
     NotAVoter(NodeId),
 }
 
 impl Raft {
-    /// Hands the leadership over to a voter, once that has the whole log; nothing where it leads
-    /// already. A transfer to another one, if under way, is given up.
+    /// Starts a leadership transfer to the voter `to`, which takes over once it has the entire log.
+    /// Replaces any transfer to another node. Does nothing if `to` is this node.
     ///
     /// # Errors
-    /// Where this node does not lead, or the target could not; nothing has changed then.
+    /// Returns an error, and changes nothing, if this node is not the leader or `to` is not a
+    /// voter.
     pub fn transfer(&mut self, to: NodeId) -> Result<(), TransferError> {
         let term = self.term();
-        // It has to have a vote also once the change that may be under way is over.
+        // The target must remain a voter after any pending membership change, so ignore `outgoing`.
         let is_voter = self.members().voters.contains(&to);
         let State::Leader(leader) = &mut self.state else {
             return Err(TransferError::NotLeader {
@@ -70,13 +72,13 @@ impl Raft {
         leader.transfer = Some(Transfer {
             to,
             elapsed: 0,
-            is_told: false,
+            sent_timeout_now: false,
         });
         self.record(Event::TransferBegan { term, to });
         Ok(())
     }
 
-    /// To whom this leader is handing over, if to anyone.
+    /// Returns the target of the leadership transfer in progress, if any.
     #[must_use]
     pub fn transferring_to(&self) -> Option<NodeId> {
         let State::Leader(leader) = &self.state else {
@@ -85,9 +87,9 @@ impl Raft {
         leader.transfer.map(|transfer| transfer.to)
     }
 
-    /// A target that did not take over within an election timeout will not.
+    /// Advances the transfer's timer, and aborts the transfer after one election timeout.
     pub(super) fn tick_transfer(&mut self) {
-        let (term, patience) = (self.term(), self.config.election_ticks);
+        let (term, timeout) = (self.term(), self.config.election_ticks);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -96,22 +98,23 @@ impl Raft {
         };
         transfer.elapsed += 1;
         let to = transfer.to;
-        if transfer.elapsed >= patience {
+        if transfer.elapsed >= timeout {
             leader.transfer = None;
             self.record(Event::TransferFailed { term, to });
         }
     }
 
-    /// The word to the target may be lost: it is said again once a heartbeat interval.
+    /// Schedules another `TimeoutNow`, in case the last one was lost. Called once per heartbeat
+    /// interval.
     pub(super) fn repeat_transfer(&mut self) {
         if let State::Leader(leader) = &mut self.state
             && let Some(transfer) = &mut leader.transfer
         {
-            transfer.is_told = false;
+            transfer.sent_timeout_now = false;
         }
     }
 
-    /// Tells the target once it has the whole log.
+    /// Sends `TimeoutNow` to the target of the transfer once it has the entire log.
     pub(super) fn flush_transfer(&mut self) {
         let last = self.log.last().index;
         let State::Leader(leader) = &mut self.state else {
@@ -121,10 +124,12 @@ impl Raft {
             return;
         };
         let progress = leader.progress.get(&transfer.to);
-        if transfer.is_told || progress.is_none_or(|progress| progress.match_index() < last) {
+        if transfer.sent_timeout_now
+            || progress.is_none_or(|progress| progress.match_index() < last)
+        {
             return;
         }
-        transfer.is_told = true;
+        transfer.sent_timeout_now = true;
         let to = transfer.to;
         if !self
             .config
@@ -133,6 +138,6 @@ impl Raft {
         {
             leader.reads.lease.is_given_up = true;
         }
-        self.say(to, Body::TimeoutNow);
+        self.send(to, Body::TimeoutNow);
     }
 }

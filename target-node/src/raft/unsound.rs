@@ -1,4 +1,4 @@
-//! What seeded defects make of the rules, where that takes more than a word at its place.
+//! The seeded defects of the Raft core that are too large to implement inline.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,12 @@ use super::read_round::Moment;
 use super::role::Role;
 use crate::defect::{Defects, SeededDefect};
 
-/// A tick, as moments are counted.
+/// One tick, in the units of [`Moment`].
 const TICK: Moment = 1000;
 
-/// What a node remembers of its term and vote; `last` is the term of its last entry.
-pub(super) fn remembered(defects: Defects, state: HardState, last: Term) -> HardState {
+/// Returns the hard state with which a node starts: the persisted `state`, unless a seeded defect
+/// loses the term or the vote. `last` is the term of the last log entry.
+pub(super) fn initial_hard_state(defects: Defects, state: HardState, last: Term) -> HardState {
     if defects.carries(SeededDefect::TermNotPersisted) {
         return HardState {
             term: last,
@@ -29,26 +30,28 @@ pub(super) fn remembered(defects: Defects, state: HardState, last: Term) -> Hard
 }
 
 impl Raft {
-    /// Whether this defect is switched on.
-    pub(super) fn carries(&self, defect: SeededDefect) -> bool {
+    /// Returns true if `defect` is enabled.
+    pub(super) fn has_defect(&self, defect: SeededDefect) -> bool {
         self.config.defects.carries(defect)
     }
 
-    /// Whether the follower does not look as far back as `prev`.
-    pub(super) fn is_out_of_sight(&self, prev: LogId) -> bool {
-        self.carries(SeededDefect::BacktrackStuck) && prev.index + 10 < self.log.last().index
+    /// Returns true if a seeded defect makes the follower ignore an append because `prev` is more
+    /// than ten entries before the end of its log.
+    pub(super) fn exceeds_backtrack_limit(&self, prev: LogId) -> bool {
+        self.has_defect(SeededDefect::BacktrackStuck) && prev.index + 10 < self.log.last().index
     }
 
-    /// What stays behind the entry at `matched`, even if that one is replaced.
+    /// Returns the entries after `matched` that a seeded defect keeps across a conflict. Empty on a
+    /// correct node.
     pub(super) fn stale_suffix(&self, matched: Index) -> Vec<Entry> {
-        if self.carries(SeededDefect::ConflictKeepsSuffix) {
+        if self.has_defect(SeededDefect::ConflictKeepsSuffix) {
             self.log.range(matched + 1, Index::MAX).to_vec()
         } else {
             Vec::new()
         }
     }
 
-    /// Puts it back, where it was cut.
+    /// Appends the entries of `suffix` that a truncation has removed.
     pub(super) fn keep_suffix(&mut self, suffix: Vec<Entry>) {
         for entry in suffix {
             if entry.id.index > self.log.last().index {
@@ -57,27 +60,30 @@ impl Raft {
         }
     }
 
-    /// Whether one acknowledgement less than a majority commits.
+    /// Returns true if a seeded defect lets the leader commit with one replica fewer than a
+    /// majority.
     pub(super) fn commits_on_half(&self) -> bool {
-        self.carries(SeededDefect::CommitOnHalf)
-            || self.carries(SeededDefect::RemovedLeaderCountsItself)
+        self.has_defect(SeededDefect::CommitOnHalf)
+            || self.has_defect(SeededDefect::RemovedLeaderCountsItself)
                 && !self.members().is_voter(self.config.id)
     }
 
-    /// Whether a leader trusts its commit index before it has committed anything.
+    /// Returns true if a seeded defect lets the leader serve reads before it has committed an entry
+    /// in its term.
     pub(super) fn reads_early(&self) -> bool {
-        self.carries(SeededDefect::ReadBeforeNoop)
-            || self.carries(SeededDefect::SoleVoterReadsEarly) && self.peers().is_empty()
+        self.has_defect(SeededDefect::ReadBeforeNoop)
+            || self.has_defect(SeededDefect::SoleVoterReadsEarly) && self.peers().is_empty()
     }
 
-    /// Whether a leader without a vote goes now, where it should once that `is_settled`.
-    pub(super) fn leaves(&self, is_settled: bool) -> bool {
-        !self.carries(SeededDefect::RemovedLeaderStays)
-            && (is_settled || self.carries(SeededDefect::LeaderLeavesEarly))
+    /// Returns true if a removed leader steps down now. A correct leader does so exactly when its
+    /// removal is final, as indicated by `is_settled`.
+    pub(super) fn should_step_down(&self, is_settled: bool) -> bool {
+        !self.has_defect(SeededDefect::RemovedLeaderStays)
+            && (is_settled || self.has_defect(SeededDefect::LeaderLeavesEarly))
     }
 
-    /// Only with a seeded defect is anything of an earlier term taken as if it were of this one.
-    pub(super) fn heeds_stale(&self, message: &Message) -> bool {
+    /// Returns true if a seeded defect makes this node process `message` despite its stale term.
+    pub(super) fn accepts_stale(&self, message: &Message) -> bool {
         let defects = self.config.defects;
         match message.body {
             Body::Append { .. } if self.role() != Role::Leader => {
@@ -89,8 +95,9 @@ impl Raft {
         }
     }
 
-    /// Whether a promise leaves without waiting for the disk.
-    pub(super) fn is_hasty(&self, promise: &Body) -> bool {
+    /// Returns true if a seeded defect sends the vote or acknowledgment `promise` without waiting
+    /// for the disk.
+    pub(super) fn skips_fsync(&self, promise: &Body) -> bool {
         let defects = self.config.defects;
         match promise {
             Body::AppendResponse(_) => defects.carries(SeededDefect::AckBeforeFsync),
@@ -101,52 +108,57 @@ impl Raft {
         }
     }
 
-    /// Whether a mere question is taken for an election.
-    pub(super) fn overrate_question(&mut self, campaign: Term) {
-        let does = self.carries(SeededDefect::PreVoteRaisesTerm);
-        if does && campaign > self.term() {
+    /// Moves to the term `campaign` of a pre-vote request if a seeded defect treats pre-votes as
+    /// real elections.
+    pub(super) fn maybe_adopt_pre_vote_term(&mut self, campaign: Term) {
+        let is_enabled = self.has_defect(SeededDefect::PreVoteRaisesTerm);
+        if is_enabled && campaign > self.term() {
             self.become_follower(campaign);
         }
     }
 
-    /// Whether one vote less than a majority is enough, and there.
+    /// Returns true if a seeded defect lets the candidate win with one vote fewer than a majority,
+    /// and `votes` reaches that number.
     pub(super) fn wins_by_half(&self, votes: &BTreeMap<NodeId, bool>) -> bool {
         let has_voted = |voter| u64::from(votes.get(&voter) == Some(&true));
-        self.carries(SeededDefect::VoteOnHalf) && self.quorum.agreed_by_half(has_voted) > 0
+        self.has_defect(SeededDefect::VoteOnHalf) && self.quorum.agreed_by_half(has_voted) > 0
     }
 
-    /// Those who decide, where learners do, too, or two majorities are taken for one.
-    pub(super) fn deciders(&self, mut members: Members) -> Members {
-        if self.carries(SeededDefect::LearnersCount) {
+    /// Returns the configuration used for quorums. Seeded defects add the learners to the voters,
+    /// or merge the halves of a joint configuration.
+    pub(super) fn quorum_members(&self, mut members: Members) -> Members {
+        if self.has_defect(SeededDefect::LearnersCount) {
             members.voters.append(&mut members.learners);
         }
-        if self.carries(SeededDefect::JointUnionQuorum) {
+        if self.has_defect(SeededDefect::JointUnionQuorum) {
             members.voters.append(&mut members.outgoing);
         }
         members
     }
 
-    /// What a node takes for the time.
-    pub(super) fn told_time(&self, now: Moment) -> Moment {
-        if self.carries(SeededDefect::LeaseIgnoresPause) {
+    /// Returns the clock reading that the core uses: `now`, unless a seeded defect hides pauses by
+    /// limiting each step to one tick.
+    pub(super) fn perceived_time(&self, now: Moment) -> Moment {
+        if self.has_defect(SeededDefect::LeaseIgnoresPause) {
             now.min(self.now + TICK)
         } else {
             now
         }
     }
 
-    /// Up to where reads may be served now.
+    /// Returns the highest read index that can be served: the applied index, unless a seeded defect
+    /// removes the limit.
     pub(super) fn readable(&self) -> Index {
-        if self.carries(SeededDefect::ReadWithoutApply) {
+        if self.has_defect(SeededDefect::ReadWithoutApply) {
             Index::MAX
         } else {
             self.log.applied
         }
     }
 
-    /// Whether a voter with a log that ends at `own` finds one that ends at `last` good enough, if
-    /// it compares them wrongly.
-    pub(super) fn is_wrongly_up_to_date(&self, last: LogId, own: LogId) -> Option<bool> {
+    /// Returns the result of a seeded defect's incorrect up-to-date check, or `None` if no such
+    /// defect is enabled. `last` is the candidate's last entry, and `own` is the voter's.
+    pub(super) fn defective_up_to_date_check(&self, last: LogId, own: LogId) -> Option<bool> {
         let defects = self.config.defects;
         if defects.carries(SeededDefect::LogCheckIndexOnly) {
             return Some(last.index >= own.index);

@@ -1,4 +1,4 @@
-//! What a driver, a status page or a test may look at.
+//! Read-only accessors for the driver, the status endpoint and tests.
 
 use super::Raft;
 use super::entry::{Entry, Index, LogId, NodeId, Term};
@@ -6,72 +6,73 @@ use super::log::Log;
 use super::role::{Role, State};
 
 impl Raft {
-    /// This node.
+    /// Returns this node's ID.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.config.id
     }
 
-    /// Its log, with the newest snapshot and how far it is committed and applied.
+    /// Returns the log, including the latest snapshot and the commit and applied indexes.
     pub(crate) fn log(&self) -> &Log {
         &self.log
     }
 
-    /// What it plays.
+    /// Returns this node's current role.
     #[must_use]
     pub fn role(&self) -> Role {
         self.state.role()
     }
 
-    /// Its term.
+    /// Returns this node's current term.
     #[must_use]
     pub fn term(&self) -> Term {
         self.hard_state.term
     }
 
-    /// Whom it voted for in its term.
+    /// Returns the candidate that this node voted for in the current term, if any.
     #[must_use]
     pub fn vote(&self) -> Option<NodeId> {
         self.hard_state.vote
     }
 
-    /// The leader of its term, if known.
+    /// Returns the leader of the current term, if known.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
     }
 
-    /// The highest index known to be committed.
+    /// Returns the highest index known to be committed.
     #[must_use]
     pub fn commit(&self) -> Index {
         self.log.commit
     }
 
-    /// The highest index handed out for applying.
+    /// Returns the highest index passed to the driver to be applied.
     #[must_use]
     pub fn applied(&self) -> Index {
         self.log.applied
     }
 
-    /// The highest index on this node's own disk.
+    /// Returns the highest index that is durable on the local disk.
     #[must_use]
     pub fn durable(&self) -> Index {
         self.log.durability.durable()
     }
 
-    /// The last entry.
+    /// Returns the ID of the last log entry.
     #[must_use]
     pub fn last(&self) -> LogId {
         self.log.last()
     }
 
-    /// The entries from `first` to `last`, as far as there are any.
+    /// Returns the entries in `first..=last`, clamped to the log.
     #[must_use]
     pub fn entries(&self, first: Index, last: Index) -> &[Entry] {
         self.log.range(first, last)
     }
 
-    /// A leader's view of one follower: matched, next, and how appends are sent.
+    /// Returns the match index, next index and flow control mode of `follower`. Returns `None`
+    /// unless this node is the leader and replicates to `follower`.
     #[must_use]
     pub fn progress(&self, follower: NodeId) -> Option<(Index, Index, &'static str)> {
         let State::Leader(leader) = &self.state else {

@@ -1,4 +1,5 @@
-//! The batches lead to the log that the core has, and that log to its configuration.
+//! Checks that the submitted batches reproduce the core's log, and that the core's configuration
+//! matches that log.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,29 +12,29 @@ use crate::raft::{
     Role,
 };
 
-/// What the disk has once all batches are written.
+/// A model of the disk's contents once all submitted batches are written.
 #[derive(Debug)]
 pub(super) struct DiskRules {
     hard_state: HardState,
     last: LogId,
     snapshot: Index,
-    /// That of the snapshot, and those of the entries behind it.
+    /// The snapshot's configuration and those of later entries, by log index.
     configurations: BTreeMap<Index, Members>,
-    /// Batches that are not durable yet, each with the first index that it writes.
+    /// The batches that are not yet durable, each with the first index that it writes.
     in_flight: VecDeque<(BatchId, Index)>,
-    /// The last batch with a term or a vote.
+    /// The last batch that contained a term or a vote.
     ballot: BatchId,
 }
 
 impl DiskRules {
     pub(super) fn new(raft: &Raft) -> Self {
-        let (snapshot, founders) = (
+        let (snapshot, initial) = (
             raft.snapshot_index(),
             Members::of(raft.config.voters.clone()),
         );
         let members = raft
             .snapshot()
-            .map_or(founders, |snapshot| snapshot.members.clone());
+            .map_or(initial, |snapshot| snapshot.members.clone());
         let logged = configurations(raft.entries(snapshot + 1, Index::MAX));
         Self {
             hard_state: raft.hard_state,
@@ -50,7 +51,7 @@ impl DiskRules {
         if let Input::Persisted(durable) = step.input {
             self.in_flight.retain(|&(batch, _)| batch > durable);
         }
-        if step.leads() && step.prior.role != Role::Leader {
+        if step.is_leader() && step.prior.role != Role::Leader {
             let is_durable = self
                 .in_flight
                 .front()
@@ -79,7 +80,8 @@ impl DiskRules {
         self.check_durable(step, output);
         let is_in_effect = self.in_effect(raft) == Some(raft.members());
         step.require(is_in_effect, ConfigurationNotInLog, 0, raft.members_index());
-        // A cut or a snapshot may bring any of the others into effect.
+        // Check the inactive configurations too: a truncation or a snapshot may activate any of
+        // them.
         for (&index, logged) in &self.configurations {
             step.require(
                 raft.membership.at(index) == logged,
@@ -106,8 +108,8 @@ impl DiskRules {
             .map_or(Index::MAX, |entry| entry.id.index);
         if let Some(snapshot) = &batch.snapshot {
             self.snapshot = snapshot.last.index;
-            let behind = self.configurations.split_off(&(self.snapshot + 1));
-            let members = std::mem::replace(&mut self.configurations, behind)
+            let later = self.configurations.split_off(&(self.snapshot + 1));
+            let members = std::mem::replace(&mut self.configurations, later)
                 .into_values()
                 .next_back();
             if batch.drops_log {
@@ -135,7 +137,8 @@ impl DiskRules {
         self.in_flight.push_back((batch.id, first));
     }
 
-    /// Nothing rests on a batch under way; and with none, all that is committed is applied.
+    /// Checks that nothing depends on an in-flight batch, and that all committed entries are
+    /// applied if no batch is in flight.
     fn check_durable(&self, step: &Transition<'_>, output: &Output) {
         let (raft, applied) = (step.raft, step.raft.applied());
         let relied_on = raft.durable().max(applied);

@@ -1,4 +1,4 @@
-//! What a leader's message does to a follower's log (Raft paper, figures 2 and 13).
+//! Checks how a follower updates its log in response to the leader (Raft paper, figures 2 and 13).
 
 use super::LapseKind::{
     AcknowledgedUncompared, CommitBehind, CommittedUncompared, SnapshotDiffers, Unanswered,
@@ -10,29 +10,29 @@ use crate::raft::{AppendOutcome, Body, Index, LogId, Message, Raft, Role, Term};
 #[derive(Debug, Default)]
 pub(super) struct FollowerRules {
     expected: Option<Expectation>,
-    /// The snapshot that is coming: its leader's term, its last entry, and its bytes so far.
+    /// The snapshot being received: the leader's term, the last entry, and the bytes so far.
     snapshot: (Term, LogId, Vec<u8>),
 }
 
-/// What has to be after a message of the current leader.
+/// The expected state and response of a follower after a message from the current leader.
 #[derive(Debug)]
 struct Expectation {
     last: LogId,
     commit: Index,
-    /// None for a refusal, whose hint is the follower's choice.
-    answer: Option<Body>,
+    /// The expected response, or `None` for a rejection, whose hint the follower may choose.
+    response: Option<Body>,
     installs: bool,
 }
 
 impl FollowerRules {
-    /// Works out what a message has to lead to, while the log is still as it was.
-    pub(super) fn foresee(&mut self, raft: &Raft, message: &Message) {
+    /// Computes the expected result of `message`. Must be called before the core processes it.
+    pub(super) fn predict(&mut self, raft: &Raft, message: &Message) {
         if message.term < raft.term() {
             return;
         }
         let (log, mut end, mut installs) = (raft.log(), raft.last(), false);
         let accept = |matched| Some(Body::AppendResponse(AppendOutcome::Accepted { matched }));
-        let (commit, answer) = match &message.body {
+        let (commit, response) = match &message.body {
             &Body::Heartbeat { commit, round } => (
                 commit.min(end.index),
                 Some(Body::HeartbeatResponse { round }),
@@ -76,16 +76,17 @@ impl FollowerRules {
         self.expected = Some(Expectation {
             last: end,
             commit,
-            answer,
+            response,
             installs,
         });
     }
 
-    /// How many bytes of that snapshot have come without a gap.
-    fn take_chunk(&mut self, name: (Term, LogId), offset: u64, chunk: &[u8]) -> u64 {
+    /// Adds `chunk` to the snapshot identified by `id` and returns the number of contiguous bytes
+    /// received.
+    fn take_chunk(&mut self, id: (Term, LogId), offset: u64, chunk: &[u8]) -> u64 {
         let (term, last, bytes) = &mut self.snapshot;
-        if (*term, *last) != name {
-            ((*term, *last), *bytes) = (name, Vec::new());
+        if (*term, *last) != id {
+            ((*term, *last), *bytes) = (id, Vec::new());
         }
         if offset == bytes.len() as u64 {
             bytes.extend_from_slice(chunk);
@@ -106,10 +107,10 @@ impl FollowerRules {
         };
         let from = message.from;
         let Some(expected) = self.expected.take() else {
-            let told = message.body.committed();
-            let is_told = commit == told.index && raft.log().contains(told);
-            let counts = step.leads() && step.prior.role == Role::Leader;
-            let is_known = commit <= step.prior.commit || is_told || counts;
+            let announced = message.body.committed();
+            let is_announced = commit == announced.index && raft.log().contains(announced);
+            let counts = step.is_leader() && step.prior.role == Role::Leader;
+            let is_known = commit <= step.prior.commit || is_announced || counts;
             return step.require(is_known, CommittedUncompared, from, commit);
         };
         step.require(
@@ -127,32 +128,34 @@ impl FollowerRules {
         );
         if let (true, Body::Snapshot { members, .. }) = (expected.installs, &message.body) {
             let (_, last, bytes) = std::mem::take(&mut self.snapshot);
-            let is_same = raft.snapshot().is_some_and(|has| {
-                has.last == last && has.members == *members && has.state.as_bytes() == bytes
+            let is_same = raft.snapshot().is_some_and(|stored| {
+                stored.last == last
+                    && stored.members == *members
+                    && stored.state.as_bytes() == bytes
             });
             step.require(is_same, SnapshotDiffers, from, last.index);
         }
-        check_answer(step, message, expected.answer.as_ref());
+        check_response(step, message, expected.response.as_ref());
     }
 }
 
-fn check_answer(step: &Transition<'_>, message: &Message, expected: Option<&Body>) {
-    // A new leader is also asked about the reads that wait.
-    let mut said = step.sent().map(|answer| &answer.body);
-    let answer = said.find(|body| !matches!(body, Body::ReadIndex { .. }));
+fn check_response(step: &Transition<'_>, message: &Message, expected: Option<&Body>) {
+    // Skip the `ReadIndex` requests that a follower resends to a new leader.
+    let mut sent = step.sent().map(|response| &response.body);
+    let response = sent.find(|body| !matches!(body, Body::ReadIndex { .. }));
     let acknowledged = |body: Option<&Body>| match body {
         Some(Body::AppendResponse(AppendOutcome::Accepted { matched })) => *matched,
         _ => 0,
     };
-    let matched = acknowledged(answer);
-    let (holds, kind) = match (answer, &message.body) {
+    let matched = acknowledged(response);
+    let (holds, kind) = match (response, &message.body) {
         (None, _) => (false, Unanswered),
         _ if matched > acknowledged(expected) => (false, AcknowledgedUncompared),
         (
             Some(Body::AppendResponse(AppendOutcome::Rejected { at, .. })),
             Body::Append { prev, .. },
         ) => (expected.is_none() && *at == prev.index, WrongAnswer),
-        _ => (answer == expected, WrongAnswer),
+        _ => (response == expected, WrongAnswer),
     };
     step.require(holds, kind, message.from, matched);
 }

@@ -1,5 +1,5 @@
-//! How long a node leads, what it commits, how it changes the members and hands over (Raft thesis
-//! sections 3.6, 3.10, 4.1, 4.2.2 and 6.2).
+//! Checks when a leader steps down, which entries it commits, and how it changes membership and
+//! transfers leadership (Raft thesis sections 3.6, 3.10, 4.1, 4.2.2 and 6.2).
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::replication::ReplicationRules;
 use super::transition::{Input, Transition};
 use crate::raft::{AppendOutcome, Body, Entry, Event, Index, Members, NodeId, Output, Payload};
 
-/// Of one term that this node leads. Times are ticks.
+/// The monitor's state for one term in which this node is the leader. Times are in ticks.
 #[derive(Debug)]
 pub(super) struct LeaderRules {
-    /// The configuration in effect, and since when it leads that.
+    /// The configuration in effect, and the tick since which this leader has used it.
     members: (Members, u64),
     followers: BTreeMap<NodeId, ReplicationRules>,
     pub(super) rounds: RoundRules,
@@ -24,9 +24,10 @@ pub(super) struct LeaderRules {
 }
 
 impl LeaderRules {
-    /// Checks a transition of any node: there are rules from its election until it steps down.
+    /// Checks a transition of a node in any role. Creates `rules` when the node is elected, and
+    /// removes them when it steps down.
     pub(super) fn follow(rules: &mut Option<Self>, step: &Transition<'_>) {
-        if step.leads() {
+        if step.is_leader() {
             rules.get_or_insert_with(|| Self::new(step)).check(step);
         } else if let Some(rules) = rules.take() {
             rules.check_end(step);
@@ -86,7 +87,8 @@ impl LeaderRules {
         }
     }
 
-    /// It goes for a later term, an order, a silent majority, or its own removal.
+    /// Checks that the leader stepped down for a valid reason: a higher term, an admin command, a
+    /// lost quorum, or its own removal.
     fn check_end(&self, step: &Transition<'_>) {
         let (raft, index) = (step.raft, step.raft.members_index());
         let is_silent = self
@@ -102,9 +104,10 @@ impl LeaderRules {
         step.require(holds, kind, 0, index);
     }
 
-    /// The log stands still until the heir has all of it, and not for long.
+    /// Checks that a leadership transfer freezes the log, sends `TimeoutNow` only after the target
+    /// has caught up, and lasts at most one election timeout.
     fn check_transfer(&mut self, step: &Transition<'_>) {
-        let (Some(heir), last) = (step.raft.transferring_to(), step.raft.last()) else {
+        let (Some(transferee), last) = (step.raft.transferring_to(), step.raft.last()) else {
             return;
         };
         if step
@@ -117,47 +120,49 @@ impl LeaderRules {
         step.require(
             step.tick - self.transfer_since <= step.timeout(),
             TransferEndless,
-            heir,
+            transferee,
             0,
         );
         let has_all = self
             .followers
-            .get(&heir)
-            .is_some_and(|heir| heir.acknowledged >= last.index);
-        let is_told = step.sent().any(|message| message.body == Body::TimeoutNow);
+            .get(&transferee)
+            .is_some_and(|transferee| transferee.acknowledged >= last.index);
+        let sent_timeout_now = step.sent().any(|message| message.body == Body::TimeoutNow);
         let grows = step.prior.is_transferring && last != step.prior.last;
         step.require(
-            !grows && (has_all || !is_told),
+            !grows && (has_all || !sent_timeout_now),
             TransferUnready,
-            heir,
+            transferee,
             last.index,
         );
     }
 }
 
-/// It commits what a majority has of its own term: no more, and no less.
+/// Checks that the leader commits exactly the entries of its term that a majority has persisted.
 fn check_commit(step: &Transition<'_>) {
     let (raft, commit) = (step.raft, step.raft.commit());
-    let is_news = match step.received() {
+    let may_advance = match step.received() {
         Some((from, Body::AppendResponse(AppendOutcome::Accepted { .. }))) => {
             raft.members().is_voter(from)
         }
         _ => matches!(step.input, Input::Persisted(_)),
     };
-    if !is_news && commit == step.prior.commit {
+    if !may_advance && commit == step.prior.commit {
         return;
     }
     let matched = |id| raft.progress(id).map_or(0, |(matched, ..)| matched);
     let agreed = step.by_quorum(raft.durable(), matched);
     let is_own = |index| raft.log().term_at(index) == Some(raft.term());
-    // Between two looks there may have been a configuration that neither of them shows.
+    // If the configuration changed, the commit may have used an intermediate configuration that the
+    // monitor did not observe.
     let is_agreed = commit <= agreed || raft.members_index() != step.prior.members_index;
-    let is_right = commit <= step.prior.commit || is_agreed && is_own(commit);
-    step.require(is_right, CommittedUnacknowledged, 0, commit);
+    let is_valid = commit <= step.prior.commit || is_agreed && is_own(commit);
+    step.require(is_valid, CommittedUnacknowledged, 0, commit);
     step.require(commit >= agreed || !is_own(agreed), CommitBehind, 0, agreed);
 }
 
-/// It makes one change at a time and to its end, and goes once its own removal is applied.
+/// Checks that the leader makes one membership change at a time, completes it, and steps down once
+/// its own removal is applied.
 fn check_changes(step: &Transition<'_>, output: &Output) {
     let (raft, members, index) = (step.raft, step.raft.members(), step.raft.members_index());
     let is_change = |entry: &&Entry| matches!(entry.payload, Payload::Members(_));
@@ -174,13 +179,13 @@ fn check_changes(step: &Transition<'_>, output: &Output) {
     }
     if let Some(batch) = &output.batch
         && let Some(change) = batch.append.iter().rfind(is_change)
-        && let Some(open) = change_in(raft.commit() + 1, change.id.index - 1)
+        && let Some(pending) = change_in(raft.commit() + 1, change.id.index - 1)
     {
         step.require(
             change.id.term != raft.term(),
             ChangesOverlap,
             0,
-            open.id.index,
+            pending.id.index,
         );
     }
 }

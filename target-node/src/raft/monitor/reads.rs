@@ -1,4 +1,5 @@
-//! What a linearizable read rests on, and that each is answered (Raft thesis section 6.4).
+//! Checks that linearizable reads are confirmed correctly and eventually served (Raft thesis
+//! section 6.4).
 
 use std::collections::BTreeMap;
 
@@ -6,31 +7,31 @@ use super::LapseKind::{LeaseAfterTransfer, LeaseOutlived, ReadForgotten, ReadUnp
 use super::transition::Transition;
 use crate::raft::{Body, Index, Moment, NodeId, ReadMode, Role, Term};
 
-/// So many of the newest questions of each node are remembered.
-const QUESTIONS_MAX: usize = 256;
+/// The maximum number of recent read requests that are tracked per node.
+const REQUESTS_MAX: usize = 256;
 
-/// Of the rounds of heartbeats in one term that this node leads.
+/// The monitor's record of the heartbeat rounds in one term of this node's leadership.
 #[derive(Debug, Default)]
 pub(super) struct RoundRules {
-    /// The first entry of the term: all that earlier leaders acknowledged stands before it.
+    /// The first index of this term. All writes acknowledged by earlier leaders precede it.
     first: Index,
     latest: u64,
-    /// When each round that is not confirmed yet was first sent.
+    /// The time at which each unconfirmed round was first sent.
     sent_at: BTreeMap<u64, Moment>,
-    answered: BTreeMap<NodeId, u64>,
+    acknowledged: BTreeMap<NodeId, u64>,
     confirmed: u64,
-    /// Until when nobody else can lead.
+    /// The time until which no other node can become the leader.
     safe_until: Moment,
-    /// It was the only voter after the last input.
+    /// Whether this node was the only voter after the previous input.
     was_alone: bool,
-    /// Who was asked to take over.
-    heir: Option<NodeId>,
-    questions: BTreeMap<NodeId, BTreeMap<u64, ReadQuestion>>,
+    /// The node to which the leader has sent `TimeoutNow`, if any.
+    transferee: Option<NodeId>,
+    requests: BTreeMap<NodeId, BTreeMap<u64, ReadRequest>>,
 }
 
-/// Where the leader stood when it was first asked about a read.
+/// The leader's state when it first received a read request.
 #[derive(Debug)]
-struct ReadQuestion {
+struct ReadRequest {
     mode: ReadMode,
     round: u64,
     commit: Index,
@@ -46,10 +47,10 @@ impl RoundRules {
     }
 
     pub(super) fn check(&mut self, step: &Transition<'_>) {
-        self.take_note(step);
-        self.confirmed = self.confirmed.max(self.answered_by_quorum(step));
+        self.record(step);
+        self.confirmed = self.confirmed.max(self.acknowledged_by_quorum(step));
         let is_alone = step.by_quorum(true, |_| false);
-        // The only voter confirms the round of a turn before it applies a change in that turn.
+        // A sole voter confirms a round before it applies a membership change in the same flush.
         let confirms_alone = is_alone || self.was_alone && step.output().is_some();
         self.was_alone = is_alone;
         let confirmed = self.sent_at.extract_if(..=self.confirmed, |_, _| true);
@@ -63,54 +64,55 @@ impl RoundRules {
         if let Some(left) = step.raft.lease() {
             step.require(step.now + left <= self.safe_until, LeaseOutlived, 0, 0);
             step.require(
-                self.heir.is_none(),
+                self.transferee.is_none(),
                 LeaseAfterTransfer,
-                self.heir.unwrap_or(0),
+                self.transferee.unwrap_or(0),
                 0,
             );
         }
-        let has_lease =
-            step.raft.config.has_leases() && step.now < self.safe_until && self.heir.is_none();
+        let has_lease = step.raft.config.has_leases()
+            && step.now < self.safe_until
+            && self.transferee.is_none();
         for message in step.sent() {
             if let Body::ReadIndexResponse { read, index } = message.body
-                && let Some(asked) = self
-                    .questions
+                && let Some(request) = self
+                    .requests
                     .get(&message.to)
-                    .and_then(|its| its.get(&read))
+                    .and_then(|requests| requests.get(&read))
             {
-                let still_leads = self.confirmed > asked.round
-                    || asked.mode == ReadMode::Lease && has_lease
-                    || step.raft.commit() > asked.last
+                let is_confirmed = self.confirmed > request.round
+                    || request.mode == ReadMode::Lease && has_lease
+                    || step.raft.commit() > request.last
                     || is_alone
                     || step.raft.members_index() != step.prior.members_index;
-                let is_fresh = index >= asked.commit.max(self.first);
-                step.require(still_leads && is_fresh, ReadUnproven, message.to, index);
+                let is_fresh = index >= request.commit.max(self.first);
+                step.require(is_confirmed && is_fresh, ReadUnproven, message.to, index);
             }
         }
     }
 
-    fn answered_by_quorum(&self, step: &Transition<'_>) -> u64 {
+    fn acknowledged_by_quorum(&self, step: &Transition<'_>) -> u64 {
         step.by_quorum(self.latest, |id| {
-            self.answered.get(&id).copied().unwrap_or(0)
+            self.acknowledged.get(&id).copied().unwrap_or(0)
         })
     }
 
-    fn take_note(&mut self, step: &Transition<'_>) {
+    fn record(&mut self, step: &Transition<'_>) {
         match step.received() {
             Some((from, &Body::HeartbeatResponse { round })) => {
-                let answered = self.answered.entry(from).or_default();
-                *answered = round.max(*answered);
+                let acknowledged = self.acknowledged.entry(from).or_default();
+                *acknowledged = round.max(*acknowledged);
             }
             Some((from, &Body::ReadIndex { read, mode })) => {
-                let questions = self.questions.entry(from).or_default();
-                questions.entry(read).or_insert(ReadQuestion {
+                let requests = self.requests.entry(from).or_default();
+                requests.entry(read).or_insert(ReadRequest {
                     mode,
                     round: self.latest,
                     commit: step.prior.commit,
                     last: step.prior.last.index,
                 });
-                if questions.len() > QUESTIONS_MAX {
-                    questions.pop_first();
+                if requests.len() > REQUESTS_MAX {
+                    requests.pop_first();
                 }
             }
             _ => {}
@@ -121,26 +123,28 @@ impl RoundRules {
                     self.latest = round;
                     self.sent_at.insert(round, step.now);
                 }
-                Body::TimeoutNow => self.heir = Some(message.to),
+                Body::TimeoutNow => self.transferee = Some(message.to),
                 _ => {}
             }
         }
     }
 }
 
-/// Of the reads of this node's own clients, by their names.
+/// The monitor's record of the pending reads of this node's clients, by read ID.
 #[derive(Debug, Default)]
 pub(in crate::raft) struct LocalReadRules(BTreeMap<u64, WaitingRead>);
 
 #[derive(Debug, Default)]
 struct WaitingRead {
-    /// From where a leader lets it be served.
+    /// The read index from the leader, once received.
     index: Option<Index>,
-    /// For how many ticks a leader was known, and not asked.
-    unasked: u64,
-    /// This node has led meanwhile, and may have answered itself.
+    /// The number of ticks with a known leader since the read was last sent to a leader.
+    unsent_ticks: u64,
+    /// Whether this node has been the leader since the read began, and so may have confirmed the
+    /// read itself.
     has_led: bool,
-    /// The latest round when this leader had nothing else left to wait for, with its term.
+    /// The term and the latest round at the time when this leader had nothing else to wait for. The
+    /// read is due once a later round is confirmed.
     due_after: Option<(Term, u64)>,
 }
 
@@ -155,7 +159,7 @@ impl LocalReadRules {
 
     pub(super) fn check(&mut self, step: &Transition<'_>, rounds: Option<&RoundRules>) {
         let (id, applied) = (step.raft.id(), step.raft.applied());
-        let has_led = step.leads() || step.prior.role == Role::Leader;
+        let has_led = step.is_leader() || step.prior.role == Role::Leader;
         if let Some((_, Body::ReadIndexResponse { read, index })) = step.received()
             && let Some(read) = self.0.get_mut(read)
         {
@@ -164,7 +168,7 @@ impl LocalReadRules {
         for message in step.sent() {
             match message.body {
                 Body::ReadIndex { read, .. } => {
-                    self.0.entry(read).and_modify(|read| read.unasked = 0);
+                    self.0.entry(read).and_modify(|read| read.unsent_ticks = 0);
                 }
                 Body::ReadIndexResponse { index, .. } => {
                     step.require(has_led, ReadUnproven, message.to, index);
@@ -185,7 +189,7 @@ impl LocalReadRules {
         }
         for read in self.0.values_mut() {
             read.has_led |= has_led;
-            read.unasked += u64::from(step.is_tick() && step.raft.leader().is_some());
+            read.unsent_ticks += u64::from(step.is_tick() && step.raft.leader().is_some());
             let is_overdue = step.output().is_some() && read.is_overdue(step, rounds);
             step.require(!is_overdue, ReadForgotten, 0, applied);
         }
@@ -196,11 +200,11 @@ impl WaitingRead {
     fn is_overdue(&mut self, step: &Transition<'_>, rounds: Option<&RoundRules>) -> bool {
         let raft = step.raft;
         let Some(rounds) = rounds else {
-            let is_unasked = self.unasked > step.timeout();
+            let is_unsent = self.unsent_ticks > step.timeout();
             return !self.has_led
                 && self
                     .index
-                    .map_or(is_unasked, |index| index <= raft.applied());
+                    .map_or(is_unsent, |index| index <= raft.applied());
         };
         self.due_after.take_if(|(term, _)| *term != raft.term());
         if raft.applied() == raft.last().index && raft.transferring_to().is_none() {
@@ -209,6 +213,6 @@ impl WaitingRead {
         raft.members_index() == step.prior.members_index
             && self
                 .due_after
-                .is_some_and(|(_, round)| rounds.answered_by_quorum(step) > round)
+                .is_some_and(|(_, round)| rounds.acknowledged_by_quorum(step) > round)
     }
 }

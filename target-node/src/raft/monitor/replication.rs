@@ -1,4 +1,5 @@
-//! What a leader believes of one follower, and what it sends to it (Raft paper sections 5.3 and 7).
+//! Checks a leader's progress tracking for one follower, and the messages that it sends to that
+//! follower (Raft paper sections 5.3 and 7).
 
 use super::LapseKind::{
     AnswerIgnored, CommitBehind, FollowerNeglected, MatchUnacknowledged, SentOtherLog,
@@ -6,27 +7,30 @@ use super::LapseKind::{
 use super::transition::Transition;
 use crate::raft::{AppendOutcome, Body, Index, LogId, NodeId, Role};
 
-/// So often in a row a leader may pass over what a follower needs: answers and messages cross.
-const PASSES_MAX: u32 = 2;
+/// The number of consecutive times that a leader may fail to send the data that a follower needs.
+/// Some slack is necessary because requests and responses cross in flight.
+const MISSES_MAX: u32 = 2;
 
-/// Of one follower in one term. Times are ticks.
+/// The monitor's record of one follower in one term. Times are in ticks.
 #[derive(Debug, Default)]
 pub(super) struct ReplicationRules {
     pub(super) heard_at: Option<u64>,
     pub(super) heartbeat_at: u64,
     pub(super) acknowledged: Index,
-    /// The leader's view after the last input: match index, next index, and how it sends.
+    /// The leader's match index, next index and send state after the previous input.
     progress: Option<(Index, Index, &'static str)>,
-    /// In how many heartbeat intervals it has answered, was behind, and got nothing; and when last.
+    /// The number of heartbeat intervals in which the follower responded and was lagging but was
+    /// sent no data, and the tick of the last one.
     starved: (u32, u64),
-    /// How much it has of which snapshot, and how many other chunks it was sent since it said so.
+    /// The snapshot and byte count that the follower last reported, and the number of chunks sent
+    /// at other offsets since then.
     received: Option<((LogId, u64), u32)>,
 }
 
 impl ReplicationRules {
     pub(super) fn check(&mut self, step: &Transition<'_>, peer: NodeId) {
         if let Some((_, body)) = step.received().filter(|(from, _)| *from == peer) {
-            self.take_answer(step, peer, body);
+            self.record_response(step, peer, body);
         }
         self.progress = step.raft.progress(peer);
         let (matched, _, mode) = self.progress.unwrap_or_default();
@@ -43,54 +47,55 @@ impl ReplicationRules {
         if matched == step.raft.last().index || self.progress.is_none() {
             self.starved.0 = 0;
         }
-        let is_fed = step.output().is_none() || self.starved.0 <= PASSES_MAX;
-        step.require(is_fed, FollowerNeglected, peer, matched);
+        let is_served = step.output().is_none() || self.starved.0 <= MISSES_MAX;
+        step.require(is_served, FollowerNeglected, peer, matched);
     }
 
-    fn take_answer(&mut self, step: &Transition<'_>, peer: NodeId, body: &Body) {
+    fn record_response(&mut self, step: &Transition<'_>, peer: NodeId, body: &Body) {
         let interval = u64::from(step.raft.config.heartbeat_ticks);
         match *body {
             Body::PreVote { .. } | Body::PreVoteResponse { .. } => return,
-            Body::AppendResponse(outcome) => self.check_heeded(step, peer, outcome),
+            Body::AppendResponse(outcome) => self.check_progress(step, peer, outcome),
             Body::HeartbeatResponse { .. } if step.tick >= self.starved.1 + interval => {
                 self.starved = (self.starved.0 + 1, step.tick);
             }
             Body::SnapshotResponse { last, received } => {
-                self.received.take_if(|(told, _)| *told != (last, received));
+                self.received
+                    .take_if(|(reported, _)| *reported != (last, received));
                 self.received.get_or_insert(((last, received), 0));
             }
             _ => {}
         }
-        // The vote that elects it is no answer to a leader.
+        // The vote that elects this node does not count as contact with it as the leader.
         self.heard_at = (step.prior.role == Role::Leader).then_some(step.tick);
     }
 
-    /// An acceptance raises the match index, a fresh refusal lowers the next index, and a late
-    /// answer takes nothing back.
-    fn check_heeded(&mut self, step: &Transition<'_>, peer: NodeId, outcome: AppendOutcome) {
+    /// Checks that an acceptance raises the match index, a current rejection lowers the next index,
+    /// and a stale response undoes no progress.
+    fn check_progress(&mut self, step: &Transition<'_>, peer: NodeId, outcome: AppendOutcome) {
         if let AppendOutcome::Accepted { matched } = outcome {
             self.acknowledged = self.acknowledged.max(matched);
         }
-        let Some(((had, tried, mode), (has, next, _))) =
+        let Some(((old_match, old_next, mode), (new_match, next, _))) =
             self.progress.zip(step.raft.progress(peer))
         else {
             return;
         };
-        let (is_heeded, index) = match outcome {
-            AppendOutcome::Accepted { matched } => (has >= matched, matched),
+        let (is_updated, index) = match outcome {
+            AppendOutcome::Accepted { matched } => (new_match >= matched, matched),
             AppendOutcome::Rejected { at, .. } => {
-                let is_fresh =
-                    at > had && (mode == "replicate" || mode == "probe" && at + 1 == tried);
+                let is_fresh = at > old_match
+                    && (mode == "replicate" || mode == "probe" && at + 1 == old_next);
                 (!is_fresh || next <= at, at)
             }
         };
-        let is_ordered = has >= had && (has < next || mode == "snapshot");
-        step.require(is_heeded && is_ordered, AnswerIgnored, peer, index);
+        let is_ordered = new_match >= old_match && (new_match < next || mode == "snapshot");
+        step.require(is_updated && is_ordered, AnswerIgnored, peer, index);
     }
 
     fn check_sent(&mut self, step: &Transition<'_>, peer: NodeId, body: &Body, matched: Index) {
         let log = step.raft.log();
-        let (is_true, index) = match body {
+        let (is_consistent, index) = match body {
             &Body::Heartbeat { commit, .. } => {
                 self.heartbeat_at = step.tick;
                 let known = step.prior.commit.min(matched);
@@ -103,9 +108,9 @@ impl ReplicationRules {
                 commit,
             } => {
                 self.starved.0 = 0;
-                let behind = log.range(prev.index + 1, prev.index + entries.len().max(1) as u64);
-                let names = behind.iter().map(|entry| entry.id);
-                let is_next = names.eq(entries.iter().map(|entry| entry.id));
+                let following = log.range(prev.index + 1, prev.index + entries.len().max(1) as u64);
+                let ids = following.iter().map(|entry| entry.id);
+                let is_next = ids.eq(entries.iter().map(|entry| entry.id));
                 (
                     log.contains(*prev) && is_next && *commit <= log.commit,
                     prev.index,
@@ -118,23 +123,23 @@ impl ReplicationRules {
                 ..
             } => {
                 self.starved.0 = 0;
-                if let Some(((of, has), passes)) = &mut self.received {
-                    *passes = if of == last && has != offset {
-                        *passes + 1
+                if let Some(((snapshot, bytes), misses)) = &mut self.received {
+                    *misses = if snapshot == last && bytes != offset {
+                        *misses + 1
                     } else {
                         0
                     };
-                    step.require(*passes <= PASSES_MAX, AnswerIgnored, peer, last.index);
+                    step.require(*misses <= MISSES_MAX, AnswerIgnored, peer, last.index);
                 }
                 step.require(matched < last.index, AnswerIgnored, peer, matched);
-                let is_its = log.snapshot.as_ref().is_some_and(|newest| {
+                let is_own = log.snapshot.as_ref().is_some_and(|newest| {
                     last.index < newest.last.index
                         || (last, members) == (&newest.last, &newest.members)
                 });
-                (is_its, last.index)
+                (is_own, last.index)
             }
             _ => return,
         };
-        step.require(is_true, SentOtherLog, peer, index);
+        step.require(is_consistent, SentOtherLog, peer, index);
     }
 }

@@ -1,4 +1,5 @@
-//! One input, with the core before and after it: what every rule looks at.
+//! One input to the core with the states before and after it, which is the unit that the monitor
+//! checks.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -8,19 +9,19 @@ use crate::raft::{
     BatchId, Body, Event, Index, LogId, Message, Moment, NodeId, Output, Raft, Role, Term,
 };
 
-/// What the core was given.
+/// An input to the core.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::raft) enum Input<'a> {
     Tick,
     Message(&'a Message),
     Persisted(BatchId),
-    /// The end of a turn: the output is complete, and about to be taken.
+    /// A call to `take_output`. The output is complete but has not been taken yet.
     Flush,
-    /// All proposals, reads and orders since the last other input.
+    /// All proposals, reads and admin commands since the last input of another kind.
     Calls,
 }
 
-/// The core before an input.
+/// A summary of the core's state before an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Prior {
     pub(super) role: Role,
@@ -51,7 +52,7 @@ impl Prior {
         }
     }
 
-    /// How many messages, promises and events wait in an output.
+    /// Returns the lengths of `send_now`, `send_durable` and `events` in `output`.
     pub(super) fn queued(output: &Output) -> [usize; 3] {
         [
             output.send_now.len(),
@@ -61,17 +62,17 @@ impl Prior {
     }
 }
 
-/// One input, and what came of it.
+/// One input to the core and its effects.
 pub(super) struct Transition<'a> {
     pub(super) prior: Prior,
     pub(super) input: Input<'a>,
-    /// The core afterwards.
+    /// The core after the input.
     pub(super) raft: &'a Raft,
     pub(super) events: &'a [Event],
     pub(super) tick: u64,
     pub(super) now: Moment,
     sent: [&'a [Message]; 2],
-    lapses: RefCell<Vec<Lapse>>,
+    violations: RefCell<Vec<Lapse>>,
 }
 
 impl<'a> Transition<'a> {
@@ -84,7 +85,8 @@ impl<'a> Transition<'a> {
     ) -> Self {
         let (output, [messages, mut promises, events]) = (&raft.output, prior.queued);
         let events = output.events.get(events..).unwrap_or_default();
-        // A cut takes acknowledgements back that have not left yet; its own one is the last.
+        // A truncation removes queued acknowledgments, which invalidates the prior queue length.
+        // The response to this input is the last message.
         if events
             .iter()
             .any(|event| matches!(event, Event::Truncated { .. }))
@@ -103,15 +105,15 @@ impl<'a> Transition<'a> {
             tick,
             now,
             sent: sent.map(Option::unwrap_or_default),
-            lapses: RefCell::default(),
+            violations: RefCell::default(),
         }
     }
 
-    /// A rule: it is a lapse of this kind unless that holds.
+    /// Records a violation of type `kind` unless `holds` is true.
     pub(super) fn require(&self, holds: bool, kind: LapseKind, peer: NodeId, index: Index) {
         if !holds {
             let term = self.raft.term();
-            self.lapses.borrow_mut().push(Lapse {
+            self.violations.borrow_mut().push(Lapse {
                 kind,
                 peer,
                 term,
@@ -120,23 +122,23 @@ impl<'a> Transition<'a> {
         }
     }
 
-    pub(super) fn into_lapses(self) -> Vec<Lapse> {
-        self.lapses.into_inner()
+    pub(super) fn into_violations(self) -> Vec<Lapse> {
+        self.violations.into_inner()
     }
 
-    /// What the core said because of the input.
+    /// Returns the messages that the core sent because of the input.
     pub(super) fn sent(&self) -> impl Iterator<Item = &'a Message> {
         self.sent.into_iter().flatten()
     }
 
-    /// The first thing that it said to a node.
-    pub(super) fn answer(&self, to: NodeId) -> Option<&'a Body> {
+    /// Returns the first message that the core sent to node `to` because of the input.
+    pub(super) fn response(&self, to: NodeId) -> Option<&'a Body> {
         self.sent()
             .find(|message| message.to == to)
             .map(|message| &message.body)
     }
 
-    /// The input, where it is a message of the term that the core is in afterwards.
+    /// Returns the sender and body of the input if it is a message in the core's resulting term.
     pub(super) fn received(&self) -> Option<(NodeId, &'a Body)> {
         match self.input {
             Input::Message(message) if message.term == self.raft.term() => {
@@ -146,7 +148,7 @@ impl<'a> Transition<'a> {
         }
     }
 
-    /// The output, at the end of a turn.
+    /// Returns the core's output if the input is [`Input::Flush`].
     pub(super) fn output(&self) -> Option<&'a Output> {
         matches!(self.input, Input::Flush).then_some(&self.raft.output)
     }
@@ -155,23 +157,29 @@ impl<'a> Transition<'a> {
         matches!(self.input, Input::Tick)
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         self.raft.role() == Role::Leader
     }
 
-    /// The shortest election timeout, in ticks.
+    /// Returns the minimum election timeout, in ticks.
     pub(super) fn timeout(&self) -> u64 {
         u64::from(self.raft.config.election_ticks)
     }
 
-    /// The highest value that a majority has reached, of both halves of a joint configuration.
-    pub(super) fn by_quorum<T: Ord + Copy + Default>(&self, own: T, of: impl Fn(NodeId) -> T) -> T {
+    /// Returns the highest value that a majority has reached, in both halves of a joint
+    /// configuration. This node has the value `own`, and `value_of` returns the value of each other
+    /// voter.
+    pub(super) fn by_quorum<T: Ord + Copy + Default>(
+        &self,
+        own: T,
+        value_of: impl Fn(NodeId) -> T,
+    ) -> T {
         let by_majority = |half: &BTreeSet<NodeId>| {
             let value = |&voter: &NodeId| {
                 if voter == self.raft.id() {
                     own
                 } else {
-                    of(voter)
+                    value_of(voter)
                 }
             };
             let values = || half.iter().map(value);

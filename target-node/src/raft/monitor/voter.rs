@@ -1,4 +1,5 @@
-//! Terms, votes, and whom a node follows (Raft thesis sections 3.3, 4.2.3 and 9.6).
+//! Checks a node's terms, its votes, and which leader it follows (Raft thesis sections 3.3, 4.2.3
+//! and 9.6).
 
 use super::LapseKind::{
     Disrupted, StaleHeeded, TermIgnored, Unanswered, VoteRefused, VoteTakenBack, VoteUndeserved,
@@ -7,30 +8,31 @@ use super::LapseKind::{
 use super::transition::{Input, Transition};
 use crate::raft::{Body, LogId, Message, NodeId, Raft, Role, Term};
 
-/// Times are ticks.
+/// The monitor's record of this node's contact with leaders and candidates. Times are in ticks.
 #[derive(Debug, Default)]
 pub(super) struct VoterRules {
-    /// The leader that spoke last, and its term.
+    /// The last leader from which the node received a message, and that leader's term.
     leader: Option<(NodeId, Term)>,
     led_at: u64,
-    /// When it last heard a leader or gave a vote: no election is needed then.
+    /// The tick at which the node last heard from a leader or granted a vote.
     pub(super) quiet_at: u64,
-    /// The same, or when a rival asked it: a candidate that has to refuse one may wait anew.
+    /// The latest tick at which the election timer may have been reset: `quiet_at`, or when this
+    /// node, as a candidate, rejected a rival's vote request.
     pub(super) waits_from: u64,
-    /// Until when a lease may rest on an answer of it.
+    /// The tick until which a leader's lease may depend on a response from this node.
     bound_until: u64,
 }
 
 impl VoterRules {
     pub(super) fn new(raft: &Raft) -> Self {
-        let has_past = raft.term() > 0;
+        let has_restarted = raft.term() > 0;
         Self {
-            bound_until: u64::from(has_past) * u64::from(raft.config.election_ticks),
+            bound_until: u64::from(has_restarted) * u64::from(raft.config.election_ticks),
             ..Self::default()
         }
     }
 
-    pub(super) fn is_bound(&self, step: &Transition<'_>) -> bool {
+    pub(super) fn is_bound_by_lease(&self, step: &Transition<'_>) -> bool {
         step.raft.config.has_leases() && step.tick < self.bound_until
     }
 
@@ -54,7 +56,7 @@ impl VoterRules {
         let keeps_vote = prior.vote.is_none() || raft.vote() == prior.vote;
         let is_kept = raft.term() > prior.term || raft.term() == prior.term && keeps_vote;
         step.require(is_kept, VoteTakenBack, 0, 0);
-        if let Some(leader) = raft.leader().filter(|_| !step.leads()) {
+        if let Some(leader) = raft.leader().filter(|_| !step.is_leader()) {
             step.require(
                 self.leader == Some((leader, raft.term())),
                 WrongLeader,
@@ -64,22 +66,23 @@ impl VoterRules {
         }
     }
 
-    /// Whether it has a leader to keep, if its timer was last reset at that tick.
-    fn is_loyal(&self, step: &Transition<'_>, since: u64) -> bool {
+    /// Returns true if the node must withhold its vote to protect a leader, assuming that its
+    /// election timer was last reset at tick `since`.
+    fn protects_leader(&self, step: &Transition<'_>, since: u64) -> bool {
         let is_led = step.prior.role == Role::Leader
             || step.prior.leader.is_some() && step.tick - since < step.timeout();
-        step.raft.config.check_quorum && is_led || self.is_bound(step)
+        step.raft.config.check_quorum && is_led || self.is_bound_by_lease(step)
     }
 
-    fn check_pre_vote(&self, step: &Transition<'_>, from: NodeId, is_deserved: bool) {
-        step.require(is_unmoved(step), Disrupted, from, 0);
-        let (holds, kind) = match step.answer(from) {
+    fn check_pre_vote(&self, step: &Transition<'_>, from: NodeId, is_eligible: bool) {
+        step.require(is_unchanged(step), Disrupted, from, 0);
+        let (holds, kind) = match step.response(from) {
             Some(Body::PreVoteResponse { granted: true, .. }) => (
-                is_deserved && !self.is_loyal(step, self.led_at),
+                is_eligible && !self.protects_leader(step, self.led_at),
                 VoteUndeserved,
             ),
             Some(_) => (
-                !is_deserved || self.is_loyal(step, self.waits_from),
+                !is_eligible || self.protects_leader(step, self.waits_from),
                 VoteRefused,
             ),
             None => (false, Unanswered),
@@ -96,32 +99,33 @@ impl VoterRules {
     ) {
         let (raft, prior, from) = (step.raft, step.prior, message.from);
         let is_ahead = message.term > prior.term;
-        if message.term < prior.term || is_ahead && !is_transfer && self.is_loyal(step, self.led_at)
+        if message.term < prior.term
+            || is_ahead && !is_transfer && self.protects_leader(step, self.led_at)
         {
-            step.require(is_unmoved(step), Disrupted, from, 0);
+            step.require(is_unchanged(step), Disrupted, from, 0);
         }
-        let is_free = is_transfer || !self.is_loyal(step, self.waits_from);
-        let is_unspent =
+        let is_free = is_transfer || !self.protects_leader(step, self.waits_from);
+        let is_vote_available =
             is_ahead || message.term == prior.term && prior.vote.is_none_or(|vote| vote == from);
-        let is_deserved = is_unspent && last >= prior.last;
+        let is_eligible = is_vote_available && last >= prior.last;
         if is_ahead && is_free {
             step.require(
-                raft.term() == message.term && !step.leads(),
+                raft.term() == message.term && !step.is_leader(),
                 TermIgnored,
                 from,
                 0,
             );
         }
-        let (holds, kind) = match step.answer(from) {
+        let (holds, kind) = match step.response(from) {
             Some(Body::VoteResponse { granted: true, .. }) => {
                 (self.quiet_at, self.waits_from) = (step.tick, step.tick);
                 step.require(raft.vote() == Some(from), VoteTakenBack, from, 0);
                 (
-                    is_deserved && (is_transfer || !self.is_bound(step)),
+                    is_eligible && (is_transfer || !self.is_bound_by_lease(step)),
                     VoteUndeserved,
                 )
             }
-            Some(_) => (!(is_deserved && is_free), VoteRefused),
+            Some(_) => (!(is_eligible && is_free), VoteRefused),
             None => (is_ahead && !is_free, Unanswered),
         };
         step.require(holds, kind, from, 0);
@@ -130,29 +134,29 @@ impl VoterRules {
         }
     }
 
-    /// Of any message that asks for no vote.
+    /// Checks the term handling of any message other than a vote or pre-vote request.
     fn check_term(&mut self, step: &Transition<'_>, message: &Message) {
-        let (raft, from, is_of_leader) = (step.raft, message.from, message.body.is_from_leader());
+        let (raft, from, is_from_leader) = (step.raft, message.from, message.body.is_from_leader());
         if message.term < step.prior.term {
-            // Whoever is a term behind may still tell that it would vote in the next one.
+            // A node with a lower term can still grant a pre-vote for this node's next term.
             let may_count = matches!(message.body, Body::PreVoteResponse { .. });
-            step.require(may_count || is_unmoved(step), StaleHeeded, from, 0);
+            step.require(may_count || is_unchanged(step), StaleHeeded, from, 0);
             return step.require(
-                !is_of_leader || step.answer(from).is_some(),
+                !is_from_leader || step.response(from).is_some(),
                 Unanswered,
                 from,
                 0,
             );
         }
-        if message.term > step.prior.term && (is_of_leader || raft.members().contains(from)) {
+        if message.term > step.prior.term && (is_from_leader || raft.members().contains(from)) {
             step.require(
-                raft.term() >= message.term && !step.leads(),
+                raft.term() >= message.term && !step.is_leader(),
                 TermIgnored,
                 from,
                 0,
             );
         }
-        if !is_of_leader {
+        if !is_from_leader {
             return;
         }
         self.leader = Some((from, message.term));
@@ -167,7 +171,7 @@ impl VoterRules {
     }
 }
 
-fn is_unmoved(step: &Transition<'_>) -> bool {
+fn is_unchanged(step: &Transition<'_>) -> bool {
     let (raft, prior) = (step.raft, step.prior);
     (
         raft.role(),

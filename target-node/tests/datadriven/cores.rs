@@ -1,4 +1,4 @@
-//! What a conversation needs of a core, and how its output is written down.
+//! The interface between the data-driven tests and a replication core, and output formatting.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -10,26 +10,27 @@ use target_node::raft::{
 use super::command_args::CommandArgs;
 use super::inputs::{Boot, Inputs};
 
-/// What a stage needs of a core.
+/// A replication core that a test script can drive.
 pub(crate) trait Core: Inputs + Sized {
-    /// What a command may choose when it begins a cluster.
+    /// The options of the `cluster` command.
     type Settings;
-    /// Of longer entries only the number is shown.
+    /// The largest payload to print, in bytes. A batch with a larger one is shown as an entry
+    /// count.
     const PAYLOAD_SHOWN_MAX: usize = 4;
 
     fn parse_settings(args: &CommandArgs<'_>) -> Self::Settings;
     fn make(settings: &Self::Settings, ids: &BTreeSet<NodeId>, own: NodeId, from: Boot) -> Self;
-    /// A command that only this core has; its refusal.
+    /// Executes a command that is specific to this core. Returns an error if the core rejects it.
     fn input(&mut self, name: &str, args: &CommandArgs<'_>) -> Result<(), Box<dyn Error>>;
     fn take(&mut self) -> Vec<CoreOutput<Self::Message>>;
     fn status(&self) -> String;
 
-    /// Changes the settings of nodes that start from now on.
+    /// Changes the settings for nodes that start after this call.
     fn set(_: &mut Self::Settings, _: &CommandArgs<'_>) {
-        panic!("this core has no switches");
+        panic!("this core does not support the `set` command");
     }
 
-    /// What its clock says, for cores with leases.
+    /// Passes a clock reading to a core that uses leases.
     fn observe(&mut self, _now: Moment) {}
 
     fn hard_state(HardState { term, vote }: HardState) -> String {
@@ -38,30 +39,56 @@ pub(crate) trait Core: Inputs + Sized {
     }
 }
 
-/// An output, with what is of interest beside messages and batches told in lines.
+/// A core's output in a form that is common to all cores.
 pub(crate) struct CoreOutput<M> {
-    pub(crate) before: Vec<String>,
+    pub(crate) events: Vec<EventLine>,
     pub(crate) batch: Option<Batch>,
     pub(crate) send_now: Vec<M>,
     pub(crate) send_durable: Vec<M>,
     pub(crate) barrier: BatchId,
+    /// The lines to print after the messages, such as applied entries and served reads.
     pub(crate) after: Vec<String>,
 }
 
+/// A formatted [`Event`].
+pub(crate) struct EventLine {
+    pub(crate) text: String,
+    /// Whether the event concerns leadership or membership, which the `quiet` command shows.
+    pub(crate) is_major: bool,
+}
+
+fn is_major(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::PreCampaigned { .. }
+            | Event::Campaigned { .. }
+            | Event::BecameLeader { .. }
+            | Event::BecameFollower { .. }
+            | Event::LostQuorum { .. }
+            | Event::TransferBegan { .. }
+            | Event::TransferFailed { .. }
+            | Event::Configured { .. }
+    )
+}
+
 impl<M> CoreOutput<M> {
-    /// That of a core with one log, whose newest snapshot this is.
+    /// Converts the output of a log-based core whose latest snapshot is `snapshot`.
     pub(crate) fn of_log(
         output: Output<M>,
         snapshot: Option<&Snapshot>,
         describe: fn(&Event) -> String,
     ) -> Self {
         let state = snapshot.map_or("empty".to_owned(), |it| format!("{:?}", it.state));
-        let mut after = Vec::from_iter(output.rebuild.then(|| format!("its state is {state}")));
+        let mut after = Vec::from_iter(output.rebuild.then(|| format!("restores state {state}")));
         let (applied, reads) = (output.committed.iter(), output.reads.iter());
         after.extend(applied.map(|entry| format!("applies {entry}")));
-        after.extend(reads.map(|read| format!("answers read {}", read.name)));
+        after.extend(reads.map(|read| format!("serves read {}", read.name)));
+        let events = output.events.iter().map(|event| EventLine {
+            text: describe(event),
+            is_major: is_major(event),
+        });
         Self {
-            before: output.events.iter().map(describe).collect(),
+            events: events.collect(),
             batch: output.batch,
             send_now: output.send_now,
             send_durable: output.send_durable,
@@ -71,20 +98,20 @@ impl<M> CoreOutput<M> {
     }
 }
 
-pub(crate) fn list(entries: &[Entry]) -> String {
+pub(crate) fn format_entries(entries: &[Entry]) -> String {
     let entries: Vec<String> = entries.iter().map(Entry::to_string).collect();
     format!("[{}]", entries.join(" "))
 }
 
-pub(crate) fn shown<C: Core>(batch: &Batch) -> String {
+pub(crate) fn format_batch<C: Core>(batch: &Batch) -> String {
     let mut text = format!("#{}", batch.id);
     text.extend(batch.hard_state.map(C::hard_state));
     if let Some(first) = batch.truncate_from {
-        text += &format!(" cut-from={first}");
+        text += &format!(" truncate-from={first}");
     }
     if let Some(snapshot) = &batch.snapshot {
-        let place = if batch.drops_log { " for-log" } else { "" };
-        text += &format!(" snapshot={}{place}", snapshot.last);
+        let suffix = if batch.drops_log { " replaces-log" } else { "" };
+        text += &format!(" snapshot={}{suffix}", snapshot.last);
     }
     match batch.append.len() {
         0 => {}
@@ -96,7 +123,7 @@ pub(crate) fn shown<C: Core>(batch: &Batch) -> String {
         {
             text += &format!(" append={count}");
         }
-        _ => text += &format!(" append={}", list(&batch.append)),
+        _ => text += &format!(" append={}", format_entries(&batch.append)),
     }
     text
 }

@@ -1,4 +1,4 @@
-//! Raft on a stage.
+//! The data-driven test adapter for Raft.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -8,14 +8,14 @@ use rand::rngs::ChaCha8Rng;
 use target_node::defect::SeededDefect;
 use target_node::raft::{
     ConfChange, Config, Effect, Event, HardState, Jitter, Members, Message, Moment, NodeId, Opaque,
-    Output, Raft, ReadMode, Term,
+    Output, Raft, ReadMode,
 };
 
 use super::command_args::CommandArgs;
-use super::cores::{Core, CoreOutput, list};
+use super::cores::{Core, CoreOutput, format_entries};
 use super::inputs::{Boot, inputs};
 
-/// A core, and who voted at first.
+/// A Raft core and the cluster's initial configuration.
 pub(crate) struct Node {
     core: Raft,
     initial: Members,
@@ -40,7 +40,8 @@ impl Core for Node {
         config
     }
 
-    /// Switches for the nodes that start from now on; off where they are not named.
+    /// Sets the options for nodes that start after this call. Omitted options are reset to off or
+    /// to their defaults.
     fn set(config: &mut Config, args: &CommandArgs<'_>) {
         let is_on = |name| args.options.get(name) == Some(&"on");
         (config.pre_vote, config.check_quorum) = (is_on("pre-vote"), is_on("check-quorum"));
@@ -49,12 +50,12 @@ impl Core for Node {
             None | Some("joint") => ConfChange::Joint,
             Some("single") => ConfChange::Single,
             Some("direct-unsafe") => ConfChange::DirectUnsafe,
-            Some(other) => panic!("no change is made in the way {other:?}"),
+            Some(other) => panic!("unknown conf-change {other:?}"),
         };
         config.conf_effective = match args.options.get("conf-effective").copied() {
             None | Some("append") => Effect::Append,
             Some("apply") => Effect::Apply,
-            Some(other) => panic!("nothing takes effect on {other:?}"),
+            Some(other) => panic!("unknown conf-effective {other:?}"),
         };
         let defect = args.options.get("defect");
         config.defects = defect
@@ -65,7 +66,7 @@ impl Core for Node {
             None | Some("etcd") => Jitter::Etcd,
             Some("sofa") => Jitter::Sofa,
             Some("none") => Jitter::None,
-            Some(other) => panic!("no jitter is called {other:?}"),
+            Some(other) => panic!("unknown jitter {other:?}"),
         };
     }
 
@@ -76,7 +77,7 @@ impl Core for Node {
             ..settings.clone()
         };
         if !config.voters.contains(&id) {
-            // It waits to be taken in.
+            // The node starts as a non-member and waits to be added.
             config.voters.clear();
         }
         Self {
@@ -105,10 +106,10 @@ impl Core for Node {
                     None | Some("index") => ReadMode::Index,
                     Some("lease") => ReadMode::Lease,
                     Some("log") => ReadMode::Log,
-                    Some(other) => panic!("no read is made in the way {other:?}"),
+                    Some(other) => panic!("unknown read mode {other:?}"),
                 })?;
             }
-            _ => panic!("no command is called {name:?}"),
+            _ => panic!("unknown command {name:?}"),
         }
         Ok(())
     }
@@ -122,19 +123,19 @@ impl Core for Node {
         let mut output = CoreOutput::of_log(output, self.core.snapshot(), describe);
         output
             .after
-            .extend(breach.map(|why| format!("stops: {why}")));
+            .extend(breach.map(|breach| format!("stops: {breach}")));
         vec![output]
     }
 
     fn hard_state(HardState { term, vote }: HardState) -> String {
-        format!(" term={term}{}", named("vote", vote))
+        format!(" term={term}{}", optional_field("vote", vote))
     }
 
     fn status(&self) -> String {
         let (raft, initial) = (&self.core, &self.initial);
         let snapshot = raft.snapshot();
         let snapshot = snapshot.map(|snapshot| format!(" snapshot={}", snapshot.last));
-        // Told only where it says something: every story begins with one configuration for all.
+        // Show the configuration only if it differs from the initial one.
         let members = if raft.members() == initial {
             String::new()
         } else {
@@ -145,46 +146,43 @@ impl Core for Node {
             "{:?} term={}{}{}{members}{outside} commit={} durable={} log={}",
             raft.role(),
             raft.term(),
-            named("vote", raft.vote()) + &named("leader", raft.leader()),
+            optional_field("vote", raft.vote()) + &optional_field("leader", raft.leader()),
             snapshot.unwrap_or_default(),
             raft.commit(),
             raft.durable(),
-            list(raft.entries(1, u64::MAX)),
+            format_entries(raft.entries(1, u64::MAX)),
         )
     }
 }
 
-fn named(name: &str, id: Option<NodeId>) -> String {
+fn optional_field(name: &str, id: Option<NodeId>) -> String {
     id.map(|id| format!(" {name}={id}")).unwrap_or_default()
 }
 
 fn describe(event: &Event) -> String {
-    let in_term = |what: &str, term: Term| format!("{what} term {term}");
     match event {
-        Event::Campaigned { term, last } => {
-            in_term("campaigns in", *term) + &format!(", log ends at {last}")
-        }
+        Event::Campaigned { term, last } => format!("campaigns in term {term}, log ends at {last}"),
         Event::PreCampaigned { campaign, last } => {
-            in_term("asks for", *campaign) + &format!(", log ends at {last}")
+            format!("starts a pre-vote for term {campaign}, log ends at {last}")
         }
-        Event::LostQuorum { term } => in_term("has not heard a majority in", *term),
-        Event::TransferBegan { term, to } => in_term("hands over", *term) + &format!(" to n{to}"),
+        Event::LostQuorum { term } => format!("loses its quorum in term {term}"),
+        Event::TransferBegan { term, to } => format!("starts a transfer to n{to} in term {term}"),
         Event::TransferFailed { term, to } => {
-            in_term("leads", *term) + &format!(" on: n{to} did not take over")
+            format!("aborts the transfer to n{to} in term {term}")
         }
-        Event::Voted { term, candidate } => in_term(&format!("votes for n{candidate} in"), *term),
-        Event::BecameLeader { term, .. } => in_term("leads", *term),
-        Event::BecameFollower { term } => in_term("steps down in", *term),
-        Event::Follows { term, leader } => in_term(&format!("follows n{leader} in"), *term),
+        Event::Voted { term, candidate } => format!("votes for n{candidate} in term {term}"),
+        Event::BecameLeader { term, .. } => format!("becomes leader in term {term}"),
+        Event::BecameFollower { term } => format!("steps down in term {term}"),
+        Event::Follows { term, leader } => format!("follows n{leader} in term {term}"),
         Event::Configured { index, members } => {
-            format!("its configuration is {members} from {index}")
+            format!("switches to configuration {members} at index {index}")
         }
         Event::Compacted { last } => format!("takes a snapshot at {last}"),
-        Event::Installed { last } => format!("takes the snapshot at {last} for its log"),
+        Event::Installed { last } => format!("installs the snapshot at {last}"),
         Event::WentAlone { term, last } => {
-            format!("goes on alone in epoch {term}, log ends at {last}")
+            format!("falls back to async in epoch {term}, log ends at {last}")
         }
-        Event::Accompanied { term } => format!("waits for backups again in epoch {term}"),
-        Event::Truncated { from, last } => format!("drops {from} to {last}"),
+        Event::Accompanied { term } => format!("returns to semisync in epoch {term}"),
+        Event::Truncated { from, last } => format!("truncates {from} to {last}"),
     }
 }

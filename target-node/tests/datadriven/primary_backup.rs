@@ -1,4 +1,4 @@
-//! Primary and backups on a stage.
+//! The data-driven test adapter for primary-backup replication.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -7,7 +7,7 @@ use target_node::primary_backup::{Acknowledge, Config, Message, PrimaryBackup};
 use target_node::raft::{Event, NodeId, Opaque, Role};
 
 use super::command_args::CommandArgs;
-use super::cores::{Core, CoreOutput, list};
+use super::cores::{Core, CoreOutput, format_entries};
 use super::inputs::{Boot, inputs};
 
 #[derive(Clone, Copy)]
@@ -23,13 +23,13 @@ impl Core for PrimaryBackup {
     type Settings = Settings;
 
     fn parse_settings(args: &CommandArgs<'_>) -> Settings {
-        let patience_ticks = u32::try_from(args.number("patience", 5)).unwrap();
+        let patience_ticks = u32::try_from(args.number("timeout", 5)).unwrap();
         Settings {
             acknowledge: match args.options["mode"] {
                 "sync" => Acknowledge::All,
                 "semisync" => Acknowledge::One { patience_ticks },
                 "async" => Acknowledge::Own,
-                other => panic!("no mode is called {other:?}"),
+                other => panic!("unknown mode {other:?}; expected sync, semisync or async"),
             },
             trailing: args.number("trailing", 0),
             chunk_bytes: usize::try_from(args.number("chunk-bytes", 4)).unwrap(),
@@ -59,7 +59,7 @@ impl Core for PrimaryBackup {
                 self.compact(Opaque::from(state.as_bytes()));
             }
             "read" => _ = self.read()?,
-            _ => panic!("no command is called {name:?}"),
+            _ => panic!("unknown command {name:?}"),
         }
         Ok(())
     }
@@ -90,7 +90,7 @@ impl Core for PrimaryBackup {
             snapshot.unwrap_or_default(),
             self.commit(),
             self.durable(),
-            list(self.entries(1, u64::MAX)),
+            format_entries(self.entries(1, u64::MAX)),
         )
     }
 }
@@ -98,15 +98,15 @@ impl Core for PrimaryBackup {
 fn describe(event: &Event) -> String {
     match event {
         Event::BecameLeader { term, last } => {
-            format!("is primary in epoch {term}, log ends at {last}")
+            format!("becomes primary in epoch {term}, log ends at {last}")
         }
-        Event::BecameFollower { term } => format!("is no primary in epoch {term}"),
+        Event::BecameFollower { term } => format!("steps down in epoch {term}"),
         Event::Follows { term, leader } => format!("follows n{leader} in epoch {term}"),
         Event::Compacted { last } => format!("takes a snapshot at {last}"),
-        Event::Installed { last } => format!("takes the snapshot at {last} for its log"),
-        Event::Truncated { from, last } => format!("drops {from} to {last}"),
-        Event::WentAlone { last, .. } => format!("goes on alone, log ends at {last}"),
-        Event::Accompanied { .. } => "waits for backups again".to_owned(),
-        other => panic!("an event of another core: {other:?}"),
+        Event::Installed { last } => format!("installs the snapshot at {last}"),
+        Event::Truncated { from, last } => format!("truncates {from} to {last}"),
+        Event::WentAlone { last, .. } => format!("falls back to async, log ends at {last}"),
+        Event::Accompanied { .. } => "returns to semisync".to_owned(),
+        other => panic!("unexpected event from a primary-backup core: {other:?}"),
     }
 }

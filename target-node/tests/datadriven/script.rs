@@ -1,22 +1,22 @@
-//! Conversation files: blocks of commands, each with its full outcome.
+//! Parses and runs data-driven test files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// One block: its text up to `----`, and what was expected.
+/// One block of a test file: the preceding comments, the commands, and the expected output.
 struct Block {
-    remarks: String,
+    comments: String,
     commands: Vec<String>,
     expected: String,
 }
 
 fn parse(text: &str) -> Vec<Block> {
     let mut blocks = Vec::new();
-    let mut remarks = String::new();
+    let mut comments = String::new();
     let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {
         if line.is_empty() || line.starts_with('#') {
-            remarks += &format!("{line}\n");
+            comments += &format!("{line}\n");
             continue;
         }
         let mut commands = vec![line.to_owned()];
@@ -31,7 +31,7 @@ fn parse(text: &str) -> Vec<Block> {
             expected += &format!("{line}\n");
         }
         blocks.push(Block {
-            remarks: std::mem::take(&mut remarks),
+            comments: std::mem::take(&mut comments),
             commands,
             expected,
         });
@@ -39,38 +39,39 @@ fn parse(text: &str) -> Vec<Block> {
     blocks
 }
 
-/// Plays a conversation; its text with the outcomes as they were, and the first that differs.
-fn play(text: &str, mut act: impl FnMut(&str) -> String) -> (String, Option<String>) {
-    let mut played = String::new();
+/// Runs the script `text`. Returns the script with its actual output in place of the expected
+/// output, and a description of the first mismatch, if any.
+fn run(text: &str, mut execute: impl FnMut(&str) -> String) -> (String, Option<String>) {
+    let mut rewritten = String::new();
     let mut difference = None;
     for Block {
-        remarks,
+        comments,
         commands,
         expected,
     } in parse(text)
     {
-        let outcome: String = commands.iter().map(|command| act(command)).collect();
-        let outcome = if outcome.is_empty() {
-            "nothing\n".to_owned()
+        let actual: String = commands.iter().map(|command| execute(command)).collect();
+        let actual = if actual.is_empty() {
+            "(no output)\n".to_owned()
         } else {
-            outcome
+            actual
         };
         let commands = commands.join("\n");
-        played += &format!("{remarks}{commands}\n----\n{outcome}");
-        if outcome != expected && difference.is_none() {
+        rewritten += &format!("{comments}{commands}\n----\n{actual}");
+        if actual != expected && difference.is_none() {
             difference = Some(format!(
-                "{commands}\n---- expected\n{expected}---- but\n{outcome}"
+                "{commands}\n---- expected\n{expected}---- actual\n{actual}"
             ));
         }
     }
-    (played, difference)
+    (rewritten, difference)
 }
 
-/// The conversations in a folder of `tests/testdata`.
-fn files(folder: &str) -> Vec<PathBuf> {
+/// Returns the test files in a subdirectory of `tests/testdata`, sorted by name.
+fn files(directory: &str) -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/testdata")
-        .join(folder);
+        .join(directory);
     let entries = fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -79,18 +80,21 @@ fn files(folder: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Plays every conversation of a folder, each on a stage of its own, and stops where an outcome
-/// is not the one written down; with `CONVERSATION_UPDATE` set it writes the outcomes anew.
-pub(crate) fn play_all<A: FnMut(&str) -> String>(folder: &str, mut stage: impl FnMut() -> A) {
+/// Runs each test file in `directory` on a new cluster, and panics if any output differs from the
+/// expected output. With `INSTA_UPDATE=always`, rewrites the expected output instead.
+pub(crate) fn run_all<A: FnMut(&str) -> String>(
+    directory: &str,
+    mut new_cluster: impl FnMut() -> A,
+) {
     let is_update = std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always");
     let mut failures = String::new();
-    let files = files(folder);
-    assert!(!files.is_empty(), "no conversation in {folder:?}");
+    let files = files(directory);
+    assert!(!files.is_empty(), "no test files in {directory:?}");
     for path in files {
         let text = fs::read_to_string(&path).unwrap();
-        let (played, difference) = play(&text, stage());
+        let (rewritten, difference) = run(&text, new_cluster());
         if is_update {
-            fs::write(&path, played).unwrap();
+            fs::write(&path, rewritten).unwrap();
         } else if let Some(difference) = difference {
             failures += &format!("{}:\n{difference}\n", path.display());
         }

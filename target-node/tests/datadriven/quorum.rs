@@ -1,4 +1,4 @@
-//! Replicas and coordinators on a stage.
+//! The data-driven test adapter for leaderless quorum replication.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -10,7 +10,7 @@ use super::command_args::CommandArgs;
 use super::cores::{Core, CoreOutput};
 use super::inputs::{Boot, inputs};
 
-/// A core, and what its writes under way are to set.
+/// A quorum core, with the value that each of its writes will store, by operation ID.
 pub(crate) struct Node {
     core: Quorum,
     writes: Vec<(u64, Option<Opaque>)>,
@@ -35,7 +35,7 @@ impl Core for Node {
                 None | Some("none") => Repair::None,
                 Some("async") => Repair::Async,
                 Some("abd") => Repair::Abd,
-                Some(other) => panic!("no repair is called {other:?}"),
+                Some(other) => panic!("unknown repair mode {other:?}; expected none, async or abd"),
             },
             resend_ticks: 3,
             patience_ticks: 9,
@@ -67,7 +67,7 @@ impl Core for Node {
             "read" => {
                 self.core.read(key);
             }
-            _ => panic!("no command is called {name:?}"),
+            _ => panic!("unknown command {name:?}"),
         }
         Ok(())
     }
@@ -90,13 +90,13 @@ impl Core for Node {
             {
                 after.push(format!(
                     "op={operation}: {key} holds {}",
-                    shown(current.as_ref())
+                    format_register(current.as_ref())
                 ));
                 let (_, value) = self.writes.iter().find(|(op, _)| *op == operation).unwrap();
                 self.core.decide(operation, Some(value.clone()));
             }
             all.push(CoreOutput {
-                before: Vec::new(),
+                events: Vec::new(),
                 batch: output.batch,
                 send_now: output.send_now,
                 send_durable: output.send_durable,
@@ -118,14 +118,17 @@ impl Core for Node {
     }
 }
 
-fn shown(register: Option<&Register>) -> String {
+fn format_register(register: Option<&Register>) -> String {
     register.map_or_else(|| "nothing".to_owned(), Register::to_string)
 }
 
 fn describe(operation: u64, answer: &Answer) -> String {
     match answer {
-        Answer::Read(register) => format!("op={operation}: read {}", shown(register.as_ref())),
+        Answer::Read(register) => format!(
+            "op={operation}: read {}",
+            format_register(register.as_ref())
+        ),
         Answer::Written(stamp) => format!("op={operation}: written at {stamp}"),
-        Answer::GivenUp(stage) => format!("op={operation}: given up in {stage:?}"),
+        Answer::GivenUp(stage) => format!("op={operation}: timed out in {stage:?}"),
     }
 }

@@ -1,4 +1,4 @@
-//! The nodes of a conversation, the messages between them, and their disks, whatever their core.
+//! The simulated cluster of a data-driven test: nodes, in-flight messages and disks, for any core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -8,61 +8,64 @@ use target_node::raft::{
 };
 
 use super::command_args::{CommandArgs, MessageFilter};
-use super::cores::{Core, CoreOutput, shown};
+use super::cores::{Core, CoreOutput, format_batch};
 use super::inputs::{Boot, write};
 
-pub(crate) struct Stage<C: Core> {
+pub(crate) struct Cluster<C: Core> {
     settings: Option<C::Settings>,
-    /// What is lost as soon as a node says it.
+    /// The filters for messages that are dropped when they are sent.
     muted: Vec<MessageFilter>,
     ids: BTreeSet<NodeId>,
-    nodes: BTreeMap<NodeId, Actor<C>>,
-    flight: Vec<C::Message>,
-    cut: BTreeSet<NodeId>,
+    nodes: BTreeMap<NodeId, Host<C>>,
+    in_flight: Vec<C::Message>,
+    isolated: BTreeSet<NodeId>,
     transcript: String,
+    /// Whether a `quiet` command is running, which suppresses all output except for major events.
+    is_quiet: bool,
 }
 
-struct Actor<C: Core> {
+struct Host<C: Core> {
     core: Option<C>,
     disk: Recovered,
     pending: Vec<Batch>,
     held: Vec<(BatchId, C::Message)>,
     durable: BatchId,
     life: u64,
-    /// What its clock says; a tick is 1000.
+    /// The node's clock, in thousandths of a tick.
     now: Moment,
 }
 
-impl<C: Core> Default for Stage<C> {
+impl<C: Core> Default for Cluster<C> {
     fn default() -> Self {
         Self {
             settings: None,
             muted: Vec::new(),
             ids: BTreeSet::new(),
             nodes: BTreeMap::new(),
-            flight: Vec::new(),
-            cut: BTreeSet::new(),
+            in_flight: Vec::new(),
+            isolated: BTreeSet::new(),
             transcript: String::new(),
+            is_quiet: false,
         }
     }
 }
 
-impl<C: Core> Stage<C> {
-    /// Does what a line says; returns what happened.
-    pub(crate) fn act(&mut self, line: &str) -> String {
+impl<C: Core> Cluster<C> {
+    /// Executes one command and returns its output.
+    pub(crate) fn execute(&mut self, line: &str) -> String {
         let mut args = line.split_whitespace();
         let name = args.next().unwrap();
         let args = CommandArgs::new(args);
         match name {
-            "cluster" => self.begin(&args),
+            "cluster" => self.reset(&args),
             "tick" => {
                 for _ in 0..args.number("times", 1) {
                     self.tick(args.node());
                 }
             }
-            "node" => self.give_past(&args),
+            "node" => self.restart_with_state(&args),
             "set" => C::set(self.settings.as_mut().unwrap(), &args),
-            "pass" => self.pass(args.node(), args.number("ticks", 1)),
+            "pause" => self.advance_clock(args.node(), args.number("ticks", 1)),
             "quiet" => self.quiet(&args),
             "mute" => self.muted.push(MessageFilter::of(&args)),
             "unmute" => self.muted.retain(|filter| filter.from != Some(args.node())),
@@ -72,59 +75,60 @@ impl<C: Core> Stage<C> {
                 self.take(&MessageFilter::of(&args));
             }
             "settle" => self.settle(),
-            "cut" => {
-                self.cut.insert(args.node());
+            "isolate" => {
+                self.isolated.insert(args.node());
             }
             "heal" => {
-                self.cut.remove(&args.node());
+                self.isolated.remove(&args.node());
             }
             "crash" => self.crash(args.node()),
             "restart" => self.start(args.node()),
             "flight" => {
-                for message in self.flight.clone() {
-                    self.tell(&message.to_string());
+                for message in self.in_flight.clone() {
+                    self.print(&message.to_string());
                 }
             }
             "status" => self.show_status(),
             other => {
-                let mut refusal = None;
+                let mut rejection = None;
                 self.input(args.node(), |core| {
-                    refusal = core.input(other, &args).err();
+                    rejection = core.input(other, &args).err();
                 });
-                if let Some(refusal) = refusal {
-                    self.tell(&format!("n{}: refuses: {refusal}", args.node()));
+                if let Some(rejection) = rejection {
+                    self.print(&format!("n{}: rejects: {rejection}", args.node()));
                 }
             }
         }
         std::mem::take(&mut self.transcript)
     }
 
-    fn tell(&mut self, line: &str) {
-        writeln!(self.transcript, "{line}").unwrap();
+    fn print(&mut self, line: &str) {
+        if !self.is_quiet {
+            writeln!(self.transcript, "{line}").unwrap();
+        }
     }
 
-    fn begin(&mut self, args: &CommandArgs<'_>) {
+    fn reset(&mut self, args: &CommandArgs<'_>) {
         self.settings = Some(C::parse_settings(args));
         self.muted.clear();
         self.ids = (1..=args.number("nodes", 3)).collect();
-        self.flight.clear();
-        self.cut.clear();
+        self.in_flight.clear();
+        self.isolated.clear();
         self.nodes.clear();
         for id in self.ids.clone() {
-            self.nodes
-                .insert(id, Actor::new(Recovered::default(), 0, 0));
+            self.nodes.insert(id, Host::new(Recovered::default(), 0, 0));
             self.start(id);
         }
     }
 
     fn start(&mut self, id: NodeId) {
-        let actor = self.nodes.get_mut(&id).unwrap();
-        actor.life += 1;
+        let host = self.nodes.get_mut(&id).unwrap();
+        host.life += 1;
         let boot = Boot {
-            disk: actor.disk.clone(),
-            life: actor.life,
+            disk: host.disk.clone(),
+            life: host.life,
         };
-        actor.core = Some(C::make(
+        host.core = Some(C::make(
             self.settings.as_ref().unwrap(),
             &self.ids,
             id,
@@ -133,7 +137,7 @@ impl<C: Core> Stage<C> {
         self.input(id, |_| {});
     }
 
-    fn give_past(&mut self, args: &CommandArgs<'_>) {
+    fn restart_with_state(&mut self, args: &CommandArgs<'_>) {
         let terms = args.options.get("log").copied().unwrap_or("");
         let terms = terms.split(',').filter(|term| !term.is_empty());
         let entries = terms.zip(1..).map(|(term, index)| Entry {
@@ -150,73 +154,60 @@ impl<C: Core> Stage<C> {
             entries: entries.collect(),
             ..Recovered::default()
         };
-        self.nodes.insert(args.node(), Actor::new(disk, 0, 0));
+        self.nodes.insert(args.node(), Host::new(disk, 0, 0));
         self.start(args.node());
     }
 
-    /// Lets time pass for all nodes, delivering and persisting all that there is; tells only what
-    /// is asked for: elections and steps down.
+    /// Ticks all nodes, and settles the cluster after each tick. Prints only leadership and
+    /// membership events.
     fn quiet(&mut self, args: &CommandArgs<'_>) {
+        self.is_quiet = true;
         for _ in 0..args.number("ticks", 1) {
             for id in self.ids.clone() {
                 self.tick(id);
             }
             self.settle();
         }
-        let told = std::mem::take(&mut self.transcript);
-        let is_news = |line: &&str| {
-            [
-                "asks",
-                "campaigns",
-                "leads",
-                "hands",
-                "steps down",
-                "has not heard",
-                "configuration",
-            ]
-            .iter()
-            .any(|word| line.starts_with('n') && line.contains(word))
-        };
-        for line in told.lines().filter(is_news) {
-            self.tell(line);
-        }
+        self.is_quiet = false;
     }
 
     fn tick(&mut self, id: NodeId) {
-        self.pass(id, 1);
+        self.advance_clock(id, 1);
         self.input(id, C::tick);
     }
 
-    /// Time that only the node's clock notices, as while its process is paused.
-    fn pass(&mut self, id: NodeId, ticks: u64) {
-        let actor = self.nodes.get_mut(&id).unwrap();
-        actor.now += 1000 * ticks;
-        let now = actor.now;
+    /// Advances the node's clock by `ticks` without ticking its core, as during a process pause.
+    fn advance_clock(&mut self, id: NodeId, ticks: u64) {
+        let host = self.nodes.get_mut(&id).unwrap();
+        host.now += 1000 * ticks;
+        let now = host.now;
         self.input(id, |core| core.observe(now));
     }
 
     fn crash(&mut self, id: NodeId) {
-        let actor = self.nodes.get_mut(&id).unwrap();
-        *actor = Actor::new(std::mem::take(&mut actor.disk), actor.life, actor.now);
+        let host = self.nodes.get_mut(&id).unwrap();
+        *host = Host::new(std::mem::take(&mut host.disk), host.life, host.now);
     }
 
-    fn input(&mut self, id: NodeId, act: impl FnOnce(&mut C)) {
+    fn input(&mut self, id: NodeId, execute: impl FnOnce(&mut C)) {
         let Some(core) = &mut self.nodes.get_mut(&id).unwrap().core else {
             return;
         };
-        act(core);
+        execute(core);
         for output in core.take() {
-            self.carry_out(id, output);
+            self.handle_output(id, output);
         }
     }
 
-    /// What a driver does with an output, and says about it.
-    fn carry_out(&mut self, id: NodeId, output: CoreOutput<C::Message>) {
-        for line in output.before {
-            self.tell(&format!("n{id}: {line}"));
+    /// Executes and prints a core's output, as a driver would.
+    fn handle_output(&mut self, id: NodeId, output: CoreOutput<C::Message>) {
+        for event in output.events {
+            if event.is_major || !self.is_quiet {
+                writeln!(self.transcript, "n{id}: {}", event.text).unwrap();
+            }
         }
         if let Some(batch) = output.batch {
-            self.tell(&format!("n{id}: persists {}", shown::<C>(&batch)));
+            self.print(&format!("n{id}: persists {}", format_batch::<C>(&batch)));
             self.nodes.get_mut(&id).unwrap().pending.push(batch);
         }
         for message in output.send_now {
@@ -226,7 +217,7 @@ impl<C: Core> Stage<C> {
             if output.barrier <= self.nodes[&id].durable {
                 self.send(message);
             } else {
-                self.tell(&format!(
+                self.print(&format!(
                     "  until #{} is durable: {message}",
                     output.barrier
                 ));
@@ -235,58 +226,62 @@ impl<C: Core> Stage<C> {
             }
         }
         for line in output.after {
-            self.tell(&format!("n{id}: {line}"));
+            self.print(&format!("n{id}: {line}"));
         }
     }
 
     fn send(&mut self, message: C::Message) {
         let (from, to) = C::endpoints(&message);
-        let is_muted = self.muted.iter().any(|filter| filter.covers::<C>(&message));
-        if is_muted || self.cut.contains(&from) || self.cut.contains(&to) {
-            return self.tell(&format!("  lost: {message}"));
+        let is_muted = self
+            .muted
+            .iter()
+            .any(|filter| filter.matches::<C>(&message));
+        if is_muted || self.isolated.contains(&from) || self.isolated.contains(&to) {
+            return self.print(&format!("  lost: {message}"));
         }
-        self.tell(&format!("  {message}"));
-        self.flight.push(message);
+        self.print(&format!("  {message}"));
+        self.in_flight.push(message);
     }
 
     fn persist(&mut self, id: NodeId) {
-        let actor = self.nodes.get_mut(&id).unwrap();
-        let Some(last) = actor.pending.last().map(|batch| batch.id) else {
+        let host = self.nodes.get_mut(&id).unwrap();
+        let Some(last) = host.pending.last().map(|batch| batch.id) else {
             return;
         };
-        for batch in std::mem::take(&mut actor.pending) {
-            write(&mut actor.disk, batch);
+        for batch in std::mem::take(&mut host.pending) {
+            write(&mut host.disk, batch);
         }
-        actor.durable = last;
-        let (free, held) = std::mem::take(&mut actor.held)
+        host.durable = last;
+        let (free, held) = std::mem::take(&mut host.held)
             .into_iter()
             .partition::<Vec<_>, _>(|&(barrier, _)| barrier <= last);
-        actor.held = held;
+        host.held = held;
         for (_, message) in free {
             self.send(message);
         }
         self.input(id, |core| core.persisted(last));
     }
 
-    /// Takes the messages that a command names out of the flight.
+    /// Removes and returns the in-flight messages that match `filter`.
     fn take(&mut self, filter: &MessageFilter) -> Vec<C::Message> {
-        let flight = std::mem::take(&mut self.flight).into_iter();
-        let (selected, rest) = flight.partition(|message| filter.covers::<C>(message));
-        self.flight = rest;
+        let in_flight = std::mem::take(&mut self.in_flight).into_iter();
+        let (selected, rest) = in_flight.partition(|message| filter.matches::<C>(message));
+        self.in_flight = rest;
         selected
     }
 
     fn deliver(&mut self, filter: &MessageFilter) {
         for message in self.take(filter) {
             let (from, to) = C::endpoints(&message);
-            if !self.cut.contains(&from) && !self.cut.contains(&to) {
+            if !self.isolated.contains(&from) && !self.isolated.contains(&to) {
                 self.input(to, |core| core.step(message));
             }
         }
     }
 
     fn settle(&mut self) {
-        while !self.flight.is_empty() || self.nodes.values().any(|node| !node.pending.is_empty()) {
+        while !self.in_flight.is_empty() || self.nodes.values().any(|node| !node.pending.is_empty())
+        {
             for id in self.ids.clone() {
                 self.persist(id);
             }
@@ -298,12 +293,12 @@ impl<C: Core> Stage<C> {
         for id in self.ids.clone() {
             let core = self.nodes[&id].core.as_ref();
             let status = core.map_or_else(|| "down".to_owned(), C::status);
-            self.tell(&format!("n{id}: {status}"));
+            self.print(&format!("n{id}: {status}"));
         }
     }
 }
 
-impl<C: Core> Actor<C> {
+impl<C: Core> Host<C> {
     fn new(disk: Recovered, life: u64, now: Moment) -> Self {
         Self {
             core: None,

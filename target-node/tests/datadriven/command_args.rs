@@ -1,4 +1,4 @@
-//! A command of a conversation, taken apart.
+//! Argument parsing for the commands of a data-driven test.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,18 +6,18 @@ use target_node::raft::{Change, NodeId};
 
 use super::inputs::Inputs;
 
-/// The arguments of a command: positional ones and `key=value` pairs.
+/// The positional arguments and `key=value` options of a command.
 pub(crate) struct CommandArgs<'a> {
     pub(crate) positional: Vec<&'a str>,
     pub(crate) options: BTreeMap<&'a str, &'a str>,
 }
 
 impl<'a> CommandArgs<'a> {
-    pub(crate) fn new(words: impl Iterator<Item = &'a str>) -> Self {
-        let (options, positional) = words.partition::<Vec<_>, _>(|word| word.contains('='));
+    pub(crate) fn new(tokens: impl Iterator<Item = &'a str>) -> Self {
+        let (options, positional) = tokens.partition::<Vec<_>, _>(|token| token.contains('='));
         let options = options
             .into_iter()
-            .map(|word| word.split_once('=').unwrap())
+            .map(|token| token.split_once('=').unwrap())
             .collect();
         Self {
             positional,
@@ -29,7 +29,7 @@ impl<'a> CommandArgs<'a> {
         self.positional[0].parse().unwrap()
     }
 
-    /// `add-voter=4`, or `voters=1,2,4 learners=5`.
+    /// Parses a membership change such as `add-voter=4` or `voters=1,2,4 learners=5`.
     pub(crate) fn change(&self) -> Change {
         let list = |key: &str| -> BTreeSet<NodeId> {
             let ids = self.options.get(key).copied().unwrap_or("").split(',');
@@ -54,7 +54,8 @@ impl<'a> CommandArgs<'a> {
     }
 }
 
-/// Which messages a command means: `[1[->2]] [kind=vote]`. What it leaves out may be anything.
+/// A message selector of the form `[1[->2]] [kind=vote]`. An omitted part matches any message.
+/// `kind` is the message type as it appears in the expected output.
 #[derive(Default)]
 pub(crate) struct MessageFilter {
     pub(crate) from: Option<NodeId>,
@@ -73,7 +74,7 @@ impl MessageFilter {
         }
     }
 
-    pub(crate) fn covers<C: Inputs>(&self, message: &C::Message) -> bool {
+    pub(crate) fn matches<C: Inputs>(&self, message: &C::Message) -> bool {
         let ((from, to), text) = (C::endpoints(message), message.to_string());
         self.from.is_none_or(|id| id == from)
             && self.to.is_none_or(|id| id == to)
