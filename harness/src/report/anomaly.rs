@@ -69,13 +69,14 @@ impl<'a> ExplainedAnomaly<'a> {
     fn describe(&mut self, run: &RunView<'a>) {
         let (node, during, fault) = if let Some(claim) = &self.claim {
             let message = self.anomaly.details.to_string();
-            let lost = claim.contradicted.filter(|_| claim.is_loss);
+            let lost = lost_write(run, claim);
             let suspect = lost.unwrap_or(claim.observer);
             let paragraphs = election(run, claim, suspect).into_iter();
             self.text.details = paragraphs
                 .chain(message.lines().map(str::to_owned))
                 .collect();
             self.text.sentence.clone_from(&claim.sentence);
+            self.text.is_complete = true;
             let Some(node) = suspect.node() else { return };
             let during = (
                 suspect.invoked(),
@@ -103,6 +104,20 @@ impl<'a> ExplainedAnomaly<'a> {
         self.has_fault = fault != NodeFault::None;
         self.text.sentence += &format!(" {}", fault.sentence(run, node, during));
     }
+}
+
+/// Returns the write of `claim` if the cluster lost it: either a check reported the loss, or the
+/// leader of a later term contradicts the write. A follower that does so may only be lagging.
+fn lost_write<'a>(run: &RunView<'_>, claim: &Claim<'a>) -> Option<&'a Operation> {
+    let (write, observer) = (claim.contradicted?, claim.observer);
+    let is_later =
+        write.success().is_some() && write.term().is_some() && write.term() < observer.term();
+    let is_leader = run.observations.iter().any(|seen| {
+        seen.role == "leader"
+            && Some(seen.node.as_str()) == observer.node()
+            && seen.term == observer.term()
+    });
+    (claim.is_loss || is_later && is_leader).then_some(write)
 }
 
 /// Reports the leader that succeeded the term of `suspect` before the anomaly was observed.
@@ -316,6 +331,7 @@ fn line(operation: &Operation) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use super::lost_write;
     use crate::report::sample::Sample;
     use ordeal_checker::finding::Anomaly;
 
@@ -334,19 +350,22 @@ mod tests {
     }
 
     #[test]
-    fn write_of_an_older_term_is_attributed_to_its_node() {
-        let is_loss = |write_term, read_term| {
+    fn write_is_lost_only_if_a_later_leader_contradicts_it() {
+        let is_lost = |write_term, reader: &str, read_term| {
             let mut sample = Sample::violated();
             for event in &mut sample.history {
-                event.term = Some(if event.process.0 == 2 {
-                    read_term
-                } else {
-                    write_term
-                });
+                let is_read = event.process.0 == 2;
+                event.node = Some(if is_read { reader } else { "n1" }.into());
+                event.term = Some(if is_read { read_term } else { write_term });
             }
-            sample.render(|report| report.anomalies[0].claim.as_ref().unwrap().is_loss)
+            sample.render(|report| {
+                let claim = report.anomalies[0].claim.as_ref().unwrap();
+                lost_write(&report.run, claim).is_some()
+            })
         };
-        assert!(is_loss(1, 2));
-        assert!(!is_loss(2, 1));
+        // n2 is the leader of term 2.
+        assert!(is_lost(1, "n2", 2));
+        assert!(!is_lost(1, "n3", 2));
+        assert!(!is_lost(2, "n2", 2));
     }
 }

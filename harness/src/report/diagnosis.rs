@@ -106,14 +106,29 @@ fn diagnose_register<'a>(
         };
         return (function(read) == "read").then_some(diagnosis);
     }
-    // An indeterminate source can take effect at any later time, so it rules out a diagnosis.
-    let completions: Option<Vec<Time>> = sources.into_iter().map(acknowledged).collect();
+    // An indeterminate source can take effect at any later time, unless it is the only source and
+    // an operation has already observed its value.
+    let is_unique = sources.len() == 1 && !value.is_null();
+    let has_observed = |one: &&Operation| is_unique && observed(one) == Some(value);
+    let first_seen = on_key
+        .iter()
+        .copied()
+        .filter(has_observed)
+        .filter_map(acknowledged)
+        .min();
+    let completions = sources
+        .iter()
+        .map(|source| acknowledged(source).into_iter().chain(first_seen).min());
+    let completions: Option<Vec<Time>> = completions.collect();
     let last_source = completions?.into_iter().max();
     let is_newer = |write: &Operation| Some(write.invoked()) > last_source;
     let precedes = |one: &&Operation| acknowledged(one).is_some_and(|at| at < read.invoked());
-    let earlier = || on_key.iter().copied().filter(precedes);
-    let overwrites =
-        |one: &&Operation| written(one).is_some() && !had_no_effect(one) && is_newer(one);
+    let earlier = || on_key.iter().rev().copied().filter(precedes);
+    let overwrites = |one: &&Operation| {
+        written(one).is_some_and(|new| new != value)
+            && !had_no_effect(one)
+            && (is_newer(one) || has_observed(one))
+    };
     let saw_newer = |one: &&Operation| {
         let writes = observed(one).filter(|seen| !seen.is_null()).map(writes_of);
         let mut writes = writes.unwrap_or_default();
@@ -136,8 +151,9 @@ fn find_holder<'a>(acquire: &Operation, on_key: &[&'a Operation]) -> Option<&'a 
     let now = granted(acquire)?;
     let may_have_released = |holder: &Value| {
         let mut releases = on_key.iter().filter(|one| function(one) == "release");
-        releases
-            .any(|one| one.invocation.value == *holder && one.invoked() <= now && !one.has_failed())
+        releases.any(|one| {
+            one.invocation.value == *holder && one.invoked() <= now && !had_no_effect(one)
+        })
     };
     on_key.iter().rev().copied().find(|one| {
         let holder = &one.invocation.value;
@@ -165,6 +181,7 @@ mod tests {
             "write 1 ok; write 2 ok; read null 1",
             "write 1 ok; cas [1,2] true; cas [1,3] true",
             "read null null; write 2 ok; read null null",
+            "write 1 info; cas [1,2] true; read null 1",
         ] {
             assert_diagnosis(script, |all| Some(Diagnosis::Stale(&all[1])));
         }
@@ -185,14 +202,17 @@ mod tests {
 
     #[test]
     fn second_grant_without_a_release_is_diagnosed() {
-        let script = "acquire 10 1; release 10 fail; acquire 20 2";
-        assert_diagnosis(script, |all| Some(Diagnosis::HeldTwice(&all[0])));
+        for release in ["fail", "false"] {
+            let script = format!("acquire 10 1; release 10 {release}; acquire 20 2");
+            assert_diagnosis(&script, |all| Some(Diagnosis::HeldTwice(&all[0])));
+        }
     }
 
     #[test]
     fn explainable_operations_have_no_diagnosis() {
         for script in [
             "write 1 info; write 2 ok; read null 1",
+            "write 1 info; write 1 ok; cas [1,2] true; read null 1",
             "write 1 ok; write 2 info; read null 1",
             "write 1 ok; cas [5,2] false; read null 1",
             "write 1 ok; write 2 ok; write 1 ok; read null 1",

@@ -17,7 +17,7 @@ pub(super) struct Claim<'a> {
     pub(super) observer: &'a Operation,
     /// The operation that `observer` contradicts, if there is a single one.
     pub(super) contradicted: Option<&'a Operation>,
-    /// True if the node that acknowledged `contradicted` is the one that lost data.
+    /// True if `contradicted` is a write that the cluster lost, so that its node is the suspect.
     pub(super) is_loss: bool,
 }
 
@@ -60,6 +60,7 @@ pub(super) fn claim<'a>(
         ("lost-element", _) if observer.invocation.f == "enqueue" => {
             ", but the element was never dequeued".to_owned()
         }
+        ("denied_lock", _) => ", although that client held the lock".to_owned(),
         (_, None) => String::new(),
     };
     Some(Claim {
@@ -118,14 +119,12 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>) -> Claim<'a>
             )
         }
     };
-    // A value that an older leader acknowledged was lost in the change of leader.
-    let terms = contradicted.and_then(Operation::term).zip(observer.term());
-    let is_overwrite = matches!(diagnosis, Diagnosis::Stale(_) | Diagnosis::HeldTwice(_));
+
     Claim {
         sentence,
         observer,
         contradicted,
-        is_loss: is_overwrite && terms.is_some_and(|(earlier, later)| earlier < later),
+        is_loss: false,
     }
 }
 
@@ -139,12 +138,16 @@ fn missing_write<'a>(name: &str, witnesses: &[&'a Operation], is_loss: bool) -> 
     let (operation, node) = (invocation_text(write), node(observer));
     // A collection or a sum reflects many writes, so its value would not show what is missing.
     let is_aggregate = result.is_array() || result.is_object() || write.invocation.f == "add";
-    let omission = format!(
-        "the read on {node} at {} does not include it",
-        time(observer)
-    );
+    let read = format!("the read sent to {node} at {}", at(observer.invoked()));
+    let omission = format!("{read} does not include it");
     let text = match (is_aggregate, is_acknowledged) {
         (true, false) if result.is_array() => format!("{operation} had been read, but {omission}"),
+        (true, true) if !is_loss => {
+            format!(
+                "{read} does not include {operation}, which was acknowledged at {}",
+                time(write)
+            )
+        }
         (true, _) => format!("{}, but {omission}", response(write)),
         (false, _) => format!("{}, but {}", response(write), response(observer)),
     };
@@ -224,6 +227,8 @@ mod tests {
             ("lost_write", "write 2 ok; read null 1"),
             ("lost_write", "add 2 ok; read-set null [1]"),
             ("lost_lock", "acquire 10 1; release 10 false"),
+            ("denied_lock", "acquire 10 1; release 10 false"),
+            ("stale_read", "add 2 ok; read-set null [1]"),
             ("stale_read", "add 2 info; read-set null [1]"),
             ("forgotten_id", "generate null 4; generate null 4"),
             ("lost-element", "enqueue 5 ok"),

@@ -59,6 +59,8 @@ pub(super) struct AnomalyText {
     pub(super) sentence: String,
     /// Further explanation, one paragraph per element.
     pub(super) details: Vec<String>,
+    /// True if `sentence` restates the checker's message, so that short formats can omit `details`.
+    pub(super) is_complete: bool,
 }
 
 impl AnomalyText {
@@ -70,6 +72,7 @@ impl AnomalyText {
             axis,
             sentence: lines.next().unwrap_or_default(),
             details: lines.collect(),
+            is_complete: false,
         }
     }
 
@@ -124,7 +127,7 @@ impl Summary {
             headline: headline(verdict),
             notes,
             subject: "workload",
-            rows: rows(&verdict.workload, consistency),
+            rows: rows(&verdict.workload, consistency, Some(durability)),
             lines,
             anomalies: texts,
             anomaly_count: anomalies(verdict).len(),
@@ -152,7 +155,7 @@ impl Summary {
             headline: history_headline(exit, consistency, durability),
             notes: Vec::new(),
             subject,
-            rows: rows(name, consistency),
+            rows: rows(name, consistency, durability),
             lines: durability.map(durability_line).into_iter().collect(),
             anomalies: texts.collect(),
             anomaly_count: ranked.len(),
@@ -171,7 +174,11 @@ impl Summary {
     pub(super) fn anomaly_paragraphs(&self, max: usize) -> Vec<(usize, Vec<&str>)> {
         let numbered = (1..).zip(&self.anomalies).take(max).map(|(number, text)| {
             let is_lead = number == 1 && self.lead().is_some();
-            let all = [&text.sentence].into_iter().chain(&text.details);
+            let details = text
+                .details
+                .iter()
+                .filter(|_| number == 1 || !text.is_complete);
+            let all = [&text.sentence].into_iter().chain(details);
             let paragraphs = all.skip(usize::from(is_lead)).map(String::as_str);
             (number, paragraphs.collect::<Vec<_>>())
         });
@@ -208,7 +215,15 @@ fn is_hint(finding: &Finding) -> bool {
 }
 
 /// Builds one row per consistency check. `name` labels the findings that name no workload.
-fn rows(name: &str, consistency: &AxisVerdict) -> Vec<Row> {
+fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>) -> Vec<Row> {
+    // The row of a set or a queue counts lost elements, which its durability check reports.
+    let has_losses = |finding: &Finding| {
+        let mut others = durability.iter().flat_map(|axis| &axis.findings);
+        finding.counts.lost > Some(0)
+            && others.any(|other| {
+                other.workload == finding.workload && other.validity == Validity::Invalid
+            })
+    };
     let row = |finding: &Finding| {
         let counts = element_counts(&finding.counts);
         // The property and the counts fully describe a valid workload. A file or an older verdict
@@ -224,7 +239,11 @@ fn rows(name: &str, consistency: &AxisVerdict) -> Vec<Row> {
                 .clone()
                 .unwrap_or_else(|| finding.check.replace('_', " ")),
             operations: finding.counts.operations.or_else(stored),
-            validity: finding.validity,
+            validity: if has_losses(finding) {
+                Validity::Invalid
+            } else {
+                finding.validity
+            },
             detail: if needs_summary {
                 Some(finding.details.to_string())
             } else {

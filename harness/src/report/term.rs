@@ -27,7 +27,7 @@ pub(super) fn term(axis: &str, kind: &str) -> String {
         "internal" => "Internal inconsistency",
         "duplicate id" => "Duplicate ID",
         "forgotten id" => "Reissued ID",
-        "denied lock" => "Holder denied its lock",
+        "denied lock" => "Denied release",
         "two orders" => "Conflicting watch orders",
         "invented change" => "Unexpected watch event",
         "failed change" => "Watch event for a failed write",

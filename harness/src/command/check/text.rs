@@ -62,9 +62,7 @@ impl CheckedFile {
         }
     }
 
-    /// Returns the findings on `axis`. If `explain` is set, the anomalies that the explanation
-    /// draws are removed, so that they are not printed twice.
-    fn findings_on(&self, axis: Axis, explain: bool) -> Vec<Finding> {
+    fn findings_on(&self, axis: Axis) -> Vec<Finding> {
         let axes = self
             .axes
             .iter()
@@ -75,19 +73,12 @@ impl CheckedFile {
             .iter()
             .zip(axes)
             .filter(|(_, one)| *one == axis);
-        let mut findings: Vec<Finding> = on_axis.map(|(finding, _)| finding.clone()).collect();
-        for finding in &mut findings {
-            let is_drawn = self.findings.len() == 1 || finding.check == "linearizability";
-            if explain && self.explanation.is_some() && is_drawn {
-                finding.anomalies.clear();
-            }
-        }
-        findings
+        on_axis.map(|(finding, _)| finding.clone()).collect()
     }
 
     fn history_text(&self, explain: bool, is_only_file: bool) -> String {
-        let consistency = AxisVerdict::of(self.findings_on(Axis::Consistency, explain));
-        let durability = self.findings_on(Axis::Durability, explain);
+        let consistency = AxisVerdict::of(self.findings_on(Axis::Consistency));
+        let durability = self.findings_on(Axis::Durability);
         let durability = (!durability.is_empty()).then(|| AxisVerdict::of(durability));
         let subject = match &self.workload {
             Some(workload) => ("workload", workload.as_str()),
@@ -111,11 +102,10 @@ impl CheckedFile {
         };
         let (path, events) = (printable::path(&self.path), counted(self.events, "event"));
         let file = format!("{path} ({}, {events}{inferred})", self.format);
-        summary_text(
-            &summary,
-            (usize::MAX, "the output of --json"),
-            &[("file", file)],
-        )
+        // The explanation of a single finding covers all its anomalies.
+        let is_covered = explain && self.explanation.is_some() && self.findings.len() == 1;
+        let max = if is_covered { 0 } else { usize::MAX };
+        summary_text(&summary, (max, "the output of --json"), &[("file", file)])
     }
 }
 
