@@ -105,7 +105,7 @@ impl Summary {
                 format!("{names} (seeded, so a violation is expected)"),
             ));
         }
-        notes.extend(verdict.interrupted.clone().map(|why| ("stopped", why)));
+        notes.extend(verdict.interrupted.clone().map(|why| ("early stop", why)));
         notes.extend(
             consistency
                 .findings
@@ -357,6 +357,7 @@ fn faults_text(finding: &Finding) -> String {
         "kill" | "pause" | "stop" | "partition" | "power-loss" | "crash-loop" => {
             counted(counts.confirmed, &class.replace('-', " "))
         }
+        "packet" => counted(counts.confirmed, "packet fault"),
         _ => format!("{} {class}", grouped(counts.confirmed)),
     });
     format!("{total}: {}", each.collect::<Vec<_>>().join(", "))
