@@ -2,6 +2,7 @@
 //! however it exits.
 
 use crate::own_target::StarterTarget;
+use crate::systems::is_not_installed;
 use crate::trace::processes_of;
 use crate::{lacks, ordeal, room_for_a_cluster, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
@@ -22,14 +23,6 @@ const RESPONSE_LOST: &str = "response lost: ";
 fn was_run(text: &str, label: &str) -> bool {
     let (_, result) = line(text, label).split_once(label).unwrap();
     result.contains(|c: char| c.is_ascii_digit())
-}
-
-/// Returns true if `output` rejects the built-in system `name` with its installation hint.
-fn is_not_installed(name: &str, output: &std::process::Output) -> bool {
-    let path = format!("{}/systems/{name}/target.toml", env!("CARGO_MANIFEST_DIR"));
-    let description: toml::Table = fs::read_to_string(path).unwrap().parse().unwrap();
-    let hint = description["install"].as_str().unwrap();
-    output.status.code() == Some(64) && stderr(output).contains(hint)
 }
 
 /// Returns the first line of `text` that contains `label`.
