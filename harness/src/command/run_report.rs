@@ -21,17 +21,17 @@ const LOG_LINES: usize = 40;
 /// # Errors
 /// If a file cannot be written or the history cannot be read.
 pub(crate) fn publish(
-    folder: &RunFolder,
+    dir: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
 ) -> Result<(), Failure> {
-    with_report(folder, evidence, verdict, |view| {
+    with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
-        folder.pack_node_data();
-        let stored = store(folder, view);
+        dir.pack_node_data();
+        let stored = store(dir, view);
         if stored.is_ok() && verdict.exit() == Exit::Valid && !keep_data {
-            folder.drop_node_data()?;
+            dir.drop_node_data()?;
         }
         // Print the verdict even if the files could not be written.
         if let Err(error) = print(&report::text(view)) {
@@ -49,7 +49,7 @@ pub(crate) fn publish(
 /// # Errors
 /// If the history cannot be read.
 pub(super) fn with_report<T>(
-    folder: &RunFolder,
+    dir: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
     render: impl FnOnce(&Report<'_>) -> T,
@@ -59,9 +59,9 @@ pub(super) fn with_report<T>(
     let faults = faults.map(|fault| FaultView::of(fault, record.phases.main));
     let faults: Vec<FaultView> = faults.collect();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
-        .map(|node| node_view(node, folder, record))
+        .map(|node| node_view(node, dir, record))
         .collect();
-    let path = display_path(folder.path());
+    let path = display_path(dir.path());
     let program = quoted(match record.rerun.program.as_str() {
         "" => "ordeal",
         program => program,
@@ -90,13 +90,13 @@ pub(super) fn with_report<T>(
 
 /// Writes the verdict and the reports, and returns the first error. Every file is attempted,
 /// because a small one may still fit on a full disk.
-pub(super) fn store(folder: &RunFolder, view: &Report<'_>) -> Result<(), StoreError> {
+pub(super) fn store(dir: &RunFolder, view: &Report<'_>) -> Result<(), StoreError> {
     let json = serde_json::to_vec_pretty(view.run.verdict).expect("a verdict is serializable");
     let files = [
-        folder.write("verdict.json", &json),
-        folder.write("junit.xml", report::junit(view).as_bytes()),
-        folder.write("summary.md", report::markdown(view).as_bytes()),
-        folder.write("report.html", report::html(view).as_bytes()),
+        dir.write("verdict.json", &json),
+        dir.write("junit.xml", report::junit(view).as_bytes()),
+        dir.write("summary.md", report::markdown(view).as_bytes()),
+        dir.write("report.html", report::html(view).as_bytes()),
     ];
     files.into_iter().collect()
 }
@@ -142,7 +142,7 @@ fn display_path(path: &Path) -> String {
     below.as_deref().unwrap_or(path).display().to_string()
 }
 
-fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
+fn node_view(node: Node, dir: &RunFolder, record: &RunRecord) -> NodeView {
     let deaths = record.deaths.iter();
     NodeView {
         restarts: restarts(node, record),
@@ -150,7 +150,7 @@ fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
             .filter(|ended| ended.death.node == node)
             .map(|ended| (ended.time, describe_exit(&ended.death)))
             .collect(),
-        log_tail: last_lines(&folder.node_log(node), LOG_LINES),
+        log_tail: last_lines(&dir.node_log(node), LOG_LINES),
         name: node.to_string(),
     }
 }

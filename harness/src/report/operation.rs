@@ -41,7 +41,7 @@ pub(super) fn result_text(operation: &Operation) -> Option<String> {
         Value::Bool(false) if invocation.f == "cas" => Some("not swapped".into()),
         Value::Null | Value::Bool(true) => None,
         value if *value == invocation.value => None,
-        // Quote a string, so that "7" can be told from 7.
+        // Quote a string, so that "7" differs from 7.
         value @ Value::String(_) => Some(brief(&value.to_string().into())),
         value => Some(brief(value)),
     }
