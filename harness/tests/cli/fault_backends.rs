@@ -30,10 +30,7 @@ fn without_devices(results: &Results, flags: &[&str]) -> Output {
 #[test]
 fn plan_needing_an_unavailable_backend_is_rejected() {
     if !geteuid().is_root() {
-        return lacks(
-            "hiding devices requires root",
-            "only root can take the devices away for a run",
-        );
+        return lacks("root", "hiding devices requires root");
     }
     let results = Results::new();
     for (flags, class) in [
@@ -56,10 +53,7 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
 #[test]
 fn mixed_nemesis_excludes_unavailable_classes() {
     if !geteuid().is_root() {
-        return lacks(
-            "hiding devices requires root",
-            "only root can take the devices away for a run",
-        );
+        return lacks("root", "hiding devices requires root");
     }
     let _guard = room_for_a_cluster();
     let results = Results::new();
@@ -238,8 +232,8 @@ fn same_seed_generates_the_same_plan() {
         assert_ne!(first, plan(nemesis, "43"), "{nemesis}");
         let text = String::from_utf8(first).unwrap();
         assert!(
-            text.contains("the plan has no schedule: {text}"),
-            "the schedule is in it: {text}"
+            text.contains("[[fault]]"),
+            "the plan has no schedule: {text}"
         );
     }
 }
@@ -294,10 +288,7 @@ fn concurrent_runs_do_not_interfere() {
 fn long_partition_raises_the_tcp_backoff_bound() {
     let setting = "/proc/sys/net/ipv4/tcp_rto_max_ms";
     if !Path::new(setting).exists() {
-        return lacks(
-            "this kernel cannot bound TCP's backoff",
-            "this kernel does not bound TCP's back-off",
-        );
+        return lacks("linux-6.15", "this kernel cannot bound TCP's backoff");
     }
     let _guard = room_for_a_cluster();
     let results = Results::new();

@@ -228,8 +228,10 @@ fn invalid_scenarios_are_rejected() {
         fs::write(&file, FAILOVER.replace(right, wrong)).unwrap();
         reject(file.to_str().unwrap());
     }
-    reject("s99-nothing");
     insta::assert_snapshot!(messages);
+    let output = run_scenario(&results, "s99-nothing", &[]);
+    assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+    assert!(stderr(&output).contains("s99-nothing"));
     let plan = results.path().join("plan.toml");
     fs::write(&plan, "nodes = 3\n").unwrap();
     let output = run_scenario(&results, plan.to_str().unwrap(), &[]);
