@@ -66,7 +66,7 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     /// Returns the timeout of `request`.
     pub(crate) fn of(&self, request: &Request) -> Duration {
-        if request.is_whole_read() {
+        if request.is_full_read() {
             self.whole_read
         } else {
             self.default

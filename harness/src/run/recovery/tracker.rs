@@ -33,7 +33,7 @@ impl<'a> ProbedKind<'a> {
         ProbedKind {
             f: request.f,
             kind: request.kind(),
-            grace: if request.is_whole_read() {
+            grace: if request.is_full_read() {
                 plan.whole_read_timeout.0.max(IN_FLIGHT_GRACE)
             } else {
                 IN_FLIGHT_GRACE
@@ -219,7 +219,7 @@ mod tests {
         let mut tracker = RecoveryTracker::after(Time(100), kinds, BOUND);
         let mut pairing = Pairing::default();
         for event in events {
-            let completed = pairing.see(event.clone());
+            let completed = pairing.observe(event.clone());
             completed
                 .iter()
                 .for_each(|operation| tracker.record(operation));

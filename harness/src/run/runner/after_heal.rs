@@ -5,10 +5,10 @@ use crate::clock::{RunClock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase};
-use crate::store::last_lines;
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use ordeal_workloads::Request;
 use parking_lot::Mutex;
@@ -55,7 +55,7 @@ impl Runner<'_> {
             term: view.map(|view| view.term).filter(|term| *term > 0),
             applied: view.and_then(|view| view.applied),
             last: view.and_then(|view| view.applied.and(Some(view.last))),
-            log_tail: last_lines(&log, LOG_LINES),
+            log_tail: log_excerpt(&log, LOG_LINES),
             panic,
         }
     }
