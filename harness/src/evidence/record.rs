@@ -1,7 +1,7 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::facts::{ActiveFaults, NodeOutput, Unhealed};
+use crate::facts::{ActiveFaults, Unhealed};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
@@ -92,13 +92,6 @@ pub(crate) struct NodeDeath {
     /// The node, its exit status and the end of its log.
     #[serde(flatten)]
     pub(crate) death: Death,
-}
-
-impl NodeDeath {
-    /// Returns the node's panic message or last relevant log line, formatted for display.
-    pub(crate) fn last_output(&self) -> String {
-        NodeOutput::from(&self.death).to_string()
-    }
 }
 
 /// A node's last status report and the end of its log. It is used for diagnosis only and does not

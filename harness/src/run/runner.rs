@@ -172,7 +172,7 @@ fn context(
         recorder,
         deadlines: Deadlines {
             default: plan.op_timeout.0,
-            whole_read: plan.whole_read_timeout.0,
+            full_read: plan.whole_read_timeout.0,
         },
         stride: plan.process_stride(),
     }

@@ -60,14 +60,14 @@ pub(crate) struct Deadlines {
     /// The timeout of every operation except a read of the entire data set.
     pub(crate) default: Duration,
     /// The timeout of a read whose result grows with the number of writes.
-    pub(crate) whole_read: Duration,
+    pub(crate) full_read: Duration,
 }
 
 impl Deadlines {
     /// Returns the timeout of `request`.
     pub(crate) fn of(&self, request: &Request) -> Duration {
         if request.is_full_read() {
-            self.whole_read
+            self.full_read
         } else {
             self.default
         }
@@ -242,8 +242,7 @@ mod tests {
     use super::*;
     use crate::run::recorder::record_history;
     use crate::store::RunFolder;
-    use crate::target::{Boxed, Completion, NodeProgram, NodeSpec, Probe};
-    use ordeal_workloads::{Name, Op};
+    use crate::target::{Boxed, NodeProgram, NodeSpec, Probe};
     use std::net::Ipv4Addr;
 
     /// A target whose clients respond to every request with their own timeout, in milliseconds.
@@ -252,10 +251,6 @@ mod tests {
     struct DeadlineClient(Duration);
 
     impl Client for DeadlineClient {
-        fn invoke<'a>(&'a mut self, _: &'a Op) -> Boxed<'a, Completion> {
-            unreachable!("the worker calls `invoke_request`")
-        }
-
         fn invoke_request<'a>(&'a mut self, _: &'a Request) -> Boxed<'a, Reply> {
             let ms = u64::try_from(self.0.as_millis()).unwrap();
             Box::pin(async move { Reply::ok(ms) })
@@ -271,10 +266,6 @@ mod tests {
             "responds with the client's timeout"
         }
 
-        fn workloads(&self) -> &[Name] {
-            &Name::ALL
-        }
-
         fn defects(&self) -> Vec<(&'static str, &'static str)> {
             Vec::new()
         }
@@ -287,12 +278,13 @@ mod tests {
             (node, 1).into()
         }
 
-        fn client(
+        fn connect(
             &self,
             _: SocketAddr,
             deadline: Duration,
-        ) -> Result<Box<dyn Client>, ClientError> {
-            Ok(Box::new(DeadlineClient(deadline)))
+        ) -> Boxed<'_, Result<Box<dyn Client>, ClientError>> {
+            let client: Box<dyn Client> = Box::new(DeadlineClient(deadline));
+            Box::pin(async { Ok(client) })
         }
 
         fn probe(&self, _: SocketAddr, _: Duration) -> Result<Box<dyn Probe>, ClientError> {
@@ -312,15 +304,16 @@ mod tests {
             recorder,
             deadlines: Deadlines {
                 default: Duration::from_secs(60),
-                whole_read: Duration::from_secs(600),
+                full_read: Duration::from_secs(600),
             },
             stride: 1,
         };
         let mut session = ClientSession::new(context, Process(0), 0);
-        let (add, read) = (Op::Add { element: 5 }, Op::ReadSet);
-        for (op, ms) in [(&add, 60_000), (&read, 600_000), (&add, 60_000)] {
-            let outcome = session.invoke(&op.into(), RunPhase::Main).await.unwrap();
-            assert_eq!(outcome, Outcome::Ok(json!(ms)), "{op}");
+        let add = Request::keyless("add", 5);
+        let read = Request::keyless("read-set", Value::Null);
+        for (request, ms) in [(&add, 60_000), (&read, 600_000), (&add, 60_000)] {
+            let outcome = session.invoke(request, RunPhase::Main).await.unwrap();
+            assert_eq!(outcome, Outcome::Ok(json!(ms)), "{request}");
         }
     }
 }

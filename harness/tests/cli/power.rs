@@ -1,6 +1,6 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::{Results, findings, room_for_a_cluster, stderr, transcript};
+use crate::{Results, room_for_a_cluster, stderr, transcript};
 use std::fs;
 
 #[test]
@@ -32,8 +32,9 @@ fn lying_fsync_loses_acknowledged_writes() {
     assert_eq!(output.status.code(), Some(1), "{printed}");
     let verdict = results.verdict();
     assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
-    let lossy = findings(&verdict).find(|finding| finding["counts"]["lost"].as_u64() > Some(0));
-    let lost_write = &lossy.expect(&printed)["anomalies"][0];
+    let durability = &verdict["durability"]["findings"][0];
+    assert!(durability["counts"]["lost"].as_u64() > Some(0), "{printed}");
+    let lost_write = &durability["anomalies"][0];
     assert!(lost_write["events"][0].is_u64(), "{lost_write:#}");
     assert!(
         results.latest("nodes/n1/data").exists(),

@@ -70,6 +70,7 @@ impl Auditor for TraceAuditor {
         Some(format!("n{} {}", violation.node, violation.detail))
     }
 
+    #[allow(deprecated, reason = "the released trait requires this method")]
     fn conclude(self: Box<Self>) -> Option<target::Finding> {
         self.into_finding().map(Into::into)
     }
