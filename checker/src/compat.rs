@@ -3,6 +3,7 @@
 #![allow(deprecated)]
 
 mod finding;
+pub(crate) mod format;
 #[deprecated(note = "use the `check` module")]
 pub mod judge;
 pub(crate) mod linearizability;

@@ -8,8 +8,8 @@
 //! | [`Format::Json`] | `[{"process":1,"type":"invoke","value":[["append",1,2]]}, …` |
 //! | [`Format::Console`] | `INFO  jepsen.util - 1 :invoke :write 3`, with or without the prefix |
 //!
-//! Porcupine's key-value files are also EDN. [`Reading`] decompresses gzip and zstd, and decodes
-//! UTF-16. A line or event may have at most 64 MiB and about 8 million values.
+//! Porcupine's key-value files are also EDN. [`EventReader`] decompresses gzip and zstd, and
+//! decodes UTF-16. A line or event may have at most 64 MiB and about 8 million values.
 //!
 //! # Processes
 //!
@@ -77,7 +77,10 @@ pub(crate) use client::UNNAMED;
 pub use edn::{EdnLines, write_edn};
 pub(crate) use jepsen::Stamp;
 use jepsen::{EventStream, Reader};
-pub use reading::Reading;
+pub use reading::EventReader;
+
+#[allow(deprecated)]
+pub use crate::compat::format::Reading;
 
 /// The syntax of a history file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,8 +117,8 @@ impl Format {
     /// Detects the format from the `beginning` of a file, or returns `None` if it is not
     /// recognized.
     ///
-    /// Jepsen's JSON with one event per line can start like [`Format::Jsonl`]. [`Reading`] switches
-    /// to [`Format::Json`] at the first line that only Jepsen would write.
+    /// Jepsen's JSON with one event per line can start like [`Format::Jsonl`]. [`EventReader`]
+    /// switches to [`Format::Json`] at the first line that only Jepsen would write.
     pub fn guess(beginning: &str) -> Option<Format> {
         let text = beginning.trim_start();
         let inner = text.trim_start_matches(|c: char| "[(".contains(c) || c.is_whitespace());

@@ -82,10 +82,10 @@ pub struct Process(pub u64);
 
 impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == Process::FIRST {
+        if *self == Process::INITIAL {
             return f.write_str("initial");
         }
-        let (incarnation, number) = (self.0 / Process::LIFE, self.0 % Process::LIFE);
+        let (incarnation, number) = (self.0 / Process::INCARNATION, self.0 % Process::INCARNATION);
         match usize::try_from(incarnation) {
             Ok(incarnation @ 0..=3) => write!(f, "p{number}{}", "′".repeat(incarnation)),
             _ => write!(f, "p{number}′{incarnation}"),
@@ -96,13 +96,13 @@ impl fmt::Display for Process {
 impl Process {
     /// The offset that is added to a process number each time a file reuses it after an
     /// indeterminate operation. The result is a distinct process, which is displayed as `p7′`.
-    pub(crate) const LIFE: u64 = 1 << 32;
+    pub(crate) const INCARNATION: u64 = 1 << 32;
 
     /// The first process number for clients that a file identifies by name.
     pub(crate) const NAMED: u64 = 1 << 31;
 
     /// The synthetic process that establishes initial values before the history starts.
-    pub(crate) const FIRST: Process = Process(u64::MAX);
+    pub(crate) const INITIAL: Process = Process(u64::MAX);
 }
 
 /// The outcome of an operation, as its client knows it.
@@ -239,7 +239,7 @@ impl<O, R> Operation<O, R> {
 /// The facts about an operation that a check takes into account. Explanations relax operations to
 /// find out which facts a violation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Recall {
+pub(crate) enum Relaxation {
     /// The invocation, the completion and the result.
     Known,
     /// The interval in which the operation took effect, but not its result.

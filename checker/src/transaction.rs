@@ -152,7 +152,7 @@ pub(crate) use initial_contents::InitialContents;
 pub use level::Level;
 pub(crate) use log::{OutcomeKind, TransactionLog};
 pub use step::{Name, Step};
-pub(crate) use step::{is_bare_completion, mismatch, steps_in, steps_of};
+pub(crate) use step::{is_bare_completion, mismatch, parse_event_steps, parse_steps};
 
 /// The data type that transactions operate on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,60 +1,17 @@
 //! Deprecated items, re-exported at their released paths. Current code does not use this module.
+#![allow(deprecated, reason = "this module defines the deprecated items")]
+
+mod aliases;
+mod functions;
 
 use std::collections::BTreeSet;
 
+pub use self::{aliases::*, functions::*};
 use crate::{
-    fault::{Ailment, Fault},
+    fault::{DiskFaultKind, Fault},
     injector::FaultRecord,
     node::Node,
 };
-
-/// The former name of [`Addressee`](crate::fault::Addressee).
-#[deprecated(note = "renamed to `Addressee`")]
-pub type Asked = crate::fault::Addressee;
-
-/// The former name of [`Follower`](crate::fault::Follower).
-#[deprecated(note = "renamed to `Follower`")]
-pub type Whom = crate::fault::Follower;
-
-/// The former name of [`FaultPhase`](crate::injector::FaultPhase).
-#[deprecated(note = "renamed to `FaultPhase`")]
-pub type Step = crate::injector::FaultPhase;
-
-/// The former name of [`Timeouts`](crate::injector::Timeouts).
-#[deprecated(note = "renamed to `Timeouts`")]
-pub type Patience = crate::injector::Timeouts;
-
-/// The former name of [`ClockReport`](crate::clock::ClockReport).
-#[deprecated(note = "renamed to `ClockReport`")]
-pub type ClockTold = crate::clock::ClockReport;
-
-/// The former name of [`PacketSeed`](crate::network::PacketSeed).
-#[deprecated(note = "renamed to `PacketSeed`")]
-pub type FateSeed = crate::network::PacketSeed;
-
-/// The former name of [`SpawnOptions`](crate::process::SpawnOptions).
-#[deprecated(note = "renamed to `SpawnOptions`")]
-pub type Fittings = crate::process::SpawnOptions;
-
-/// The former name of [`PacketCounts`](crate::proof::PacketCounts).
-#[deprecated(note = "renamed to `PacketCounts`")]
-pub type Fates = crate::proof::PacketCounts;
-
-/// The former name of [`SkewedClock`](crate::proof::SkewedClock).
-#[deprecated(note = "renamed to `SkewedClock`")]
-pub type ClockSeen = crate::proof::SkewedClock;
-
-/// The former name of [`NodeObservation`](crate::scenario::NodeObservation).
-#[deprecated(note = "renamed to `NodeObservation`")]
-pub type Seen = crate::scenario::NodeObservation;
-
-/// The former name of [`Observation`](crate::scenario::Observation).
-#[deprecated(note = "renamed to `Observation`")]
-pub type Sight = crate::scenario::Observation;
-
-/// The former name of [`StepStatus`](crate::scenario::StepStatus).
-#[deprecated(note = "renamed to `StepStatus`")]
-pub type StepWhat = crate::scenario::StepStatus;
 
 /// Returns a message that lists the nodes that lost power after a failed fsync, or `None` if there
 /// are none.
@@ -63,8 +20,9 @@ pub type StepWhat = crate::scenario::StepStatus;
 /// [`crate::planner::atlas`]). This is a possible cause of lost acknowledged writes.
 #[deprecated(note = "inspect the fields of `FaultRecord` instead")]
 pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
-    let is_fsync_error =
-        |record: &&FaultRecord| record.planned.fault.ailment() == Some(Ailment::FsyncError);
+    let is_fsync_error = |record: &&FaultRecord| {
+        record.planned.fault.disk_fault_kind() == Some(DiskFaultKind::FsyncError)
+    };
     let is_power_loss = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
     let start_ns = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
     let mut losses: Vec<String> = Vec::new();
@@ -93,7 +51,6 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
 }
 
 #[cfg(test)]
-#[allow(deprecated, reason = "tests the deprecated items")]
 mod tests {
     use super::*;
     use crate::{fault::PlannedFault, proof::Effect};

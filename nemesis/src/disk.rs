@@ -46,9 +46,9 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    backend::{DiskBackend, DiskChoice, DiskNameError, DiskWanted},
+    backend::{DiskBackend, DiskBackendPreference, DiskChoice, DiskNameError},
     error::DiskError,
-    failure::{Ailment, Damage, Keep},
+    failure::{Damage, DiskFaultKind, Keep},
     seccomp::SeccompDisks,
 };
 use self::{
@@ -58,6 +58,7 @@ use self::{
     page_store::PageStore,
     volume::{Attributes, InodeKind, Volume},
 };
+pub use crate::compat::{Ailment, AilmentId, DiskWanted};
 use crate::{
     node::Node,
     proof::{Damaged, Lost},
@@ -67,7 +68,7 @@ use crate::{
 
 /// The identifier of an installed disk fault. It is never reused within a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct AilmentId(pub u64);
+pub struct DiskFaultId(pub u64);
 
 /// The rule for when directory entries become durable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,29 +94,29 @@ pub trait Disks: Send + Sync {
     /// Fails if the node has no disk or the disk cannot be remounted.
     fn lose_power(&self, node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError>;
 
-    /// Installs the disk fault `ailment` on `node`, in addition to any other faults.
+    /// Installs the disk fault `kind` on `node`, in addition to any other faults.
     ///
     /// # Errors
     ///
     /// Fails if the node has no disk or the backend does not support the fault.
-    fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError>;
+    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError>;
 
     /// Returns the number of requests that have hit fault `id` so far.
     ///
     /// # Errors
     ///
     /// Fails if the fault is not installed.
-    fn met(&self, id: AilmentId) -> Result<u64, DiskError>;
+    fn met(&self, id: DiskFaultId) -> Result<u64, DiskError>;
 
     /// Removes fault `id`, leaving others in place, and returns the number of requests that hit it.
     ///
     /// # Errors
     ///
     /// Fails if the fault is not installed.
-    fn heal(&self, id: AilmentId) -> Result<u64, DiskError>;
+    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError>;
 
     /// Returns the installed disk faults.
-    fn ailments(&self) -> Vec<AilmentId>;
+    fn ailments(&self) -> Vec<DiskFaultId>;
 
     /// Corrupts the data on the disk of `node`, whose processes must have exited.
     ///
@@ -184,10 +185,10 @@ impl FuseDisks {
         self.disks.get(&node).ok_or(DiskError::NoDisk(node))
     }
 
-    fn disk_with_fault(&self, id: AilmentId) -> Result<&Disk, DiskError> {
+    fn disk_with_fault(&self, id: DiskFaultId) -> Result<&Disk, DiskError> {
         let mut disks = self.disks.values();
         disks
-            .find(|disk| disk.state().met(id).is_some())
+            .find(|disk| disk.state().hits(id).is_some())
             .ok_or(DiskError::NoSuchAilment(id))
     }
 }
@@ -209,11 +210,11 @@ impl Disks for FuseDisks {
             .power_cycle(|state| state.volume.lose_power(keep, &mut rng))
     }
 
-    fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
+    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
         let disk = self.disk(node)?;
-        let id = AilmentId(self.next.fetch_add(1, Relaxed));
-        disk.state().install(id, ailment);
-        if matches!(ailment, Ailment::ReadError | Ailment::ReadFlip) {
+        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
+        disk.state().install(id, kind);
+        if matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip) {
             // Reads served from the page cache would bypass the fault.
             disk.invalidate_cache().inspect_err(|_| {
                 disk.state().remove(id);
@@ -222,25 +223,25 @@ impl Disks for FuseDisks {
         Ok(id)
     }
 
-    fn met(&self, id: AilmentId) -> Result<u64, DiskError> {
-        let met = self.disk_with_fault(id)?.state().met(id);
-        met.ok_or(DiskError::NoSuchAilment(id))
+    fn met(&self, id: DiskFaultId) -> Result<u64, DiskError> {
+        let hits = self.disk_with_fault(id)?.state().hits(id);
+        hits.ok_or(DiskError::NoSuchAilment(id))
     }
 
-    fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
+    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
         let disk = self.disk_with_fault(id)?;
-        let met = disk.state().remove(id);
+        let hits = disk.state().remove(id);
         // Corrupted reads must not remain in the page cache.
         let invalidated = disk.invalidate_cache();
         disk.delayed_replies.flush();
         invalidated?;
-        met.ok_or(DiskError::NoSuchAilment(id))
+        hits.ok_or(DiskError::NoSuchAilment(id))
     }
 
-    fn ailments(&self) -> Vec<AilmentId> {
+    fn ailments(&self) -> Vec<DiskFaultId> {
         let mut all = Vec::new();
         for disk in self.disks.values() {
-            all.extend(disk.state().ailments());
+            all.extend(disk.state().faults());
         }
         all
     }

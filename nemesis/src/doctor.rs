@@ -22,8 +22,8 @@ pub use self::{
 };
 use crate::{
     fault::{FaultClass, PacketEffect, packets::probe as packets},
-    network::{Backend, Choice, Switch, SwitchOptions, Wanted},
-    probe::{Probe, ProbeRig, in_time, split_remedy},
+    network::{Backend, BackendPreference, Choice, Switch, SwitchOptions},
+    probe::{Probe, ProbeContext, split_remedy, with_retry},
     sandbox::Sandbox,
     schedule::Schedule,
     text::joined,
@@ -55,7 +55,7 @@ impl Row {
 
     /// Returns true if the mechanism is optional: another one covers the same faults, or no fault
     /// requires it.
-    pub fn is_spare(&self) -> bool {
+    pub fn is_optional(&self) -> bool {
         let spare = [seccomp::MECHANISM, backoff::MECHANISM];
         self.backend == Some(Backend::Iptables) || spare.contains(&self.mechanism)
     }
@@ -99,12 +99,12 @@ fn examine_effects(
     if probes.is_empty() {
         return Vec::new();
     }
-    let network = in_time(|_| Ok(Switch::create(sandbox, 1, &SwitchOptions::default())?));
+    let network = with_retry(|_| Ok(Switch::create(sandbox, 1, &SwitchOptions::default())?));
     let examined = probes.into_iter().map(|(class, probe)| {
         let is_packet_fault = class == FaultClass::Packet;
         let result = match &network {
-            Ok(switch) => in_time(|budget| {
-                (probe.attempt)(&ProbeRig {
+            Ok(switch) => with_retry(|budget| {
+                (probe.attempt)(&ProbeContext {
                     sandbox,
                     switch,
                     budget,
@@ -148,15 +148,21 @@ pub fn examine_all(sandbox: &Sandbox) -> Vec<Row> {
 
 /// Selects the network backend for `schedule`, and probes the schedule's faults with it, except for
 /// disk faults. If any row is unavailable, the schedule cannot run here as requested.
-pub fn choose(sandbox: &Sandbox, wanted: Wanted, schedule: &Schedule) -> (Choice, Vec<Row>) {
+pub fn choose(
+    sandbox: &Sandbox,
+    preference: BackendPreference,
+    schedule: &Schedule,
+) -> (Choice, Vec<Row>) {
     let (mut classes, effects) = (schedule.classes(), schedule.effects());
     // `choose_disk` selects the disk backend separately.
     classes.retain(|class| !class.needs_disk());
-    let kernel = match wanted {
-        Wanted::Switch => Vec::new(),
-        Wanted::Auto | Wanted::Iptables => iptables::examine(sandbox, &classes, &effects),
+    let kernel = match preference {
+        BackendPreference::Switch => Vec::new(),
+        BackendPreference::Auto | BackendPreference::Iptables => {
+            iptables::examine(sandbox, &classes, &effects)
+        }
     };
-    let choice = backend_choice::decide(wanted, &kernel);
+    let choice = backend_choice::decide(preference, &kernel);
     if choice.backend == Backend::Switch {
         return (choice, examine_effects(sandbox, &classes, &effects));
     }

@@ -35,9 +35,9 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::admin::{Addressee, AdminFault, Follower, MemberChange, MemberFault};
+pub use self::admin::{AdminFault, CommandTarget, Follower, MemberChange, MemberFault};
 pub use self::clock::{ClockFault, Skew};
-pub use self::disk::{Ailment, Damage, DamageFault, DiskFault, Keep, PowerLoss};
+pub use self::disk::{Damage, DamageFault, DiskFault, DiskFaultKind, Keep, PowerLoss};
 pub use self::packets::{Packets, Scope};
 pub(crate) use self::parameters::InvalidFault;
 pub use self::partition::Shape;
@@ -50,7 +50,7 @@ use self::{
     parameters::FaultParameters,
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{Asked, Whom};
+pub use crate::compat::{Addressee, Ailment, Asked, Whom};
 pub use crate::shaping::{self, PacketEffect, Shaping};
 use crate::{
     node::Node,
@@ -217,7 +217,7 @@ impl FaultClass {
     /// Returns true if the class uses admin commands, so that support depends on the target and not
     /// on the machine. These are exactly the classes without a probe, because `ordeal doctor`
     /// cannot test them.
-    pub fn is_offered_by_target(self) -> bool {
+    pub fn uses_admin_commands(self) -> bool {
         self.probe().is_none()
     }
 }
@@ -242,8 +242,8 @@ impl Fault {
 
     /// Returns true if the fault only adds a small delay (at most 10 ms) between all nodes,
     /// simulating the normal latency of a real cluster.
-    pub fn is_distance(&self) -> bool {
-        matches!(self, Self::Packets(packets) if packets.is_distance())
+    pub fn is_background_latency(&self) -> bool {
+        matches!(self, Self::Packets(packets) if packets.is_background_latency())
     }
 
     /// Returns every node that the fault could target in a cluster of `count` nodes. A role such as
@@ -254,7 +254,7 @@ impl Fault {
     }
 
     /// Returns the kind of disk fault, or `None` if this is not a [`Fault::Disk`].
-    pub(crate) fn ailment(&self) -> Option<Ailment> {
+    pub(crate) fn disk_fault_kind(&self) -> Option<DiskFaultKind> {
         match self {
             Self::Disk(fault) => Some(fault.ailment),
             _ => None,

@@ -80,7 +80,7 @@ impl Injector<'_> {
             });
             ended.collect()
         });
-        self.heal_left(&mut records);
+        self.retry_failed_heals(&mut records);
         records
     }
 
@@ -89,7 +89,7 @@ impl Injector<'_> {
     /// does.
     ///
     /// Before the first fault, call [`Disks::remember`](crate::disk::Disks::remember) to checkpoint
-    /// the disks. After the last one, call [`Injector::heal_left`] to retry failed heals.
+    /// the disks. After the last one, call [`Injector::retry_failed_heals`] to retry failed heals.
     pub fn inject(&self, planned: &PlannedFault, until: &Stop) -> FaultRecord {
         let injector = Injector {
             stop: until,

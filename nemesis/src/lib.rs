@@ -8,7 +8,7 @@
 //!                                                       ├─ network::Network    partitions
 //!                                                       ├─ disk::Disks         power loss, EIO
 //!                                                       ├─ clock::Clocks       clock skew
-//!                                                       └─ lever::Admin        admin commands
+//!                                                       └─ backend::Admin      admin commands
 //!                     everything runs inside sandbox::enter, and dies with the harness
 //! ```
 //!
@@ -24,7 +24,7 @@
 //! | [`clock`] | wall-clock skew |
 //! | [`disk`] | simulated disks that can lose power, fail or misreport |
 //! | [`process`] | supervision of node processes through pidfds |
-//! | [`lever`] | the set of fault backends that a deployment provides |
+//! | [`backend`] | the set of fault backends that a deployment provides |
 //! | [`fault`], [`schedule`] | faults and schedules as serializable data |
 //! | [`planner`] | a pure function from nemesis, cluster size, duration and seed to a schedule |
 //! | [`scenario`] | a pure interpreter for scripted steps: inject, wait, expect, heal |
@@ -35,6 +35,7 @@
 //! runtime.
 
 pub mod allocator;
+pub mod backend;
 pub mod clock;
 mod compat;
 pub mod disk;
@@ -42,7 +43,6 @@ pub mod doctor;
 pub mod fault;
 pub mod grudge;
 pub mod injector;
-pub mod lever;
 pub mod network;
 pub mod node;
 pub mod planner;
@@ -59,10 +59,10 @@ mod sys;
 mod text;
 
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use compat::{Asked, Whom};
+pub use compat::{Addressee, Ailment, Asked, Whom, lever};
 pub use fault::{
-    Addressee, AdminFault, Ailment, Damage, Fault, FaultClass, Follower, Keep, MemberChange,
-    MemberFault, PacketEffect, Packets, Scope, Shape, Shaping, Skew, Targets,
+    AdminFault, CommandTarget, Damage, DiskFaultKind, Fault, FaultClass, Follower, Keep,
+    MemberChange, MemberFault, PacketEffect, Packets, Scope, Shape, Shaping, Skew, Targets,
 };
 pub use grudge::Grudge;
 pub use node::{Edge, Endpoint, Node};

@@ -19,7 +19,7 @@ mod veth;
 
 use std::{collections::BTreeSet, io, net::Ipv4Addr, time::Duration};
 
-pub use backend::{Backend, Choice, NetworkNameError, Wanted};
+pub use backend::{Backend, BackendPreference, Choice, NetworkNameError};
 pub use backoff::{OldConnection, TcpBackoff};
 pub use endpoint::{backoff_through, bound_backoff};
 pub use iptables::{Iptables, IptablesOptions, Variant};
@@ -28,7 +28,7 @@ pub(crate) use resend::{last_attempt, sockets};
 pub use switch::{Ports, Switch, SwitchOptions, Traffic};
 
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::FateSeed;
+pub use crate::compat::{CutId, FateSeed, ShapingId, Wanted};
 pub use crate::node::NODES_MAX;
 use crate::{
     grudge::Grudge,
@@ -41,11 +41,11 @@ pub const CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 
 /// The identifier of an installed partition. It is never reused within a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct CutId(pub u64);
+pub struct PartitionId(pub u64);
 
 /// The identifier of an installed packet fault. It is never reused within a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ShapingId(pub u64);
+pub struct PacketFaultId(pub u64);
 
 /// The seed for the random decisions of a packet fault. With the same seed and fault, the n-th
 /// packet on an edge gets the same treatment.
@@ -114,7 +114,7 @@ pub trait Network: Send + Sync {
     ///
     /// Fails if an edge names an unknown node or the backend fails. Nothing is left installed,
     /// unless the error is [`NetworkError::Half`].
-    fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError>;
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError>;
 
     /// Removes the partition `cut`, leaving others in place, and returns the packets that it
     /// dropped.
@@ -123,7 +123,7 @@ pub trait Network: Send + Sync {
     ///
     /// Fails if the partition is not installed or the backend fails. After
     /// [`NetworkError::Disturbed`], the partition has been removed.
-    fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError>;
+    fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError>;
 
     /// Returns the packets that the partition `cut` has dropped so far, which confirm the fault. If
     /// partitions overlap, each of them counts the packet.
@@ -131,10 +131,10 @@ pub trait Network: Send + Sync {
     /// # Errors
     ///
     /// Fails if the partition is not installed or the backend fails.
-    fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError>;
+    fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError>;
 
     /// Returns the installed partitions.
-    fn cuts(&self) -> Vec<CutId>;
+    fn cuts(&self) -> Vec<PartitionId>;
 
     /// Installs a packet fault that applies `shaping` to `edges`, in addition to any other packet
     /// faults. It takes effect on all edges together.
@@ -147,7 +147,7 @@ pub trait Network: Send + Sync {
         edges: &BTreeSet<Edge>,
         shaping: &Shaping,
         seed: PacketSeed,
-    ) -> Result<ShapingId, NetworkError>;
+    ) -> Result<PacketFaultId, NetworkError>;
 
     /// Removes the packet fault `shaping`, leaving others in place, and returns its counters.
     /// Packets still queued on an edge with no remaining fault are sent immediately, or dropped if
@@ -157,17 +157,17 @@ pub trait Network: Send + Sync {
     ///
     /// Fails if the packet fault is not installed or the backend fails. After
     /// [`NetworkError::Disturbed`], the fault has been removed.
-    fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError>;
+    fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError>;
 
     /// Returns the current counters of the packet fault `shaping`, which confirm the fault.
     ///
     /// # Errors
     ///
     /// Fails if the packet fault is not installed or the backend fails.
-    fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError>;
+    fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError>;
 
     /// Returns the installed packet faults.
-    fn shapings(&self) -> Vec<ShapingId>;
+    fn shapings(&self) -> Vec<PacketFaultId>;
 }
 
 /// An error from creating a network or injecting a network fault.
@@ -193,10 +193,10 @@ pub enum NetworkError {
     NoSuchNode(Node),
     /// The partition was never installed or has been healed.
     #[error("partition {} is not installed", .0.0)]
-    NoSuchCut(CutId),
+    NoSuchCut(PartitionId),
     /// The packet fault was never installed or has been healed.
     #[error("packet fault {} is not installed", .0.0)]
-    NoSuchShaping(ShapingId),
+    NoSuchShaping(PacketFaultId),
     /// A command that the backend needs is not installed.
     #[error("{program} is not installed; run `sudo apt install {package}`")]
     Missing {
@@ -318,9 +318,9 @@ mod tests {
     fn error_messages() {
         let (of, id, source) = (Endpoint::Node(Node(2)), 7, || io::Error::other("cause"));
         let tc = || "tc".to_owned();
-        let tool = |said: &str| NetworkError::Tool {
+        let tool = |stderr: &str| NetworkError::Tool {
             program: tc(),
-            said: said.to_owned(),
+            said: stderr.to_owned(),
         };
         let errors = [
             NetworkError::Nodes(51),
@@ -330,8 +330,8 @@ mod tests {
             },
             NetworkError::Twice,
             NetworkError::NoSuchNode(Node(3)),
-            NetworkError::NoSuchCut(CutId(id)),
-            NetworkError::NoSuchShaping(ShapingId(id)),
+            NetworkError::NoSuchCut(PartitionId(id)),
+            NetworkError::NoSuchShaping(PacketFaultId(id)),
             NetworkError::Missing {
                 program: tc(),
                 package: "iproute2",
@@ -363,7 +363,7 @@ mod tests {
             },
         ];
         let mut lines = errors.map(|error| error.to_string()).to_vec();
-        lines.push("wifi".parse::<Wanted>().unwrap_err().to_string());
+        lines.push("wifi".parse::<BackendPreference>().unwrap_err().to_string());
         insta::assert_snapshot!(lines.join("\n"));
     }
 }

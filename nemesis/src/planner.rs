@@ -43,12 +43,14 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 
 pub use self::{
-    background::with_everyday_trouble,
-    commands::with_orders,
-    compound::{plan_with_compositions, with_bit_rot},
+    background::with_background_faults,
+    commands::with_admin_commands,
+    compound::{plan_with_compound_faults, with_bit_rot},
     nemesis::{Nemesis, NemesisNameError},
     spec::{PlanError, PlanSpec},
 };
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{plan_with_compositions, with_everyday_trouble, with_orders};
 
 use self::{
     nemesis::at_leader,
@@ -83,11 +85,11 @@ pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     let all = nemesis.generators();
     let mut generators = all.clone();
     generators.retain(|generator| (generator.nodes_min..=generator.nodes_max).contains(&nodes));
-    if nemesis.is_a_choice() {
+    if nemesis.is_combined() {
         generators.retain(|generator| !spec.without.contains(&generator.class));
     }
     // This cluster cannot afford to lose a disk, as a failed fsync and a later power loss could do.
-    if atlas::expendable_most(nodes) == 0 && generators.iter().any(Generator::takes_power) {
+    if atlas::max_expendable(nodes) == 0 && generators.iter().any(Generator::takes_power) {
         generators.retain(|generator| generator.blast_radius != BlastRadius::Unsyncable);
     }
     if nodes == 0 || nodes > NODES_MAX || (generators.is_empty() && !all.is_empty()) {

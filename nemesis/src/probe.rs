@@ -6,7 +6,7 @@ mod sockets;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::{
-    budget::{ProbeBudget, ProbeError, in_time, split_remedy},
+    budget::{ProbeBudget, ProbeError, split_remedy, with_retry},
     sockets::ProbeSockets,
 };
 use crate::{
@@ -29,11 +29,11 @@ pub(crate) struct Probe {
     pub(crate) mechanism: &'static str,
     /// A short description of the test, as printed by `ordeal doctor`.
     pub(crate) description: &'static str,
-    pub(crate) attempt: fn(&ProbeRig<'_>) -> ProbeResult,
+    pub(crate) attempt: fn(&ProbeContext<'_>) -> ProbeResult,
 }
 
 /// The environment of a probe: a temporary network with the single node n1, and a time budget.
-pub(crate) struct ProbeRig<'a> {
+pub(crate) struct ProbeContext<'a> {
     pub(crate) sandbox: &'a Sandbox,
     pub(crate) switch: &'a Switch,
     pub(crate) budget: &'a ProbeBudget,
@@ -41,7 +41,7 @@ pub(crate) struct ProbeRig<'a> {
     pub(crate) effects: &'a BTreeSet<PacketEffect>,
 }
 
-impl ProbeRig<'_> {
+impl ProbeContext<'_> {
     /// Starts `program` with `args` as node n1.
     pub(crate) fn start(&self, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
         let commands = BTreeMap::from([(N1, command(program, args))]);
@@ -68,6 +68,6 @@ pub(crate) fn command(program: &str, args: &[impl AsRef<std::ffi::OsStr>]) -> No
 }
 
 /// Returns a probe failure for an unexpected observation.
-pub(crate) fn cannot<T>(why: impl Into<String>) -> Result<T, ProbeError> {
+pub(crate) fn probe_failure<T>(why: impl Into<String>) -> Result<T, ProbeError> {
     Err(ProbeError::Failed(why.into()))
 }

@@ -4,7 +4,7 @@
 //! The pid reported for a node is that of its root.
 
 mod crash_message;
-mod death;
+mod exit;
 mod listen;
 mod log;
 mod memory;
@@ -25,10 +25,10 @@ use std::{
     time::Duration,
 };
 
-pub use self::death::{Death, telling};
+pub use self::exit::{UnexpectedExit, most_relevant_line};
 use self::supervisor::Supervisor;
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::Fittings;
+pub use crate::compat::{Death, Fittings, telling};
 use crate::{
     clock::{ClockError, VdsoClocks},
     network::Network,
@@ -78,7 +78,7 @@ pub enum State {
         pid: u32,
     },
     /// Exited unexpectedly.
-    Died(Death),
+    Died(UnexpectedExit),
 }
 
 /// The fault backend for process faults.
@@ -254,7 +254,7 @@ pub struct Processes {
 }
 
 impl Processes {
-    /// Creates the process table without starting any node. `on_death` is called on a background
+    /// Creates the process table without starting any node. `on_exit` is called on a background
     /// thread when a node exits unexpectedly, and must not call back into this table.
     ///
     /// # Panics
@@ -263,9 +263,9 @@ impl Processes {
     pub fn new(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
-        on_death: impl Fn(Death) + Send + Sync + 'static,
+        on_exit: impl Fn(UnexpectedExit) + Send + Sync + 'static,
     ) -> Self {
-        Self::prepared(network, commands, on_death, None)
+        Self::with_prepare_hook(network, commands, on_exit, None)
     }
 
     /// Creates the process table like [`Processes::new`], and applies `prepare` to each command.
@@ -273,17 +273,17 @@ impl Processes {
     /// # Panics
     ///
     /// Panics if `commands` contains a node that is not in `network`.
-    pub fn prepared(
+    pub fn with_prepare_hook(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
-        on_death: impl Fn(Death) + Send + Sync + 'static,
+        on_exit: impl Fn(UnexpectedExit) + Send + Sync + 'static,
         prepare: Option<Prepare>,
     ) -> Self {
         let options = SpawnOptions {
             prepare,
             clocks: None,
         };
-        Self::fitted(network, commands, on_death, &options)
+        Self::with_options(network, commands, on_exit, &options)
     }
 
     /// Creates the process table like [`Processes::new`], and applies `options` to each process.
@@ -291,16 +291,16 @@ impl Processes {
     /// # Panics
     ///
     /// Panics if `commands` contains a node that is not in `network`.
-    pub fn fitted(
+    pub fn with_options(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
-        on_death: impl Fn(Death) + Send + Sync + 'static,
+        on_exit: impl Fn(UnexpectedExit) + Send + Sync + 'static,
         options: &SpawnOptions,
     ) -> Self {
-        let on_death: Arc<dyn Fn(Death) + Send + Sync> = Arc::new(on_death);
+        let on_exit: Arc<dyn Fn(UnexpectedExit) + Send + Sync> = Arc::new(on_exit);
         let supervisors = commands.into_iter().map(|(node, command)| {
             let namespace = network.namespace(node).clone();
-            let supervisor = Supervisor::new(node, command, namespace, on_death.clone(), options);
+            let supervisor = Supervisor::new(node, command, namespace, on_exit.clone(), options);
             (node, Arc::new(supervisor))
         });
         Self {

@@ -13,15 +13,15 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::process::StoppedProcess;
 pub use self::{
-    admin::{LogKept, Members},
+    admin::{LogIndexes, Members},
     clock::SkewedClock,
-    disk::{Damaged, DamagedNode, DiskMet, Lost, PowerLost},
+    disk::{Damaged, DamagedNode, DiskHits, Lost, PowerLost},
     packets::{PacketCounts, Shaped},
     partition::Dropped,
     process::{CrashLooped, Killed, Paused, Slowed, StartKilled, Starved, Stopped, Successor},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{ClockSeen, Fates};
+pub use crate::compat::{ClockSeen, DiskMet, Fates, LogKept};
 use crate::{node::Node, text::joined};
 
 /// The outcome of a fault. Only [`Effect::Installed`] counts toward coverage.
@@ -108,7 +108,7 @@ pub enum Proof {
     /// Disk requests hit an injected disk fault.
     DiskMet {
         /// The affected disks, in node order.
-        nodes: Vec<DiskMet>,
+        nodes: Vec<DiskHits>,
     },
     /// Stored bytes were changed or removed.
     Damaged {
@@ -153,7 +153,7 @@ pub enum Proof {
     /// A node took a newer snapshot or compacted its log.
     Logs {
         /// The log indexes of the affected nodes, in node order.
-        nodes: Vec<LogKept>,
+        nodes: Vec<LogIndexes>,
     },
 }
 

@@ -36,6 +36,8 @@ use rustix::{
     process::{Pid, PidfdFlags, getpid, pidfd_open},
 };
 
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::enter_until;
 use crate::sys;
 
 /// A token proving that this process is inside a sandbox. Functions that create namespaces or
@@ -124,7 +126,7 @@ pub fn kill_init(init: u32) -> io::Result<()> {
 /// Fails if namespaces are not permitted; the error names the setting and the command that changes
 /// it. The process may already be in new namespaces by then, so report the error and exit.
 pub fn enter() -> Result<Sandbox, SandboxError> {
-    enter_until(|| ())
+    enter_with_cleanup(|| ())
 }
 
 /// Creates a sandbox like [`enter`], and runs `cleanup` in the outer process after everything
@@ -134,7 +136,7 @@ pub fn enter() -> Result<Sandbox, SandboxError> {
 /// # Errors
 ///
 /// See [`enter`]. On error, `cleanup` is not run.
-pub fn enter_until(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxError> {
+pub fn enter_with_cleanup(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxError> {
     let threads = fs::read_dir("/proc/self/task")
         .map_err(|source| SandboxError::call("read /proc/self/task", source))?
         .count();

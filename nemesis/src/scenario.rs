@@ -1,12 +1,13 @@
 //! Scripted scenarios: sequences of steps, each of which starts when the previous one is done.
 //!
 //! ```text
-//!  [[scenario.step]] ──▶ Step ──▶ Script ──validated──▶ Play ◀── Observation (cluster state)
-//!     (text)             (data)                          └────▶ Act  (inject, heal, hold, resume)
+//!  [[scenario.step]] ──▶ Step ──▶ Script ──validated──▶ Interpreter ◀── Observation (cluster)
+//!     (text)             (data)                          └────▶ Action (inject, heal, …)
 //! ```
 //!
-//! This module does no I/O. The caller repeatedly passes an observation to a [`Play`] and performs
-//! the actions that it returns. The same script, seed and observations give the same actions.
+//! This module does no I/O. The caller repeatedly passes an observation to an [`Interpreter`] and
+//! performs the actions that it returns. The same script, seed and observations give the same
+//! actions.
 //!
 //! | step | done when |
 //! |---|---|
@@ -34,9 +35,9 @@ mod timeline;
 
 pub use self::condition::{Condition, ConditionError};
 pub use self::observation::{FaultState, NodeObservation, Observation};
-pub use self::play::{Act, End, Play, StepEvent, StepStatus, Turn};
-pub use self::script::{Close, Script, ScriptError};
+pub use self::play::{Action, End, Interpreter, StepEvent, StepStatus, Turn};
+pub use self::script::{Script, ScriptError, StepPair};
 pub use self::step::{Heal, Step, StepDraft, StepError, Workload};
 pub use self::template::{Template, TemplateError};
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{Seen, Sight, StepWhat};
+pub use crate::compat::{Act, Close, Play, Seen, Sight, StepWhat};

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::fault::PlannedFault;
 use crate::{
-    fault::{Addressee, Ailment, Fault, FaultClass, InvalidFault, PacketEffect, Shaping},
-    lever::OrderKind,
+    backend::AdminCommandKind,
+    fault::{CommandTarget, DiskFaultKind, Fault, FaultClass, InvalidFault, PacketEffect, Shaping},
     node::Node,
 };
 
@@ -126,8 +126,8 @@ impl Schedule {
     }
 
     /// Returns the kinds of disk faults in the schedule.
-    pub fn ailments(&self) -> BTreeSet<Ailment> {
-        self.each().filter_map(Fault::ailment).collect()
+    pub fn disk_fault_kinds(&self) -> BTreeSet<DiskFaultKind> {
+        self.each().filter_map(Fault::disk_fault_kind).collect()
     }
 
     /// Returns the packet effects in the schedule.
@@ -151,9 +151,9 @@ impl Schedule {
     }
 
     /// Returns the kinds of admin commands that the target must support to run the schedule.
-    pub fn orders(&self) -> BTreeSet<OrderKind> {
+    pub fn admin_command_kinds(&self) -> BTreeSet<AdminCommandKind> {
         let kinds = self.each().flat_map(|fault| match fault {
-            Fault::Member(_) => &[OrderKind::Membership][..],
+            Fault::Member(_) => &[AdminCommandKind::Membership][..],
             Fault::Admin(fault) => fault.kinds(),
             _ => &[],
         });
@@ -243,7 +243,7 @@ fn conflict(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<Sche
 /// them from the cluster.
 pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
     let is_missing = match fault {
-        Fault::Member(member) => member.asked == Addressee::Leader,
+        Fault::Member(member) => member.asked == CommandTarget::Leader,
         fault => fault.hits_processes(),
     };
     if is_missing {

@@ -75,7 +75,7 @@ struct Share(u32);
 struct Rate(u64);
 
 /// A probability of 100%, in parts per million.
-pub(crate) const WHOLE: u32 = 1_000_000;
+pub(crate) const PPM_MAX: u32 = 1_000_000;
 /// The longest delay, 60 s. A longer one is effectively a partition.
 const DELAY_US_MAX: u32 = 60_000_000;
 
@@ -108,7 +108,7 @@ impl Shaping {
     }
 
     /// Returns the transmission time of a packet of `bytes` bytes, if there is a bandwidth limit.
-    pub(crate) fn time_on_line(&self, bytes: usize) -> Option<Duration> {
+    pub(crate) fn transmission_time(&self, bytes: usize) -> Option<Duration> {
         let Rate(bits_per_second) = self.rate?;
         let bits = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(8);
         let nanos = bits.saturating_mul(1_000_000_000) / bits_per_second;
@@ -259,7 +259,7 @@ impl Share {
     /// Parses a percentage with at most four decimals, such as `20%` or `0.5%`.
     fn parse(text: &str) -> Option<Self> {
         let share = fixed_point(text.strip_suffix('%')?, 4)?;
-        (1..=WHOLE).contains(&share).then_some(Self(share))
+        (1..=PPM_MAX).contains(&share).then_some(Self(share))
     }
 }
 

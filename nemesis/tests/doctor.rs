@@ -12,9 +12,9 @@ use std::{
 use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::{
     FaultClass, PacketEffect, Schedule,
-    disk::{DiskBackend, DiskWanted},
+    disk::{DiskBackend, DiskBackendPreference},
     doctor::{Row, choose, choose_disk, examine, examine_all},
-    network::{Backend, Network, NetworkError, Ports, Switch, SwitchOptions, Wanted},
+    network::{Backend, BackendPreference, Network, NetworkError, Ports, Switch, SwitchOptions},
     sandbox::{self, Sandbox},
 };
 
@@ -32,7 +32,9 @@ fn main() -> ExitCode {
 fn probes_every_class_and_cleans_up(sandbox: &Sandbox) {
     let rows = examine_all(sandbox).into_iter();
     let is_backoff = |row: &Row| {
-        row.fault == FaultClass::Partition && row.backend == Some(Backend::Switch) && row.is_spare()
+        row.fault == FaultClass::Partition
+            && row.backend == Some(Backend::Switch)
+            && row.is_optional()
     };
     let (backoff_rows, mut rows): (Vec<Row>, Vec<Row>) = rows.partition(is_backoff);
     let [row] = &backoff_rows[..] else {
@@ -40,10 +42,10 @@ fn probes_every_class_and_cleans_up(sandbox: &Sandbox) {
     };
     assert_reports_backoff(row);
     // Ignore mechanisms that have an alternative.
-    rows.retain(|row| !row.is_spare());
+    rows.retain(|row| !row.is_optional());
     let classes: Vec<FaultClass> = rows.iter().map(|row| row.fault).collect();
     let mut machine_classes = FaultClass::ALL.to_vec();
-    machine_classes.retain(|class| !class.is_offered_by_target());
+    machine_classes.retain(|class| !class.uses_admin_commands());
     assert_eq!(classes, machine_classes);
     let on_disks = |row: &Row| row.fault.needs_disk();
     let without_disks = rows.iter().find(|row| on_disks(row) && !row.is_available());
@@ -76,7 +78,7 @@ fn probes_every_class_and_cleans_up(sandbox: &Sandbox) {
 fn print_unavailable(_: &[String]) {
     let sandbox = sandbox::enter().unwrap();
     let rows = examine_all(&sandbox).into_iter();
-    for row in rows.filter(|row| !row.is_available() && !row.is_spare()) {
+    for row in rows.filter(|row| !row.is_available() && !row.is_optional()) {
         println!("{}: {}", row.subject(), row.result.unwrap_err());
     }
 }
@@ -131,12 +133,12 @@ fn network_choice_follows_probe_results(sandbox: &Sandbox) {
         let (choice, rows) = choose(sandbox, preference, &schedule(fault));
         (choice, rows.into_iter().find(|row| !row.is_available()))
     };
-    let (choice, missing) = chosen("isolate n1", Wanted::Iptables);
+    let (choice, missing) = chosen("isolate n1", BackendPreference::Iptables);
     if let Some(row) = missing {
         return support::lacks("iptables", format!("{choice}, but {row:?}"));
     }
     for fault in ["isolate n1", "packets all: loss 5%, rate 1mbit, refuse 5%"] {
-        let (choice, missing) = chosen(fault, Wanted::Auto);
+        let (choice, missing) = chosen(fault, BackendPreference::Auto);
         assert_eq!(
             (choice.backend, missing),
             (Backend::Iptables, None),
@@ -144,16 +146,22 @@ fn network_choice_follows_probe_results(sandbox: &Sandbox) {
         );
     }
     // One effect that iptables lacks moves the whole plan to the switch.
-    let (choice, missing) = chosen("packets all: loss 5%, corrupt-deliver 5%", Wanted::Auto);
+    let (choice, missing) = chosen(
+        "packets all: loss 5%, corrupt-deliver 5%",
+        BackendPreference::Auto,
+    );
     assert_eq!((choice.backend, missing), (Backend::Switch, None));
     assert!(choice.why.contains("corrupt-deliver"), "{choice}");
     // An explicit request for iptables yields the unavailable row instead.
-    let (_, missing) = chosen("packets all: corrupt-deliver 5%", Wanted::Iptables);
+    let (_, missing) = chosen(
+        "packets all: corrupt-deliver 5%",
+        BackendPreference::Iptables,
+    );
     assert_eq!(missing.unwrap().effects, [PacketEffect::CorruptDeliver]);
     // A delay uses iptables only if the kernel has netem.
-    let (forced, missing) = chosen("packets all: delay 5ms", Wanted::Iptables);
+    let (forced, missing) = chosen("packets all: delay 5ms", BackendPreference::Iptables);
     assert_eq!(forced.backend, Backend::Iptables);
-    let (choice, _) = chosen("packets all: delay 5ms", Wanted::Auto);
+    let (choice, _) = chosen("packets all: delay 5ms", BackendPreference::Auto);
     match missing {
         None => assert_eq!(choice.backend, Backend::Iptables),
         Some(row) => {
@@ -162,7 +170,7 @@ fn network_choice_follows_probe_results(sandbox: &Sandbox) {
             assert!(!choice.why.contains(row.remedy().unwrap()), "{choice}");
         }
     }
-    let (choice, _) = chosen("kill n1", Wanted::Auto);
+    let (choice, _) = chosen("kill n1", BackendPreference::Auto);
     assert_eq!(choice.backend, Backend::Switch);
 }
 
@@ -204,23 +212,23 @@ fn schedule(fault: &str) -> Schedule {
 
 fn falls_back_to_seccomp_without_fuse(sandbox: &Sandbox) {
     let disk_fault = schedule("disk n1: fsync-error");
-    let (choice, rows) = choose_disk(sandbox, DiskWanted::Auto, &disk_fault);
+    let (choice, rows) = choose_disk(sandbox, DiskBackendPreference::Auto, &disk_fault);
     assert!(rows.iter().all(Row::is_available), "{rows:?}");
     assert_eq!(choice.unwrap().backend, DiskBackend::Fuse);
     assert_eq!(
-        choose_disk(sandbox, DiskWanted::Auto, &schedule("kill n1")),
+        choose_disk(sandbox, DiskBackendPreference::Auto, &schedule("kill n1")),
         (None, vec![])
     );
 
     let (from, bind) = (Some("/dev/null"), MsFlags::MS_BIND);
     mount(from, "/dev/fuse", None::<&str>, bind, None::<&str>).unwrap();
-    let (choice, rows) = choose_disk(sandbox, DiskWanted::Auto, &disk_fault);
+    let (choice, rows) = choose_disk(sandbox, DiskBackendPreference::Auto, &disk_fault);
     let choice = choice.unwrap();
     assert_eq!(choice.backend, DiskBackend::Seccomp);
     assert!(rows.len() == 1 && rows[0].is_available(), "{rows:?}");
-    let (_, rows) = choose_disk(sandbox, DiskWanted::Fuse, &disk_fault);
+    let (_, rows) = choose_disk(sandbox, DiskBackendPreference::Fuse, &disk_fault);
     assert!(!rows[0].is_available(), "{rows:?}");
-    for preference in DiskWanted::ALL {
+    for preference in DiskBackendPreference::ALL {
         let (_, rows) = choose_disk(sandbox, preference, &schedule("power-loss n1: torn"));
         assert!(
             rows.iter().any(|row| !row.is_available()),

@@ -18,11 +18,11 @@ use std::{
 use nix::sys::signal::{Signal, kill};
 use ordeal_nemesis::{
     Effect, FaultClass, Node, Schedule,
+    backend::{FaultBackends, Observer},
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
-    lever::{Levers, Observer},
     network::{Network, Switch, SwitchOptions, address},
     planner::{Nemesis, PlanSpec, plan},
-    process::{Death, Lifecycle, NodeCommand, Processes, State},
+    process::{Lifecycle, NodeCommand, Processes, State, UnexpectedExit},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
@@ -70,7 +70,7 @@ fn test_node(args: &[String]) {
 struct Cluster {
     switch: Arc<Switch>,
     processes: Arc<Processes>,
-    deaths: Arc<Mutex<Vec<Death>>>,
+    exits: Arc<Mutex<Vec<UnexpectedExit>>>,
     status_sockets: BTreeMap<Node, UdpSocket>,
     stop: Stop,
     /// Whether the nodes are started by a wrapper script, so that a child process responds.
@@ -102,13 +102,13 @@ impl Cluster {
             cwd: directory.path().to_owned(),
             log: directory.path().join(format!("{node}.log")),
         };
-        let deaths: Arc<Mutex<Vec<Death>>> = Arc::default();
+        let exits: Arc<Mutex<Vec<UnexpectedExit>>> = Arc::default();
         let commands = Node::first(NODES)
             .map(|node| (node, command(node)))
             .collect();
-        let seen = Arc::clone(&deaths);
-        let on_death = move |death| seen.lock().unwrap().push(death);
-        let processes = Arc::new(Processes::new(&*switch, commands, on_death));
+        let seen = Arc::clone(&exits);
+        let on_exit = move |exit| seen.lock().unwrap().push(exit);
+        let processes = Arc::new(Processes::new(&*switch, commands, on_exit));
         let status_socket = |node| {
             let bind = || UdpSocket::bind("0.0.0.0:0").unwrap();
             let socket = switch
@@ -126,7 +126,7 @@ impl Cluster {
         let cluster = Self {
             switch,
             processes,
-            deaths,
+            exits,
             status_sockets,
             stop: Stop::new(),
             is_wrapped,
@@ -142,7 +142,7 @@ impl Cluster {
 
     /// Runs `schedule` while a client continuously queries every node.
     fn run(&self, schedule: &Schedule) -> (Vec<FaultRecord>, Vec<FaultEvent>) {
-        let levers = Levers {
+        let backends = FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.switch.clone()),
             disks: None,
@@ -169,7 +169,7 @@ impl Cluster {
             let records = Injector {
                 nodes: NODES,
                 spares: 0,
-                levers: &levers,
+                levers: &backends,
                 observer: self,
                 clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
                 sink: &|event| events.lock().unwrap().push(event),
@@ -290,7 +290,7 @@ fn process_and_network_faults_are_confirmed(sandbox: &Sandbox) {
         }
         cluster.assert_healthy();
     }
-    assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
+    assert_eq!(cluster.exits.lock().unwrap().as_slice(), []);
 }
 
 fn node_behind_wrapper_script_recovers(sandbox: &Sandbox) {
@@ -312,7 +312,7 @@ fn node_behind_wrapper_script_recovers(sandbox: &Sandbox) {
         assert!(record.effect.is_installed() && record.healed, "{record:#?}");
         cluster.assert_healthy();
     }
-    assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
+    assert_eq!(cluster.exits.lock().unwrap().as_slice(), []);
 }
 
 /// Asserts that the fault emitted all four lifecycle events, and that its window lies between them.
@@ -365,7 +365,7 @@ fn random_schedules_are_confirmed_and_healed(sandbox: &Sandbox) {
         cluster.assert_healthy();
     }
     assert_eq!(classes, mixed);
-    assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
+    assert_eq!(cluster.exits.lock().unwrap().as_slice(), []);
 }
 
 fn stop_request_heals_immediately(sandbox: &Sandbox) {
@@ -407,7 +407,7 @@ fn external_kill_is_an_unplanned_exit(sandbox: &Sandbox) {
     )
     .unwrap();
     support::eventually("the death is noticed", || {
-        !cluster.deaths.lock().unwrap().is_empty()
+        !cluster.exits.lock().unwrap().is_empty()
     });
     let (records, _) = cluster.run(&schedule(&["0 kill n4", "200 pause n4"]));
     for record in records {
@@ -415,8 +415,8 @@ fn external_kill_is_an_unplanned_exit(sandbox: &Sandbox) {
         let text = record.effect.to_string();
         assert!(text.contains("n4") && text.contains("SIGKILL"), "{text}");
     }
-    let State::Died(death) = cluster.processes.state(Node(4)) else {
+    let State::Died(exit) = cluster.processes.state(Node(4)) else {
         panic!("n4 was restarted")
     };
-    assert_eq!(cluster.deaths.lock().unwrap().as_slice(), [death]);
+    assert_eq!(cluster.exits.lock().unwrap().as_slice(), [exit]);
 }

@@ -24,7 +24,7 @@ use backoff::{
 };
 use ordeal_nemesis::{
     Edge, Endpoint, Grudge, Node,
-    network::{CutId, Network, NetworkError, Ports, Switch, SwitchOptions, Traffic, address},
+    network::{Network, NetworkError, PartitionId, Ports, Switch, SwitchOptions, Traffic, address},
     sandbox::Sandbox,
 };
 use partial_install::{partially_installed_fault_is_tracked_until_healed, run_partial_installs};
@@ -298,7 +298,7 @@ fn invalid_networks_nodes_and_ids_are_rejected(sandbox: &Sandbox) {
         "{error}"
     );
     assert!(matches!(
-        switch.dropped(CutId(77)),
+        switch.dropped(PartitionId(77)),
         Err(NetworkError::NoSuchCut(_))
     ));
     assert_eq!(switch.address(Node(1)), Ipv4Addr::new(10, 77, 0, 1));

@@ -282,7 +282,7 @@ fn at_most_a_minority_is_unavailable() {
                 .filter(|other| (other.at_ms..other.heal_ms()).contains(&moment.at_ms))
                 .filter(|other| other.fault.hits_processes())
                 .map(|other| match other.fault.targets() {
-                    Some(targets) => targets.most(spec.nodes),
+                    Some(targets) => targets.max_nodes(spec.nodes),
                     None => 0,
                 })
                 .sum();

@@ -16,11 +16,11 @@ use std::{
 
 use ordeal_nemesis::{
     Effect, Node, Proof, Schedule,
+    backend::{FaultBackends, Observer},
     disk::{Directories, Disks, FuseDisks},
     injector::{FaultRecord, Injector, Stop, Timeouts},
-    lever::{Levers, Observer},
     network::{Network, Switch, SwitchOptions, address},
-    process::{Death, Lifecycle, NodeCommand, Processes, State},
+    process::{Lifecycle, NodeCommand, Processes, State, UnexpectedExit},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
@@ -104,7 +104,7 @@ struct Cluster {
     network: Arc<dyn Network>,
     disks: Arc<FuseDisks>,
     processes: Arc<Processes>,
-    deaths: Arc<Mutex<Vec<Death>>>,
+    exits: Arc<Mutex<Vec<UnexpectedExit>>>,
     directory: TempDir,
 }
 
@@ -132,15 +132,15 @@ impl Cluster {
             log: directory.path().join(format!("{node}.log")),
         };
         let commands: BTreeMap<_, _> = Node::first(NODES).map(|n| (n, command(n))).collect();
-        let deaths: Arc<Mutex<Vec<Death>>> = Arc::default();
-        let seen = Arc::clone(&deaths);
-        let on_death = move |death| seen.lock().unwrap().push(death);
-        let processes = Arc::new(Processes::new(&*network, commands, on_death));
+        let exits: Arc<Mutex<Vec<UnexpectedExit>>> = Arc::default();
+        let seen = Arc::clone(&exits);
+        let on_exit = move |exit| seen.lock().unwrap().push(exit);
+        let processes = Arc::new(Processes::new(&*network, commands, on_exit));
         let cluster = Self {
             network,
             disks: Arc::new(disks),
             processes,
-            deaths,
+            exits,
             directory,
         };
         for node in Node::first(NODES) {
@@ -178,7 +178,7 @@ impl Cluster {
         }
         let plan: Plan = toml::from_str(&tables.collect::<String>()).unwrap();
         plan.fault.validate(NODES, 60_000).unwrap();
-        let levers = Levers {
+        let backends = FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.network.clone()),
             disks: Some(self.disks.clone()),
@@ -189,7 +189,7 @@ impl Cluster {
         Injector {
             nodes: NODES,
             spares: 0,
-            levers: &levers,
+            levers: &backends,
             observer: self,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
             sink: &|_| {},
@@ -273,7 +273,7 @@ fn power_loss_drops_exactly_the_unsynced_entries(sandbox: &Sandbox) {
         4,
         "three synced entries and this one"
     );
-    assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
+    assert_eq!(cluster.exits.lock().unwrap().as_slice(), []);
 }
 
 /// The `conformance` tests cover the other network backends.
@@ -355,9 +355,9 @@ fn node_that_exits_on_fsync_error_is_restarted(sandbox: &Sandbox) {
         nodes[0].successor.as_ref().map(|s| u64::from(s.pid)),
         Some(pid)
     );
-    let deaths = cluster.deaths.lock().unwrap();
-    assert_eq!(deaths.len(), 1);
-    let last_line = deaths[0].log_tail.last().unwrap();
+    let exits = cluster.exits.lock().unwrap();
+    assert_eq!(exits.len(), 1);
+    let last_line = exits[0].log_tail.last().unwrap();
     assert_eq!(last_line, "fsync: Input/output error (os error 5)");
 }
 
@@ -377,7 +377,7 @@ fn slow_fsync_delays_the_node(sandbox: &Sandbox) {
     };
     let hits: Vec<_> = nodes.iter().map(|hit| (hit.node, hit.requests)).collect();
     assert_eq!(hits, [(N1, 1)]);
-    assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
+    assert_eq!(cluster.exits.lock().unwrap().as_slice(), []);
 }
 
 fn disk_fault_without_hits_has_no_effect(sandbox: &Sandbox) {
@@ -404,7 +404,7 @@ fn damage_rejected_at_startup_is_repaired(sandbox: &Sandbox) {
     assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 4);
     let log = fs::read_to_string(cluster.directory.path().join("n1.log")).unwrap();
     assert!(log.contains("the log is damaged"), "{log}");
-    assert_eq!(cluster.deaths.lock().unwrap().len(), 1);
+    assert_eq!(cluster.exits.lock().unwrap().len(), 1);
     assert!(matches!(cluster.processes.state(N1), State::Running { .. }));
 }
 
@@ -417,7 +417,7 @@ fn wipe_rejected_after_startup_is_repaired(sandbox: &Sandbox) {
     };
     assert!(nodes[0].refused);
     assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 2);
-    assert_eq!(cluster.deaths.lock().unwrap().len(), 1);
+    assert_eq!(cluster.exits.lock().unwrap().len(), 1);
     let State::Running { pid } = cluster.processes.state(N1) else {
         panic!("the node is not running")
     };

@@ -21,7 +21,9 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use ordeal_nemesis::{
     Node,
     network::{Switch, SwitchOptions},
-    process::{Death, Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State},
+    process::{
+        Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State, UnexpectedExit,
+    },
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
@@ -180,23 +182,23 @@ fn prints_its_environment(args: &[String]) {
 
 const N1: Node = Node(1);
 
-struct Rig {
+struct Fixture {
     processes: Processes,
-    deaths: mpsc::Receiver<Death>,
+    exits: mpsc::Receiver<UnexpectedExit>,
     directory: TempDir,
     _switch: Switch,
 }
 
-impl Rig {
+impl Fixture {
     fn new(sandbox: &Sandbox, program: &str) -> Self {
         Self::with(sandbox, |directory| command(directory, program))
     }
 
     fn with(sandbox: &Sandbox, command: impl FnOnce(&Path) -> NodeCommand) -> Self {
-        Self::fitted(sandbox, &SpawnOptions::default(), command)
+        Self::with_options(sandbox, &SpawnOptions::default(), command)
     }
 
-    fn fitted(
+    fn with_options(
         sandbox: &Sandbox,
         options: &SpawnOptions,
         command: impl FnOnce(&Path) -> NodeCommand,
@@ -204,12 +206,12 @@ impl Rig {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
         let directory = tempfile::tempdir().unwrap();
         let commands = BTreeMap::from([(N1, command(directory.path()))]);
-        let (sender, deaths) = mpsc::channel();
-        let on_death = move |death| sender.send(death).unwrap();
-        let processes = Processes::fitted(&switch, commands, on_death, options);
+        let (sender, exits) = mpsc::channel();
+        let on_exit = move |exit| sender.send(exit).unwrap();
+        let processes = Processes::with_options(&switch, commands, on_exit, options);
         Self {
             processes,
-            deaths,
+            exits,
             directory,
             _switch: switch,
         }
@@ -228,7 +230,7 @@ impl Rig {
     }
 
     fn assert_no_deaths(&self) {
-        assert_eq!(self.deaths.try_recv(), Err(mpsc::TryRecvError::Empty));
+        assert_eq!(self.exits.try_recv(), Err(mpsc::TryRecvError::Empty));
     }
 }
 
@@ -272,136 +274,142 @@ fn exists(pid: u32) -> bool {
 // ---------------------------------------------------------------- tests
 
 fn kill_reaps_and_restart_gets_a_new_pid(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "sleeps");
-    let pid = rig.start();
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let pid = fixture.start();
     assert!(exists(pid));
-    let killed = rig.processes.kill(N1).unwrap();
+    let killed = fixture.processes.kill(N1).unwrap();
     assert_eq!(killed.pid, pid);
     assert!(!exists(pid), "the process was reaped");
-    assert_eq!(rig.processes.state(N1), State::Ended { pid });
-    let again = rig.start();
+    assert_eq!(fixture.processes.state(N1), State::Ended { pid });
+    let again = fixture.start();
     assert_ne!(again, pid);
-    assert_eq!(rig.processes.state(N1), State::Running { pid: again });
-    assert_eq!(rig.log(), "ready\nready\n", "the log is appended to");
-    rig.assert_no_deaths();
+    assert_eq!(fixture.processes.state(N1), State::Running { pid: again });
+    assert_eq!(fixture.log(), "ready\nready\n", "the log is appended to");
+    fixture.assert_no_deaths();
 }
 
 fn pause_and_resume_affect_every_thread(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "has_threads");
-    let pid = rig.start();
+    let fixture = Fixture::new(sandbox, "has_threads");
+    let pid = fixture.start();
     support::eventually("five threads", || thread_states(pid).len() == 5);
     for _ in 0..20 {
-        let paused = rig.processes.pause(N1).unwrap();
+        let paused = fixture.processes.pause(N1).unwrap();
         assert_eq!((paused.pid, paused.threads), (pid, 5));
         assert_eq!(thread_states(pid), "TTTTT");
-        assert_eq!(rig.processes.state(N1), State::Paused { pid });
-        assert_eq!(rig.processes.resume(N1).unwrap(), pid);
+        assert_eq!(fixture.processes.state(N1), State::Paused { pid });
+        assert_eq!(fixture.processes.resume(N1).unwrap(), pid);
         assert!(!thread_states(pid).contains('T'));
-        assert_eq!(rig.processes.state(N1), State::Running { pid });
+        assert_eq!(fixture.processes.state(N1), State::Running { pid });
     }
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 }
 
 fn paused_process_can_be_killed(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "sleeps");
-    let pid = rig.start();
-    let _ = rig.processes.pause(N1).unwrap();
-    assert_eq!(rig.processes.kill(N1).unwrap().pid, pid);
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let pid = fixture.start();
+    let _ = fixture.processes.pause(N1).unwrap();
+    assert_eq!(fixture.processes.kill(N1).unwrap().pid, pid);
     assert!(!exists(pid));
-    rig.start();
+    fixture.start();
     assert!(
-        matches!(rig.processes.state(N1), State::Running { .. }),
+        matches!(fixture.processes.state(N1), State::Running { .. }),
         "the new process is not paused"
     );
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 }
 
 fn stop_allows_a_graceful_exit(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "exits_on_sigterm");
-    rig.start();
-    let _ = rig.processes.pause(N1).unwrap();
-    let status = rig.processes.stop(N1, Duration::from_secs(5)).unwrap();
+    let fixture = Fixture::new(sandbox, "exits_on_sigterm");
+    fixture.start();
+    let _ = fixture.processes.pause(N1).unwrap();
+    let status = fixture.processes.stop(N1, Duration::from_secs(5)).unwrap();
     assert!(status.success(), "{status}");
-    assert!(rig.log().ends_with("goodbye\n"));
-    rig.assert_no_deaths();
+    assert!(fixture.log().ends_with("goodbye\n"));
+    fixture.assert_no_deaths();
 }
 
 fn stop_kills_a_process_that_ignores_sigterm(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "ignores_sigterm");
-    let pid = rig.start();
+    let fixture = Fixture::new(sandbox, "ignores_sigterm");
+    let pid = fixture.start();
     let began = Instant::now();
-    let status = rig.processes.stop(N1, Duration::from_millis(100)).unwrap();
+    let status = fixture
+        .processes
+        .stop(N1, Duration::from_millis(100))
+        .unwrap();
     assert_eq!(status.to_string(), "signal: 9 (SIGKILL)");
     assert!(
         began.elapsed() >= Duration::from_millis(100),
         "SIGKILL is sent only after the timeout"
     );
     assert!(!exists(pid));
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 }
 
 fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "panics");
-    let pid = rig.processes.start(N1).unwrap();
-    let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
+    let fixture = Fixture::new(sandbox, "panics");
+    let pid = fixture.processes.start(N1).unwrap();
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
     assert_eq!(
-        (death.node, death.pid, death.status.as_str()),
+        (exit.node, exit.pid, exit.status.as_str()),
         (N1, pid, "exit status: 101")
     );
-    let tail = death.log_tail.join("\n");
+    let tail = exit.log_tail.join("\n");
     assert!(
         tail.starts_with("about to fail") && tail.contains("the log is corrupt"),
         "{tail}"
     );
-    let panic = death.panic.as_deref().unwrap();
+    let panic = exit.panic.as_deref().unwrap();
     assert!(
         panic.contains(" panicked at ") && panic.ends_with(": the log is corrupt"),
         "{panic}"
     );
-    assert_eq!(death.last_words(), Some(panic));
-    assert_eq!(rig.processes.state(N1), State::Died(death));
+    assert_eq!(exit.exit_message(), Some(panic));
+    assert_eq!(fixture.processes.state(N1), State::Died(exit));
 }
 
 fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "aborts_on_sigterm");
-    rig.start();
-    let error = rig.processes.stop(N1, Duration::from_secs(5)).unwrap_err();
+    let fixture = Fixture::new(sandbox, "aborts_on_sigterm");
+    fixture.start();
+    let error = fixture
+        .processes
+        .stop(N1, Duration::from_secs(5))
+        .unwrap_err();
     assert!(
         matches!(error, ProcessError::State { node: N1, .. }),
         "{error}"
     );
-    let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
     assert!(
-        death.status.starts_with("signal: 6 (SIGABRT)"),
+        exit.status.starts_with("signal: 6 (SIGABRT)"),
         "{}",
-        death.status
+        exit.status
     );
 }
 
 fn kill_includes_child_processes(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "has_a_child");
-    rig.start();
+    let fixture = Fixture::new(sandbox, "has_a_child");
+    fixture.start();
     // Wait until both the parent and the child have written to the log.
     support::eventually("the child runs too", || {
-        rig.log().matches("ready").count() == 2
+        fixture.log().matches("ready").count() == 2
     });
-    let log = rig.log();
+    let log = fixture.log();
     let child = log.lines().find_map(|line| line.strip_prefix("child "));
     let child = child.unwrap().parse().unwrap();
     assert!(exists(child));
-    let _ = rig.processes.pause(N1).unwrap();
+    let _ = fixture.processes.pause(N1).unwrap();
     support::eventually("the child is stopped too", || thread_states(child) == "T");
-    let _ = rig.processes.kill(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
     support::eventually("the child is gone too", || !exists(child));
 }
 
 fn faults_reach_detached_descendants(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "has_detached_children");
-    let first = rig.start();
+    let fixture = Fixture::new(sandbox, "has_detached_children");
+    let first = fixture.start();
     support::eventually("both workers run", || {
-        rig.log().matches("worker ").count() == 2
+        fixture.log().matches("worker ").count() == 2
     });
-    let log = rig.log();
+    let log = fixture.log();
     let workers = log.lines().filter_map(|line| line.strip_prefix("worker "));
     let workers: Vec<u32> = workers.map(|pid| pid.parse().unwrap()).collect();
     let all_states = || {
@@ -411,35 +419,36 @@ fn faults_reach_detached_descendants(sandbox: &Sandbox) {
             thread_states(workers[1]),
         ]
     };
-    let paused = rig.processes.pause(N1).unwrap();
+    let paused = fixture.processes.pause(N1).unwrap();
     assert_eq!(all_states(), ["T", "T", "T"]);
     assert_eq!(
         (paused.pid, paused.processes, paused.threads),
         (first, 3, 3)
     );
-    rig.processes.resume(N1).unwrap();
+    fixture.processes.resume(N1).unwrap();
     assert!(!all_states().concat().contains('T'), "all processes resume");
-    rig.processes.slow(N1, 20).unwrap();
+    fixture.processes.slow(N1, 20).unwrap();
     support::eventually("all processes are stopped periodically", || {
         all_states() == ["T", "T", "T"]
     });
     support::eventually("stops are counted", || {
-        rig.processes
+        fixture
+            .processes
             .slowed(N1)
             .is_some_and(|slowed| slowed.stops > 2)
     });
-    let slowed = rig.processes.hasten(N1).unwrap();
+    let slowed = fixture.processes.hasten(N1).unwrap();
     assert!(
         slowed.cpu_us > 0,
         "the workers' CPU time is counted: {slowed:?}"
     );
     assert!(!all_states().concat().contains('T'), "all processes resume");
-    let _ = rig.processes.pause(N1).unwrap();
-    let _ = rig.processes.kill(N1).unwrap();
+    let _ = fixture.processes.pause(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
     for pid in workers {
         support::eventually("the workers are gone too", || !exists(pid));
     }
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 }
 
 fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
@@ -447,15 +456,15 @@ fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
     SigSet::all()
         .thread_swap_mask(SigmaskHow::SIG_BLOCK)
         .unwrap();
-    let rig = Rig::with(sandbox, |directory| {
+    let fixture = Fixture::with(sandbox, |directory| {
         let mut command = command(directory, "prints_its_environment");
         command.args.push("--flag=1 2".into());
         command.env.push(("ORDEAL_TEST".into(), "yes".into()));
         command
     });
-    rig.start();
-    let output = rig.log();
-    let cwd = format!("cwd {}", rig.directory.path().display());
+    fixture.start();
+    let output = fixture.log();
+    let cwd = format!("cwd {}", fixture.directory.path().display());
     for line in [
         "args [\"--flag=1 2\"]",
         "env \"yes\"",
@@ -471,7 +480,7 @@ fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
         );
     }
     // The node must not inherit the harness's namespaces, devices, pidfds or epoll descriptors.
-    let State::Running { pid } = rig.processes.state(N1) else {
+    let State::Running { pid } = fixture.processes.state(N1) else {
         panic!("the node is not running")
     };
     for entry in fs::read_dir(format!("/proc/{pid}/fd")).unwrap() {
@@ -487,13 +496,13 @@ fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
 
 fn start_error_names_the_missing_file(sandbox: &Sandbox) {
     let fails = |change: fn(&mut NodeCommand)| {
-        let rig = Rig::with(sandbox, |directory| {
+        let fixture = Fixture::with(sandbox, |directory| {
             let mut command = command(directory, "sleeps");
             change(&mut command);
             command
         });
-        let error = rig.processes.start(N1).unwrap_err();
-        assert_eq!(rig.processes.state(N1), State::Absent);
+        let error = fixture.processes.start(N1).unwrap_err();
+        assert_eq!(fixture.processes.state(N1), State::Absent);
         match error {
             ProcessError::Start {
                 node: N1,
@@ -512,36 +521,36 @@ fn start_error_names_the_missing_file(sandbox: &Sandbox) {
 }
 
 fn operations_in_the_wrong_state_are_rejected(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "sleeps");
+    let fixture = Fixture::new(sandbox, "sleeps");
     let rejected = |result: Result<(), ProcessError>| match result {
         Err(ProcessError::State { node: N1, is, .. }) => is,
         other => panic!("{other:?}"),
     };
-    let kill = || rejected(rig.processes.kill(N1).map(drop));
+    let kill = || rejected(fixture.processes.kill(N1).map(drop));
     let never_started = kill();
-    let pid = rig.start().to_string();
-    let running = rejected(rig.processes.start(N1).map(drop));
-    let not_paused = rejected(rig.processes.resume(N1).map(drop));
-    let _ = rig.processes.pause(N1).unwrap();
-    let paused = rejected(rig.processes.pause(N1).map(drop));
-    let _ = rig.processes.kill(N1).unwrap();
+    let pid = fixture.start().to_string();
+    let running = rejected(fixture.processes.start(N1).map(drop));
+    let not_paused = rejected(fixture.processes.resume(N1).map(drop));
+    let _ = fixture.processes.pause(N1).unwrap();
+    let paused = rejected(fixture.processes.pause(N1).map(drop));
+    let _ = fixture.processes.kill(N1).unwrap();
     let stopped = kill();
     assert!(running.contains(&pid) && stopped.contains(&pid));
     let states = BTreeSet::from([never_started, running, not_paused, paused, stopped]);
     assert_eq!(states.len(), 5, "each state has its own description");
-    let unknown = rig.processes.start(Node(2));
+    let unknown = fixture.processes.start(Node(2));
     assert!(matches!(unknown, Err(ProcessError::NoSuchNode(Node(2)))));
 }
 
 fn dropping_the_processes_kills_them(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "sleeps");
-    let pid = rig.start();
-    let Rig {
-        processes, deaths, ..
-    } = rig;
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let pid = fixture.start();
+    let Fixture {
+        processes, exits, ..
+    } = fixture;
     drop(processes);
     assert!(!exists(pid));
     // The watcher thread drops the channel without reporting an exit.
-    let last = deaths.recv_timeout(Duration::from_secs(5));
+    let last = exits.recv_timeout(Duration::from_secs(5));
     assert_eq!(last, Err(mpsc::RecvTimeoutError::Disconnected));
 }

@@ -393,7 +393,7 @@ fn is_busy(_: &[String]) {
             },
         );
     }
-    let processes = Processes::new(&switch, commands, |death| panic!("{death:?}"));
+    let processes = Processes::new(&switch, commands, |exit| panic!("{exit:?}"));
     for node in Node::first(3) {
         processes.start(node).unwrap();
         let log = format!("/mnt/{node}.log");

@@ -17,7 +17,7 @@ pub(crate) fn read(list: i64, seen: &[i64]) -> Step {
 }
 
 /// Returns the invocation that corresponds to the completed `steps`: reads have no results yet.
-pub(crate) fn asked(steps: &[Step]) -> Vec<Step> {
+pub(crate) fn invocation(steps: &[Step]) -> Vec<Step> {
     let invocation = steps.iter().map(|step| match step {
         Step::Read(name, _) => Step::Read(name.clone(), None),
         other => other.clone(),
@@ -41,7 +41,7 @@ pub(crate) enum Fault {
 pub(crate) fn large(count: u64, fault: Fault) -> Transactions {
     let mut builder = HistoryBuilder::new();
     let mut push = |process: u64, from: u64, to: u64, steps: Vec<Step>| {
-        let invoked = builder.invoke(Process(process), Time(from), asked(&steps));
+        let invoked = builder.invoke(Process(process), Time(from), invocation(&steps));
         let completed = builder.complete(Process(process), Time(to), Outcome::Ok(steps));
         invoked.and(completed).expect("well-formed");
     };

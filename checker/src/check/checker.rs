@@ -128,7 +128,7 @@ impl Checker {
         let event = &mut Cow::Borrowed(event);
         self.keys.lift(self.model, event);
         if self.model.has_steps() {
-            steps::rename(event);
+            steps::normalize(event);
         }
         // The other sinks keep a separate object for each key.
         if self.model.method() == Method::Dependencies {

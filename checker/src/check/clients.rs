@@ -6,8 +6,8 @@
 //! ```
 //!
 //! After an indeterminate operation, a client continues under a new process number (see
-//! [`Process::LIFE`]). It is still the same client, so its next operation comes after all those
-//! that it has seen complete.
+//! [`Process::INCARNATION`]). It is still the same client, so its next operation comes after all
+//! those that it has seen complete.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +118,7 @@ impl ClientStates {
 
     /// Returns the number that the client of `process` had before its last indeterminate operation.
     fn previous_number(&self, process: Process) -> Option<Process> {
-        let before = Process(process.0.checked_sub(Process::LIFE)?);
+        let before = Process(process.0.checked_sub(Process::INCARNATION)?);
         self.retired.contains_key(&before).then_some(before)
     }
 
@@ -133,7 +133,7 @@ impl ClientStates {
     /// Returns false if the file itself uses a number in the range that is reserved for clients
     /// that continue after an indeterminate operation.
     pub(super) fn is_unambiguous(&self, process: Process) -> bool {
-        process.0 < Process::LIFE || self.previous_number(process).is_some()
+        process.0 < Process::INCARNATION || self.previous_number(process).is_some()
     }
 
     /// Returns true if the clock is too coarse to order the operations of a single client.

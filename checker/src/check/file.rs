@@ -12,7 +12,7 @@ use super::look_ahead::{LookAhead, next_event};
 use super::operations::OperationCollector;
 use super::{CheckError, CheckOptions, Checker, EventError, FileError, ModelName};
 use crate::finding::{Finding, Names, Validity};
-use crate::format::{Format, FormatError, Reading};
+use crate::format::{EventReader, Format, FormatError};
 use crate::history::EventKind;
 
 /// The result of [`check_file`].
@@ -73,7 +73,7 @@ pub(crate) fn check_file_with(
     let can_reread = result.format == Format::Console && path.is_file();
     if let Some(line) = result.torn.filter(|_| can_reread && !is_violation(&result)) {
         let mut lines = input.open()?;
-        lines.take_unended();
+        lines.accept_unterminated();
         if input.check(lines).as_ref().is_ok_and(is_violation) {
             Undecided::TruncatedLastLine { line }.apply_to(&mut result.finding);
         }
@@ -103,13 +103,13 @@ struct Layout {
 }
 
 impl Input<'_> {
-    fn open(&self) -> Result<Reading, FileError> {
+    fn open(&self) -> Result<EventReader, FileError> {
         let io = |source| FileError::Io {
             path: self.path.to_owned(),
             source,
         };
         let input = BufReader::with_capacity(1 << 16, File::open(self.path).map_err(io)?);
-        let reading = Reading::open(input, self.options.format).map_err(io)?;
+        let reading = EventReader::open(input, self.options.format).map_err(io)?;
         reading.ok_or_else(|| FileError::UnknownFormat(self.path.to_owned()))
     }
 
@@ -131,7 +131,7 @@ impl Input<'_> {
         }
     }
 
-    fn check(&self, mut lines: Reading) -> Result<FileResult, CheckError> {
+    fn check(&self, mut lines: EventReader) -> Result<FileResult, CheckError> {
         let (path, options) = (self.path.to_owned(), self.options);
         let mut ahead = LookAhead::default();
         let read = ahead.read(&mut lines, LOOK_AHEAD);
@@ -191,7 +191,7 @@ impl Input<'_> {
     fn detect_layout(
         &self,
         ahead: &mut LookAhead,
-        lines: &mut Reading,
+        lines: &mut EventReader,
     ) -> Result<Option<Layout>, FormatError> {
         let model = match self.options.model {
             Some(model) => Some(model),

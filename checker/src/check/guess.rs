@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::keys::{KeyDetection, under_key};
 use super::model_name::ModelName;
 use super::reading::token_of;
-use crate::format::steps::{are_under_key, is_steps};
+use crate::format::steps::{is_keyed_steps, is_steps};
 use crate::history::{Event, EventKind};
 
 /// The function names of all models.
@@ -51,7 +51,7 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
     let (mut reads, mut keys) = (Vec::new(), KeyDetection::default());
     let (mut steps, mut acquired, mut has_versions) = (BTreeSet::new(), Vec::new(), false);
     for event in events {
-        let is_under_key = are_under_key(&event.value);
+        let is_under_key = is_keyed_steps(&event.value);
         if event.f == "txn" || is_under_key || is_steps(&event.value) {
             let all = if is_under_key {
                 &event.value[1]

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::model_name::ModelName;
 use super::reading::name_of;
-use crate::format::steps::are_under_key;
+use crate::format::steps::is_keyed_steps;
 use crate::history::{Event, EventKind, Process};
 
 /// The evidence so far on whether a history's values contain keys.
@@ -117,7 +117,7 @@ impl ObjectKeys {
             return false;
         }
         if model.has_steps() {
-            return are_under_key(&event.value) || self.has_no_steps(event);
+            return is_keyed_steps(&event.value) || self.has_no_steps(event);
         }
         let Some(key) = key_in_value(model, event) else {
             return false;

@@ -8,13 +8,13 @@ use super::feed::{LOOK_AHEAD, StampedEvent};
 use super::guess::{failure_reason, guess};
 use super::keys::{KeyDetection, under_key};
 use super::model_name::{Method, ModelName, Payload};
-use crate::format::{FormatError, Reading};
+use crate::format::{EventReader, FormatError};
 use crate::history::{Event, EventKind, Process, Time};
 use crate::indirect::SortIndirectly;
 
 /// Reads the next event.
 #[inline(always)] // Avoids copying the 200-byte event on return.
-pub(super) fn next_event(lines: &mut Reading) -> Result<Option<StampedEvent>, FormatError> {
+pub(super) fn next_event(lines: &mut EventReader) -> Result<Option<StampedEvent>, FormatError> {
     let Some(line) = lines.next() else {
         return Ok(None);
     };
@@ -36,7 +36,11 @@ pub(super) struct LookAhead {
 
 impl LookAhead {
     /// Reads until the buffer has `count` events or the file ends.
-    pub(super) fn read(&mut self, lines: &mut Reading, count: usize) -> Result<(), FormatError> {
+    pub(super) fn read(
+        &mut self,
+        lines: &mut EventReader,
+        count: usize,
+    ) -> Result<(), FormatError> {
         self.events.reserve(count.min(256));
         while self.events.len() < count && !self.is_complete {
             match next_event(lines)? {
@@ -55,7 +59,7 @@ impl LookAhead {
     /// distinguish a set from a counter.
     pub(super) fn detect_model(
         &mut self,
-        lines: &mut Reading,
+        lines: &mut EventReader,
     ) -> Result<Option<ModelName>, FormatError> {
         self.read_until(lines, |ahead| guess(ahead.all()))
     }
@@ -63,7 +67,7 @@ impl LookAhead {
     /// Doubles the buffer until `detect` returns a result, the file ends, or the limit is reached.
     fn read_until<T>(
         &mut self,
-        lines: &mut Reading,
+        lines: &mut EventReader,
         detect: fn(&Self) -> Option<T>,
     ) -> Result<Option<T>, FormatError> {
         loop {
@@ -99,7 +103,7 @@ impl LookAhead {
     pub(super) fn has_keys(
         &mut self,
         model: ModelName,
-        lines: &mut Reading,
+        lines: &mut EventReader,
     ) -> Result<bool, FormatError> {
         let is_typed = model.method() == Method::Search && model.payload() == Payload::Typed;
         if model.has_steps() || is_typed {
@@ -124,7 +128,7 @@ impl LookAhead {
 
     /// Sorts the events by `:index` if they are out of order and the whole file fits in the buffer.
     /// If an index is missing or repeated, indices are not an order, and nothing is sorted.
-    pub(super) fn sort_by_index(&mut self, lines: &mut Reading) -> Result<(), FormatError> {
+    pub(super) fn sort_by_index(&mut self, lines: &mut EventReader) -> Result<(), FormatError> {
         let index = |stamped: &StampedEvent| stamped.stamp.index;
         if self.events.is_sorted_by_key(index) {
             return Ok(());
@@ -146,7 +150,7 @@ impl LookAhead {
 
     /// Sorts the events by time, for checks that process events in arrival order. Does nothing if
     /// the events have indices, a client's clock went back, or the file does not fit in the buffer.
-    pub(super) fn sort_by_time(&mut self, lines: &mut Reading) -> Result<(), FormatError> {
+    pub(super) fn sort_by_time(&mut self, lines: &mut EventReader) -> Result<(), FormatError> {
         let time = |stamped: &StampedEvent| stamped.event.time;
         let has_index = |stamped: &StampedEvent| stamped.stamp.index.is_some();
         if self.events.is_sorted_by_key(time) || self.events.iter().any(has_index) {

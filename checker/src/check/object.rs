@@ -154,7 +154,7 @@ impl<M: FileModel> ObjectSink<M> {
         let op = M::op(event);
         let op = op.map_err(|error| event_error(line, event, &error.message(file, event)))?;
         if M::HAS_OWNERS && !file.clients.is_unambiguous(process) {
-            let (number, limit) = (process.0, Process::LIFE);
+            let (number, limit) = (process.0, Process::INCARNATION);
             let message = format!("lock models need process numbers below {limit}, found {number}");
             return Err(event_error(line, event, &message).into());
         }

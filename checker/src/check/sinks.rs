@@ -66,7 +66,7 @@ pub(super) fn sink_for(
         ModelName::ListAppend => Box::new(Transactions::new(Kind::ListAppend, isolation)),
         ModelName::RwRegister => Box::new(Transactions::new(Kind::RwRegister, isolation)),
         ModelName::Bank => CheckSink::boxed(|| Box::new(Bank::default())),
-        ModelName::OverdraftBank => CheckSink::boxed(|| Box::new(Bank::with_debts())),
+        ModelName::OverdraftBank => CheckSink::boxed(|| Box::new(Bank::with_overdrafts())),
         ModelName::LongFork => CheckSink::boxed(|| Box::new(LongFork::default())),
         ModelName::TotalQueue => CheckSink::boxed(|| Box::new(TotalQueue::default())),
         ModelName::UniqueIds => CheckSink::boxed(|| Box::new(UniqueIds::default())),

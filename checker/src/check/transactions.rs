@@ -43,7 +43,7 @@ impl Transactions {
     }
 
     fn steps(&self, line: usize, event: &Event) -> Result<Vec<Step>, FormatError> {
-        let steps = transaction::steps_of(event).and_then(|steps| {
+        let steps = transaction::parse_event_steps(event).and_then(|steps| {
             let error = steps.iter().find_map(|step| self.kind.step_error(step));
             error.map_or(Ok(steps), |error| Err(error.to_owned()))
         });

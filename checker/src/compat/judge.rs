@@ -1,4 +1,6 @@
 //! The former names and result types of [`check`](crate::check).
+//!
+//! Enums are re-exported, because variants cannot be imported through a type alias.
 
 use std::path::{Path, PathBuf};
 
@@ -9,11 +11,15 @@ use crate::format::Format;
 use crate::history::Event;
 
 pub use super::subject::Subject;
-// Enums are re-exported, because variants cannot be imported through a type alias.
-pub use crate::check::{
-    CheckError as NotJudged, EventError as Unjudgeable, FileError as JudgeError, Initial, Level,
-    ModelName, UnsupportedOptions as UnsupportedQuestion,
-};
+/// Deprecated: renamed to [`check::CheckError`].
+pub use crate::check::CheckError as NotJudged;
+/// Deprecated: renamed to [`check::EventError`].
+pub use crate::check::EventError as Unjudgeable;
+/// Deprecated: renamed to [`check::FileError`].
+pub use crate::check::FileError as JudgeError;
+/// Deprecated: renamed to [`check::UnsupportedOptions`].
+pub use crate::check::UnsupportedOptions as UnsupportedQuestion;
+pub use crate::check::{Initial, Level, ModelName};
 
 /// The former name of [`CheckOptions`].
 #[deprecated(note = "renamed to `check::CheckOptions`")]

@@ -35,7 +35,7 @@ impl Names<'_> {
 
     /// Returns `process` as the history records it: a string if it has a name, or else a number.
     pub(crate) fn process(&self, process: Process) -> Value {
-        let number = process.0 % Process::LIFE;
+        let number = process.0 % Process::INCARNATION;
         self.name(process)
             .map_or_else(|| number.into(), Value::from)
     }
@@ -47,15 +47,15 @@ impl Names<'_> {
             return process.to_string();
         };
         let name = name.escape_debug();
-        match usize::try_from(process.0 / Process::LIFE) {
+        match usize::try_from(process.0 / Process::INCARNATION) {
             Ok(primes @ 0..=3) => format!("{name}{}", "′".repeat(primes)),
-            _ => format!("{name}′{}", process.0 / Process::LIFE),
+            _ => format!("{name}′{}", process.0 / Process::INCARNATION),
         }
     }
 
     /// Returns the name of the client that runs as `process`, if it has one.
     pub(crate) fn name(&self, process: Process) -> Option<&str> {
-        let index = (process.0 % Process::LIFE).checked_sub(Process::NAMED)?;
+        let index = (process.0 % Process::INCARNATION).checked_sub(Process::NAMED)?;
         Some(self.clients.get(usize::try_from(index).ok()?)?)
     }
 }

@@ -79,12 +79,12 @@ impl ClientNumbers {
         Ok(number.map(|number| self.alias(number, kind)))
     }
 
-    /// Returns the current number of `process`. Each `info` event adds [`Process::LIFE`] to the
-    /// number that later events get.
+    /// Returns the current number of `process`. Each `info` event adds [`Process::INCARNATION`] to
+    /// the number that later events get.
     pub(super) fn alias(&mut self, process: u64, kind: EventKind) -> Process {
         let alias = *self.aliases.get(&process).unwrap_or(&process);
         if kind == EventKind::Info {
-            let next = alias.wrapping_add(Process::LIFE);
+            let next = alias.wrapping_add(Process::INCARNATION);
             self.aliases.insert(process, next);
         }
         Process(alias)

@@ -90,7 +90,7 @@ impl<R: BufRead> EventStream for ConsoleEvents<R> {
         next_event(|| self.event(reader))
     }
 
-    fn take_unended(&mut self) {
+    fn accept_unterminated(&mut self) {
         self.accepts_unterminated = true;
     }
 }

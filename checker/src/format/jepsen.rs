@@ -127,7 +127,7 @@ pub(super) trait EventStream {
     fn next(&mut self, reader: &mut Reader) -> Option<Line>;
 
     /// Accepts an unterminated last line as complete, in formats in which that is ambiguous.
-    fn take_unended(&mut self) {}
+    fn accept_unterminated(&mut self) {}
 }
 
 /// An event stream over operation maps. It ends after the first syntax error.

@@ -9,26 +9,26 @@ use crate::history::Process;
 
 /// An iterator over the events of a history file.
 ///
-/// A truncated last line is skipped, and [`Reading::torn`] reports it. If that line was a
+/// A truncated last line is skipped, and [`EventReader::torn`] reports it. If that line was a
 /// completion, its operation remains indeterminate.
 ///
 /// ```
-/// use ordeal_checker::format::{Format, Reading};
+/// use ordeal_checker::format::{Format, EventReader};
 ///
 /// let killed = "{:process 0, :type :invoke, :f :write, :value 3}\n{:process 0, :type :o";
-/// let mut reading = Reading::open(killed.as_bytes(), None)?.expect("the format is EDN");
+/// let mut reading = EventReader::open(killed.as_bytes(), None)?.expect("the format is EDN");
 /// assert_eq!(reading.by_ref().filter_map(Result::ok).count(), 1);
 /// assert_eq!((reading.format(), reading.torn()), (Format::Edn, Some(2)));
 /// # Ok::<(), std::io::Error>(())
 /// ```
-pub struct Reading {
+pub struct EventReader {
     format: Format,
     events: Box<dyn EventStream>,
     reader: Reader,
     torn: Option<FormatError>,
 }
 
-impl Reading {
+impl EventReader {
     /// Starts reading `input` in `format`, or detects the format if that is `None`. Returns `None`
     /// if detection fails. gzip, zstd and UTF-16 are decoded automatically.
     ///
@@ -37,18 +37,18 @@ impl Reading {
     pub fn open<R: BufRead + 'static>(
         mut input: R,
         format: Option<Format>,
-    ) -> io::Result<Option<Reading>> {
+    ) -> io::Result<Option<EventReader>> {
         if is_plain(input.fill_buf()?) {
-            Reading::of_text(input, format)
+            EventReader::of_text(input, format)
         } else {
-            Reading::of_text(decoded(Box::new(input))?, format)
+            EventReader::of_text(decoded(Box::new(input))?, format)
         }
     }
 
     fn of_text<R: BufRead + 'static>(
         mut input: R,
         format: Option<Format>,
-    ) -> io::Result<Option<Reading>> {
+    ) -> io::Result<Option<EventReader>> {
         let guess = match format {
             Some(_) => format,
             None => guess(input.fill_buf()?),
@@ -61,7 +61,7 @@ impl Reading {
             (Format::Jsonl, None) => Box::new(json::JsonlEvents::new(input, EVENT_MAX, true)),
             _ => source(input, guess, EVENT_MAX),
         };
-        Ok(Some(Reading {
+        Ok(Some(EventReader {
             format: guess,
             events,
             reader: Reader::default(),
@@ -83,7 +83,7 @@ impl Reading {
 
     /// Returns the name that the file uses for `process`, if it is a named client.
     pub fn client(&self, process: Process) -> Option<&str> {
-        let rank = (process.0 % Process::LIFE).checked_sub(Process::NAMED)?;
+        let rank = (process.0 % Process::INCARNATION).checked_sub(Process::NAMED)?;
         let name = self.names().get(usize::try_from(rank).ok()?);
         name.map(String::as_str)
     }
@@ -94,8 +94,8 @@ impl Reading {
     }
 
     /// Accepts an unterminated last line as complete, in formats in which that is ambiguous.
-    pub(crate) fn take_unended(&mut self) {
-        self.events.take_unended();
+    pub(crate) fn accept_unterminated(&mut self) {
+        self.events.accept_unterminated();
     }
 
     /// Returns the format. A detected format may still change from JSON Lines to Jepsen's JSON as
@@ -119,7 +119,7 @@ impl Reading {
     }
 }
 
-impl Iterator for Reading {
+impl Iterator for EventReader {
     type Item = Line;
 
     fn next(&mut self) -> Option<Line> {
@@ -132,9 +132,9 @@ impl Iterator for Reading {
     }
 }
 
-impl std::fmt::Debug for Reading {
+impl std::fmt::Debug for EventReader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut debug = f.debug_struct("Reading");
+        let mut debug = f.debug_struct("EventReader");
         debug.field("format", &self.format());
         debug.finish_non_exhaustive()
     }

@@ -20,7 +20,7 @@ pub(crate) fn is_steps(value: &Value) -> bool {
 }
 
 /// Returns true if `value` is `[key steps]`, as written by `jepsen.independent`.
-pub(crate) fn are_under_key(value: &Value) -> bool {
+pub(crate) fn is_keyed_steps(value: &Value) -> bool {
     match value.as_array().map(Vec::as_slice) {
         Some([_, steps]) => is_steps(steps),
         _ => false,
@@ -51,7 +51,7 @@ fn is_canonical(steps: &Value) -> bool {
 }
 
 /// Gives a transaction's event and steps their canonical names, and escapes newlines in keys.
-pub(crate) fn rename(event: &mut Cow<'_, Event>) {
+pub(crate) fn normalize(event: &mut Cow<'_, Event>) {
     if event.f == "txn" && is_canonical(&event.value) {
         return;
     }

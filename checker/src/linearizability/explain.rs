@@ -139,8 +139,8 @@ fn summarize_early(object: &dyn Object, early: &early::EarlyGroup) -> EarlyOpera
     let are_equal = operations.iter().all(|op| op.what == operations[0].what);
     if !are_equal {
         let invocation = object.describe_op(early.operations[0]);
-        for telling in &mut operations {
-            telling.what.clone_from(&invocation);
+        for summary in &mut operations {
+            summary.what.clone_from(&invocation);
         }
     }
     EarlyOperations {

@@ -15,14 +15,14 @@ mod states;
 use std::ops::Range;
 
 use super::OperationSummary;
-use crate::history::{OperationId, Process, Recall, Time};
+use crate::history::{OperationId, Process, Relaxation, Time};
 use crate::model::{CounterStep, Mark, QueueStep, RegisterStep, SetStep};
 
 pub(crate) use modelled::Modelled;
 pub(crate) use states::{StateTable, States};
 
 /// The index of an operation, and how much of its record is taken into account.
-pub(crate) type Fact = (u32, Recall);
+pub(crate) type Fact = (u32, Relaxation);
 
 /// The operations on one key in invocation order, together with their model.
 pub(crate) trait Object: Sync {
@@ -100,7 +100,7 @@ pub(crate) trait Object: Sync {
     /// Returns an object that has only the operations in `facts`, in that order and with only the
     /// given information about each. States that those operations cannot distinguish are merged
     /// with [`Model::fold`](crate::model::Model::fold).
-    fn recall(&self, facts: &[Fact]) -> Box<dyn Object + '_>;
+    fn relaxation(&self, facts: &[Fact]) -> Box<dyn Object + '_>;
 
     /// Returns true if the operation in `fact` must be ordered or can change the state.
     fn counts(&self, fact: Fact) -> bool;

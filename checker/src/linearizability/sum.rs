@@ -54,14 +54,14 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer>
     let steps = steps(problem)?;
     let slots = super::class::slots(problem);
     // Indeterminate operations never free their slots, so the slot number counts them.
-    let has_room = |(index, slot): (u32, &u32)| {
+    let has_capacity = |(index, slot): (u32, &u32)| {
         if problem.is_open(index) {
             *slot < OPEN_MAX
         } else {
             *slot < LIVE_MAX
         }
     };
-    if !(0..).zip(&slots).all(has_room) {
+    if !(0..).zip(&slots).all(has_capacity) {
         return None;
     }
     CounterFrontier::new(problem, steps, slots).run(meter)

@@ -28,7 +28,7 @@ pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     {
         let process = log.process(index);
         let previous_incarnation = || {
-            let before = process.0.checked_sub(Process::LIFE).map(Process);
+            let before = process.0.checked_sub(Process::INCARNATION).map(Process);
             let before = last.get(&before?).filter(|before| before.is_retired);
             before.copied()
         };

@@ -122,12 +122,12 @@ impl Kind {
 }
 
 /// Parses the value of `event` as steps, such as `[["append", "x", 1], ["r", "y", [1, 2]]]`.
-pub(crate) fn steps_of(event: &Event) -> Result<Vec<Step>, String> {
-    steps_in(&event.value, event.kind == EventKind::Ok)
+pub(crate) fn parse_event_steps(event: &Event) -> Result<Vec<Step>, String> {
+    parse_steps(&event.value, event.kind == EventKind::Ok)
 }
 
 /// Parses `value` as the steps of a completion if `is_completion`, and otherwise of an invocation.
-pub(crate) fn steps_in(value: &Value, is_completion: bool) -> Result<Vec<Step>, String> {
+pub(crate) fn parse_steps(value: &Value, is_completion: bool) -> Result<Vec<Step>, String> {
     let steps = value.as_array().ok_or_else(|| {
         format!("expected a list of steps such as [[:r 1 nil] [:w 1 2]], found {value}")
     })?;

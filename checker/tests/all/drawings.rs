@@ -1,14 +1,17 @@
 //! Tests the diagrams in `tests/corpus`: each has the result that its name says, and each violation
 //! has a minimal explanation.
 //!
-//! `name.ok.txt` and `name.bad.txt` are a valid history and a similar invalid one. `name.told.txt`
-//! is the expected explanation of the invalid one; `INSTA_UPDATE=always` regenerates it.
+//! `name.ok.txt` and `name.bad.txt` are a valid history and a similar invalid one.
+//! `name.expected.txt` is the expected explanation of the invalid one; `INSTA_UPDATE=always`
+//! regenerates it.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::{Reader, assert_minimal, assert_told, drawn_as, exhaustive, replays, value};
+use crate::support::{
+    Reader, assert_golden, assert_minimal, exhaustive, parse_diagram_with, replays, value,
+};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
@@ -62,7 +65,7 @@ where
         };
         stems[usize::from(is_ok)].insert(stem.to_owned());
         let name = format!("{directory}/{name}");
-        let history = drawn_as(&fs::read_to_string(&path).unwrap(), read);
+        let history = parse_diagram_with(&fs::read_to_string(&path).unwrap(), read);
         let verdict = check(model, &history, &Budget::default());
         assert_eq!(
             exhaustive(model, &history),
@@ -75,7 +78,7 @@ where
             }
             Decision::Invalid(contradiction) if !is_ok => {
                 assert_minimal(model, &history, contradiction, &name);
-                assert_told(&path, &verdict.explain_by(&columns).unwrap());
+                assert_golden(&path, &verdict.explain_by(&columns).unwrap());
             }
             decision => panic!("{name}: {decision:?}"),
         }
@@ -194,7 +197,8 @@ fn register_transaction_corpus() {
 
 #[test]
 fn anomaly_identifies_processes_and_times() {
-    let history = crate::support::drawn(include_str!("../corpus/register/stale-read.bad.txt"));
+    let history =
+        crate::support::parse_diagram(include_str!("../corpus/register/stale-read.bad.txt"));
     let finding = check(&CasRegister, &history, &Budget::default()).to_finding();
     assert_eq!(finding.validity, Validity::Invalid);
     let details = &finding.anomalies[0].details;
@@ -214,7 +218,7 @@ fn anomaly_identifies_processes_and_times() {
 #[test]
 fn exhausted_budget_is_unknown() {
     // Writing one value twice disables the zone algorithm, which needs no budget.
-    let history = crate::support::drawn(
+    let history = crate::support::parse_diagram(
         "p1 ├── write 1 ──────────────┤
 p2  ├── write 2 ─────────────┤
 p3   ├── write 1 ────────────┤

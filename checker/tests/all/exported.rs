@@ -6,7 +6,7 @@ use std::io::Cursor;
 
 use ordeal_checker::check::{CheckOptions, ModelName, check_file};
 use ordeal_checker::finding::Validity;
-use ordeal_checker::format::{EdnLines, Reading};
+use ordeal_checker::format::{EdnLines, EventReader};
 use ordeal_checker::history::Event;
 use serde_json::{Value, json};
 
@@ -227,10 +227,10 @@ fn history(model: ModelName, seed: u64) -> String {
 /// Converts a history to EDN, as `ordeal export` does.
 fn exported(text: &str) -> String {
     let input = Cursor::new(text.to_owned());
-    let mut reading = Reading::open(input, None).unwrap().unwrap();
+    let mut reading = EventReader::open(input, None).unwrap().unwrap();
     let events: Vec<Event> = reading.by_ref().map(|line| line.unwrap().1).collect();
-    let mut lines = EdnLines::ahead_of(&events);
-    let line = |event| lines.line_by(event, reading.client(event.process)) + "\n";
+    let mut lines = EdnLines::with_lookahead(&events);
+    let line = |event| lines.line_with_client(event, reading.client(event.process)) + "\n";
     events.iter().map(line).collect()
 }
 

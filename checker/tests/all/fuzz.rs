@@ -11,7 +11,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName, check_file};
-use ordeal_checker::format::{EdnLines, Format, Reading, events};
+use ordeal_checker::format::{EdnLines, EventReader, Format, events};
 use ordeal_checker::history::Event;
 use proptest::prelude::*;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
@@ -64,7 +64,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 
 /// Returns the events before the first error in a file of any format and encoding.
 fn read_any(bytes: Vec<u8>) -> Vec<Event> {
-    match Reading::open(Cursor::new(bytes), None) {
+    match EventReader::open(Cursor::new(bytes), None) {
         Ok(Some(reading)) => reading
             .map_while(Result::ok)
             .map(|(_, event)| event)

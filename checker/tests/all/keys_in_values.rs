@@ -135,7 +135,7 @@ fn file(history: &str, place: KeyPlace) -> String {
 fn exported(text: &str) -> String {
     let all = events(std::io::Cursor::new(text.to_owned()), Format::Edn);
     let all: Vec<_> = all.map(|line| line.unwrap().1).collect();
-    let mut lines = EdnLines::ahead_of(&all);
+    let mut lines = EdnLines::with_lookahead(&all);
     all.iter().map(|event| lines.line(event) + "\n").collect()
 }
 

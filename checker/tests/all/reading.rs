@@ -4,7 +4,7 @@ use std::io::{Cursor, Write};
 
 use ordeal_checker::check::{CheckError, CheckOptions, FileError, FileResult, ModelName};
 use ordeal_checker::finding::Validity;
-use ordeal_checker::format::{Format, FormatError, Reading};
+use ordeal_checker::format::{EventReader, Format, FormatError};
 use ordeal_checker::history::Event;
 use serde_json::json;
 
@@ -14,7 +14,7 @@ use crate::history_file::{check_bytes, check_with};
 type Read = (Result<Vec<Event>, usize>, Option<usize>, Format);
 
 fn read(text: &[u8], format: Option<Format>) -> Read {
-    let mut reading = Reading::open(Cursor::new(text.to_vec()), format)
+    let mut reading = EventReader::open(Cursor::new(text.to_vec()), format)
         .unwrap()
         .expect("the format is detected");
     let events = reading.by_ref().map(|line| line.map(|(_, event)| event));
@@ -340,7 +340,7 @@ fn parse_error_wording() {
         format!("{format} {} => {error}", input.replace('\n', "\\n"))
     }));
     for magic in [&b"\xFD7zXZ"[..], b"BZh", b"PK\x03\x04", b"JEPSEN"] {
-        let error = Reading::open(magic, None).unwrap_err();
+        let error = EventReader::open(magic, None).unwrap_err();
         lines.push(format!("{} => {error}", magic.escape_ascii()));
     }
     insta::assert_snapshot!(lines.join("\n"));
@@ -415,14 +415,14 @@ fn nil_is_writable_except_to_queues() {
 #[test]
 fn nil_read_of_a_set_is_ignored() {
     use Validity::{Invalid, Valid};
-    for (add, ask, seen, validity) in [
+    for (add, query, seen, validity) in [
         ("5", "nil", "nil", Valid),
         ("5", "nil", "[]", Invalid),
         ("5", "nil", "#{}", Invalid),
         ("[7 5]", "[7 nil]", "[7 nil]", Valid),
         ("[7 5]", "[7 nil]", "[7 []]", Invalid),
     ] {
-        let text = single_client(&[["add", add, add], ["read", ask, seen]]);
+        let text = single_client(&[["add", add, add], ["read", query, seen]]);
         assert_eq!(validity_of(ModelName::Set, &text), validity, "{text}");
     }
     // The results of the other reads are still checked.

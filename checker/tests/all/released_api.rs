@@ -71,7 +71,8 @@ fn first_check_file_detects_only_subjects() {
 
 #[test]
 fn finding_methods_agree_with_to_finding() {
-    let history = crate::support::drawn(include_str!("../corpus/register/stale-read.bad.txt"));
+    let history =
+        crate::support::parse_diagram(include_str!("../corpus/register/stale-read.bad.txt"));
     let verdict = check(&CasRegister, &history, &Budget::default());
     assert_eq!(verdict.finding(), verdict.to_finding().into());
     let finding = verdict.finding_by(&|telling: &Telling| format!("#{}", telling.operation.0));

@@ -127,8 +127,8 @@ fn sequential_check_matches_exhaustive_search() {
         match check(&model, &history, &Budget::default()) {
             Decision::Valid { order } => {
                 let order: Vec<usize> = order.iter().map(|id| id.0).collect();
-                let is_proven = is_valid && replays(&model, &history, &order);
-                assert!(is_proven, "seed {seed}: {history:#?}");
+                let is_verified = is_valid && replays(&model, &history, &order);
+                assert!(is_verified, "seed {seed}: {history:#?}");
             }
             Decision::Invalid { .. } => assert!(!is_valid, "seed {seed}: {history:#?}"),
             Decision::Unknown => panic!("seed {seed}: ran out of budget: {history:#?}"),

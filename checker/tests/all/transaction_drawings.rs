@@ -2,15 +2,15 @@
 //! search.
 //!
 //! Each anomaly has an invalid history, such as `G0.bad.txt`, and a similar valid one, `G0.ok.txt`.
-//! The golden file `G0.told.txt` holds the messages for the invalid one, and `INSTA_UPDATE=always`
-//! rewrites it.
+//! The golden file `G0.expected.txt` holds the messages for the invalid one, and
+//! `INSTA_UPDATE=always` rewrites it.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::serial::{Transactions, copy_shifted, is_strictly_serializable, steps};
-use crate::support::{assert_told, drawn_as};
+use crate::support::{assert_golden, parse_diagram_with};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::HistoryBuilder;
@@ -39,9 +39,9 @@ fn diagrams(directory: &str, suffix: &str) -> Vec<(String, PathBuf)> {
 
 /// Parses a diagram, in which one column is one millisecond.
 fn history(path: &Path) -> Transactions {
-    let drawn = drawn_as(&fs::read_to_string(path).unwrap(), steps);
+    let parsed = parse_diagram_with(&fs::read_to_string(path).unwrap(), steps);
     let mut builder = HistoryBuilder::new();
-    copy_shifted(&mut builder, &drawn, (0, 0, 1_000_000));
+    copy_shifted(&mut builder, &parsed, (0, 0, 1_000_000));
     builder.finish()
 }
 
@@ -107,7 +107,7 @@ fn invalid_diagrams_report_their_anomaly() {
                 .iter()
                 .map(|anomaly| format!("{}: {}\n", anomaly.kind, anomaly.details))
                 .collect();
-            assert_told(&path, &messages);
+            assert_golden(&path, &messages);
         }
     }
 }

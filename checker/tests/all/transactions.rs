@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::history_file::{check_bytes, edn};
-use crate::many::{Fault, Transactions, append, asked, large, read};
+use crate::many::{Fault, Transactions, append, invocation, large, read};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, ModelName};
 use ordeal_checker::finding::{Finding, Validity};
@@ -16,7 +16,7 @@ fn history(transactions: &[(u64, u64, Vec<Step>)]) -> Transactions {
     let mut builder = HistoryBuilder::new();
     for (process, (from, to, steps)) in (0..).zip(transactions) {
         builder
-            .invoke(Process(process), Time(*from), asked(steps))
+            .invoke(Process(process), Time(*from), invocation(steps))
             .unwrap();
         builder
             .complete(Process(process), Time(*to), Outcome::Ok(steps.clone()))

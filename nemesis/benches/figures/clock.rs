@@ -63,7 +63,7 @@ pub(crate) fn clocks(sandbox: &Sandbox) {
             clocks: is_patched.then(|| Arc::clone(&clocks)),
         };
         let commands = BTreeMap::from([(n1, command)]);
-        let processes = Processes::fitted(&switch, commands, |_| {}, &options);
+        let processes = Processes::with_options(&switch, commands, |_| {}, &options);
         clocks.set(n1, skew).unwrap();
         processes.start(n1).unwrap();
         std::thread::sleep(Duration::from_millis(500));

@@ -42,7 +42,7 @@ pub(crate) enum TimeVerdict {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TimeReports {
     /// Whether the node has reported its time at all.
-    pub(crate) tells: bool,
+    pub(crate) has_reported: bool,
     /// The last reported offset that confirmed the skew, in nanoseconds.
     pub(crate) skewed_ns: Option<i64>,
     /// The last reported offset that contradicted the skew, in nanoseconds.
@@ -52,7 +52,7 @@ pub(crate) struct TimeReports {
 impl TimeReports {
     /// Records `report`. `set_ns` is the interval within which `skew` was applied.
     pub(crate) fn record(&mut self, report: &ClockReport, skew: Skew, set_ns: (u64, u64)) {
-        self.tells = true;
+        self.has_reported = true;
         if report.asked_ns <= set_ns.1 {
             return;
         }
@@ -178,6 +178,10 @@ mod tests {
         };
         let mut reports = TimeReports::default();
         reports.record(&report, Skew::Offset { ns: 9 * MS }, SET_NS);
-        assert!(reports.tells && reports.skewed_ns.is_none() && reports.contradictory_ns.is_none());
+        assert!(
+            reports.has_reported
+                && reports.skewed_ns.is_none()
+                && reports.contradictory_ns.is_none()
+        );
     }
 }

@@ -10,7 +10,7 @@ named_enum! {
     /// The disk backend that a plan requests.
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
-    pub enum DiskWanted {
+    pub enum DiskBackendPreference {
         /// Use FUSE if its probes pass, and otherwise seccomp if it supports all planned faults.
         #[default]
         Auto = "auto",
@@ -43,8 +43,8 @@ pub struct DiskChoice {
 impl fmt::Display for DiskChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = match self.backend {
-            DiskBackend::Fuse => DiskWanted::Fuse.name(),
-            DiskBackend::Seccomp => DiskWanted::Seccomp.name(),
+            DiskBackend::Fuse => DiskBackendPreference::Fuse.name(),
+            DiskBackend::Seccomp => DiskBackendPreference::Seccomp.name(),
         };
         write!(f, "{name}: {}", self.why)
     }
@@ -55,11 +55,13 @@ impl fmt::Display for DiskChoice {
 #[error("unknown disk backend `{0}`; expected auto, fuse or seccomp")]
 pub struct DiskNameError(String);
 
-impl FromStr for DiskWanted {
+impl FromStr for DiskBackendPreference {
     type Err = DiskNameError;
 
     fn from_str(text: &str) -> Result<Self, DiskNameError> {
-        let found = Self::ALL.into_iter().find(|wanted| wanted.name() == text);
+        let found = Self::ALL
+            .into_iter()
+            .find(|preference| preference.name() == text);
         found.ok_or_else(|| DiskNameError(text.to_owned()))
     }
 }

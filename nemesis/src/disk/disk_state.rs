@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use nix::errno::Errno;
 
-use super::{Ailment, AilmentId, volume::Volume};
+use super::{DiskFaultId, DiskFaultKind, volume::Volume};
 
 /// The capacity of a disk in bytes. It exceeds the needs of any run, and ensures that a runaway
 /// node gets ENOSPC instead of exhausting the machine's memory.
@@ -19,30 +19,30 @@ pub(super) struct DiskState {
     pub(super) power: u64,
     /// The number of bits flipped in reads so far.
     flips: u64,
-    ailments: BTreeMap<AilmentId, ActiveAilment>,
+    faults: BTreeMap<DiskFaultId, ActiveDiskFault>,
 }
 
 /// An active disk fault, in either the FUSE or the seccomp backend.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ActiveAilment {
-    pub(super) ailment: Ailment,
+pub(super) struct ActiveDiskFault {
+    pub(super) kind: DiskFaultKind,
     /// The number of requests that hit the fault.
-    pub(super) met: u64,
+    pub(super) hits: u64,
     /// The disk's capacity in bytes, if this fault limits it.
     pub(super) capacity: Option<u64>,
 }
 
-impl ActiveAilment {
-    /// Activates `ailment`. `length` returns the current total size of the disk's files.
-    pub(super) fn new(ailment: Ailment, length: impl FnOnce() -> u64) -> Self {
-        let capacity = match ailment {
-            Ailment::Full => Some(0),
-            Ailment::FullAfter(kb) => Some(length().saturating_add(u64::from(kb) << 10)),
+impl ActiveDiskFault {
+    /// Activates `kind`. `length` returns the current total size of the disk's files.
+    pub(super) fn new(kind: DiskFaultKind, length: impl FnOnce() -> u64) -> Self {
+        let capacity = match kind {
+            DiskFaultKind::Full => Some(0),
+            DiskFaultKind::FullAfter(kb) => Some(length().saturating_add(u64::from(kb) << 10)),
             _ => None,
         };
         Self {
-            ailment,
-            met: 0,
+            kind,
+            hits: 0,
             capacity,
         }
     }
@@ -65,50 +65,48 @@ impl DiskState {
             checkpoint: None,
             power: 0,
             flips: 0,
-            ailments: BTreeMap::new(),
+            faults: BTreeMap::new(),
         }
     }
 
-    pub(super) fn install(&mut self, id: AilmentId, ailment: Ailment) {
-        let active = ActiveAilment::new(ailment, || self.volume.length());
-        self.ailments.insert(id, active);
+    pub(super) fn install(&mut self, id: DiskFaultId, kind: DiskFaultKind) {
+        let active = ActiveDiskFault::new(kind, || self.volume.length());
+        self.faults.insert(id, active);
     }
 
     /// Removes fault `id`, and returns the number of requests that hit it.
-    pub(super) fn remove(&mut self, id: AilmentId) -> Option<u64> {
-        self.ailments.remove(&id).map(|active| active.met)
+    pub(super) fn remove(&mut self, id: DiskFaultId) -> Option<u64> {
+        self.faults.remove(&id).map(|active| active.hits)
     }
 
-    pub(super) fn met(&self, id: AilmentId) -> Option<u64> {
-        self.ailments.get(&id).map(|active| active.met)
+    pub(super) fn hits(&self, id: DiskFaultId) -> Option<u64> {
+        self.faults.get(&id).map(|active| active.hits)
     }
 
-    pub(super) fn ailments(&self) -> impl Iterator<Item = AilmentId> {
-        self.ailments.keys().copied()
+    pub(super) fn faults(&self) -> impl Iterator<Item = DiskFaultId> {
+        self.faults.keys().copied()
     }
 
     /// Records a hit on each active fault for which `concerns` is true, and returns those faults.
-    fn record_hits(&mut self, concerns: impl Fn(&ActiveAilment) -> bool) -> Vec<Ailment> {
-        let met = self.ailments.values_mut().filter(|active| concerns(active));
-        met.map(|active| {
-            active.met += 1;
-            active.ailment
+    fn record_hits(&mut self, concerns: impl Fn(&ActiveDiskFault) -> bool) -> Vec<DiskFaultKind> {
+        let hits = self.faults.values_mut().filter(|active| concerns(active));
+        hits.map(|active| {
+            active.hits += 1;
+            active.kind
         })
         .collect()
     }
 
     /// Records a hit on the fault `which`, and returns true if it is active.
-    fn record_hit(&mut self, which: Ailment) -> bool {
-        !self
-            .record_hits(|active| active.ailment == which)
-            .is_empty()
+    fn record_hit(&mut self, which: DiskFaultKind) -> bool {
+        !self.record_hits(|active| active.kind == which).is_empty()
     }
 
     /// Applies the active faults to a read. If a bit must be flipped, returns a number that selects
     /// it.
     pub(super) fn read(&mut self) -> Result<Option<u64>, Errno> {
-        let flips = self.record_hit(Ailment::ReadFlip);
-        if self.record_hit(Ailment::ReadError) {
+        let flips = self.record_hit(DiskFaultKind::ReadFlip);
+        if self.record_hit(DiskFaultKind::ReadError) {
             return Err(Errno::EIO);
         }
         Ok(flips.then(|| {
@@ -120,14 +118,14 @@ impl DiskState {
 
     /// Returns true if an acknowledged write must never become durable.
     pub(super) fn lies_about_writes(&mut self) -> bool {
-        self.record_hit(Ailment::LyingWrite)
+        self.record_hit(DiskFaultKind::LyingWrite)
     }
 
     /// Applies the active faults to a write of `bytes` bytes that extends its file by `grows`
     /// bytes, including any hole. Returns the number of bytes that fit: a write that crosses the
     /// capacity is short, and the next one fails with ENOSPC.
     pub(super) fn write(&mut self, bytes: u64, grows: u64) -> Result<u64, Errno> {
-        if self.record_hit(Ailment::WriteError) {
+        if self.record_hit(DiskFaultKind::WriteError) {
             return Err(Errno::EIO);
         }
         let short = grows - self.space_for(grows);
@@ -139,7 +137,7 @@ impl DiskState {
 
     /// Applies the active faults to an all-or-nothing allocation of `bytes` bytes.
     pub(super) fn allocate(&mut self, bytes: u64) -> Result<(), Errno> {
-        if self.record_hit(Ailment::WriteError) {
+        if self.record_hit(DiskFaultKind::WriteError) {
             return Err(Errno::EIO);
         }
         if self.space_for(bytes) >= bytes {
@@ -158,19 +156,19 @@ impl DiskState {
         let Some(length) = self.limited_length() else {
             return bytes;
         };
-        let left = |active: &ActiveAilment| {
+        let left = |active: &ActiveDiskFault| {
             let capacity = active.capacity;
             capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(length))
         };
-        let space = self.ailments.values().map(left).min();
+        let space = self.faults.values().map(left).min();
         let _ = self.record_hits(|active| left(active) < bytes);
         bytes.min(space.unwrap_or(u64::MAX))
     }
 
     /// Returns the total size of all files, if an active fault limits it.
     fn limited_length(&self) -> Option<u64> {
-        let mut ailments = self.ailments.values();
-        let counts = ailments.any(|active| active.ailment.is_about_room());
+        let mut faults = self.faults.values();
+        let counts = faults.any(|active| active.kind.limits_space());
         counts.then(|| self.volume.length())
     }
 
@@ -180,7 +178,7 @@ impl DiskState {
         let Some(length) = self.limited_length() else {
             return Ok(());
         };
-        let is_full = |active: &ActiveAilment| active.capacity.is_some_and(|most| most <= length);
+        let is_full = |active: &ActiveDiskFault| active.capacity.is_some_and(|most| most <= length);
         if self.record_hits(is_full).is_empty() {
             Ok(())
         } else {
@@ -190,14 +188,16 @@ impl DiskState {
 
     pub(super) fn sync(&mut self) -> FsyncVerdict {
         let mut verdict = FsyncVerdict::default();
-        for ailment in self.record_hits(|active| active.ailment.is_about_fsync()) {
-            match ailment {
-                Ailment::FsyncError => verdict.fails = true,
-                Ailment::LyingFsync => verdict.fakes_success = true,
-                Ailment::SlowFsync(delay) => verdict.delay += delay,
+        for kind in self.record_hits(|active| active.kind.affects_fsync()) {
+            match kind {
+                DiskFaultKind::FsyncError => verdict.fails = true,
+                DiskFaultKind::LyingFsync => verdict.fakes_success = true,
+                DiskFaultKind::SlowFsync(delay) => verdict.delay += delay,
                 // These faults do not affect fsync.
-                Ailment::ReadError | Ailment::WriteError | Ailment::Full => {}
-                Ailment::FullAfter(_) | Ailment::LyingWrite | Ailment::ReadFlip => {}
+                DiskFaultKind::ReadError | DiskFaultKind::WriteError | DiskFaultKind::Full => {}
+                DiskFaultKind::FullAfter(_)
+                | DiskFaultKind::LyingWrite
+                | DiskFaultKind::ReadFlip => {}
             }
         }
         verdict

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{AilmentId, Damage};
+use super::{Damage, DiskFaultId};
 use crate::node::Node;
 
 /// An error from creating a disk or injecting a disk fault.
@@ -17,7 +17,7 @@ pub enum DiskError {
     NoDisk(Node),
     /// The disk fault was never installed or has been healed.
     #[error("disk fault {} is not installed", .0.0)]
-    NoSuchAilment(AilmentId),
+    NoSuchAilment(DiskFaultId),
     /// The backend does not support the operation.
     #[error("the disk backend does not support {what}: {why}")]
     Unsupported {
@@ -65,7 +65,7 @@ impl DiskError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::{DiskWanted, advice};
+    use crate::disk::{DiskBackendPreference, advice};
 
     #[test]
     fn error_messages() {
@@ -77,7 +77,7 @@ mod tests {
         };
         let errors = [
             DiskError::NoDisk(node),
-            DiskError::NoSuchAilment(AilmentId(7)),
+            DiskError::NoSuchAilment(DiskFaultId(7)),
             DiskError::Unsupported {
                 what: "power loss".to_owned(),
                 why: "reason",
@@ -88,7 +88,12 @@ mod tests {
             DiskError::call(Path::new("/data"), "mount")(io::Error::other("cause")),
         ];
         let mut lines = errors.map(|error| error.to_string()).to_vec();
-        lines.push("tape".parse::<DiskWanted>().unwrap_err().to_string());
+        lines.push(
+            "tape"
+                .parse::<DiskBackendPreference>()
+                .unwrap_err()
+                .to_string(),
+        );
         insta::assert_snapshot!(lines.join("\n"));
     }
 }

@@ -15,7 +15,7 @@ pub enum Keep {
 
 /// A kind of fault that affects a disk's requests while it is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Ailment {
+pub enum DiskFaultKind {
     /// Reads fail with EIO.
     ReadError,
     /// Writes fail with EIO.
@@ -38,7 +38,7 @@ pub enum Ailment {
     ReadFlip,
 }
 
-impl Ailment {
+impl DiskFaultKind {
     /// Returns the keyword for this fault in the fault notation, such as `read-error` or
     /// `slow-fsync`.
     pub fn name(self) -> &'static str {
@@ -56,18 +56,18 @@ impl Ailment {
 
     /// Returns true if the fault silently drops acknowledged data, which becomes visible only after
     /// a power loss.
-    pub fn is_lie(self) -> bool {
+    pub fn is_silent_loss(self) -> bool {
         matches!(self, Self::LyingFsync | Self::LyingWrite)
     }
 
     /// Returns true if the fault needs the FUSE backend, because seccomp cannot alter the data of a
     /// call.
-    pub fn takes_fuse(self) -> bool {
+    pub fn needs_fuse(self) -> bool {
         matches!(self, Self::LyingWrite | Self::ReadFlip)
     }
 
     /// Returns true if the fault affects fsync calls.
-    pub fn is_about_fsync(self) -> bool {
+    pub fn affects_fsync(self) -> bool {
         matches!(
             self,
             Self::FsyncError | Self::SlowFsync(_) | Self::LyingFsync
@@ -75,13 +75,13 @@ impl Ailment {
     }
 
     /// Returns true if the fault limits disk space.
-    pub fn is_about_room(self) -> bool {
+    pub fn limits_space(self) -> bool {
         matches!(self, Self::Full | Self::FullAfter(_))
     }
 
     /// Returns true if a node can detect the fault, so that exiting is a legitimate response.
-    pub fn is_noticed(self) -> bool {
-        !self.is_lie() && !matches!(self, Self::SlowFsync(_))
+    pub fn is_detectable(self) -> bool {
+        !self.is_silent_loss() && !matches!(self, Self::SlowFsync(_))
     }
 }
 
@@ -110,7 +110,7 @@ impl Damage {
     }
 }
 
-impl fmt::Display for Ailment {
+impl fmt::Display for DiskFaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())?;
         match self {

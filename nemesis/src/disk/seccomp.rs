@@ -36,7 +36,9 @@ use std::{
 };
 
 use self::operation::DiskOperation;
-use super::{Ailment, AilmentId, Damage, DiskError, Disks, Keep, disk_state::ActiveAilment, lock};
+use super::{
+    Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep, disk_state::ActiveDiskFault, lock,
+};
 use crate::{
     clock::VdsoClocks,
     node::Node,
@@ -57,11 +59,11 @@ pub struct SeccompDisks {
 /// One node's data directory and its active faults.
 struct FilteredDisk {
     path: PathBuf,
-    ailments: Mutex<BTreeMap<AilmentId, ActiveAilment>>,
+    faults: Mutex<BTreeMap<DiskFaultId, ActiveDiskFault>>,
 }
 
 impl SeccompDisks {
-    /// Creates a backend for the data directories in `paths`. Only the faults in `ailments` can be
+    /// Creates a backend for the data directories in `paths`. Only the faults in `faults` can be
     /// installed later.
     ///
     /// # Errors
@@ -69,7 +71,7 @@ impl SeccompDisks {
     /// Fails if a directory does not exist or the CPU architecture is unsupported.
     pub fn new(
         paths: BTreeMap<Node, PathBuf>,
-        ailments: &BTreeSet<Ailment>,
+        faults: &BTreeSet<DiskFaultKind>,
     ) -> Result<Self, DiskError> {
         if !sys::can_filter_calls() {
             return Err(DiskError::Unsupported {
@@ -83,15 +85,15 @@ impl SeccompDisks {
             let real = fs::canonicalize(&path);
             let filtered = FilteredDisk {
                 path: real.map_err(DiskError::call(&path, "resolve the path"))?,
-                ailments: Mutex::default(),
+                faults: Mutex::default(),
             };
             disks.insert(node, Arc::new(filtered));
         }
         Ok(Self {
             disks,
-            operations: ailments
+            operations: faults
                 .iter()
-                .flat_map(|ailment| DiskOperation::affected_by(*ailment).iter().copied())
+                .flat_map(|kind| DiskOperation::affected_by(*kind).iter().copied())
                 .collect(),
             next: AtomicU64::new(1),
             clocks: None,
@@ -137,41 +139,41 @@ impl Disks for SeccompDisks {
         Err(unsupported("power loss"))
     }
 
-    fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
+    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
         let disk = self.disks.get(&node).ok_or(DiskError::NoDisk(node))?;
-        if ailment.takes_fuse() {
-            return Err(unsupported(ailment.name()));
+        if kind.needs_fuse() {
+            return Err(unsupported(kind.name()));
         }
-        if !DiskOperation::affected_by(ailment)
+        if !DiskOperation::affected_by(kind)
             .iter()
             .all(|operation| self.operations.contains(operation))
         {
             return Err(DiskError::Unsupported {
-                what: ailment.to_string(),
+                what: kind.to_string(),
                 why: "the nodes' seccomp filter was not configured for this fault",
             });
         }
-        let id = AilmentId(self.next.fetch_add(1, Relaxed));
-        let installed = ActiveAilment::new(ailment, || operation::length(&disk.path));
-        lock(&disk.ailments).insert(id, installed);
+        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
+        let installed = ActiveDiskFault::new(kind, || operation::length(&disk.path));
+        lock(&disk.faults).insert(id, installed);
         Ok(id)
     }
 
-    fn met(&self, id: AilmentId) -> Result<u64, DiskError> {
+    fn met(&self, id: DiskFaultId) -> Result<u64, DiskError> {
         let mut disks = self.disks.values();
-        let met = disks.find_map(|disk| Some(lock(&disk.ailments).get(&id)?.met));
-        met.ok_or(DiskError::NoSuchAilment(id))
+        let hits = disks.find_map(|disk| Some(lock(&disk.faults).get(&id)?.hits));
+        hits.ok_or(DiskError::NoSuchAilment(id))
     }
 
-    fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
+    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
         let mut disks = self.disks.values();
-        let met = disks.find_map(|disk| Some(lock(&disk.ailments).remove(&id)?.met));
-        met.ok_or(DiskError::NoSuchAilment(id))
+        let hits = disks.find_map(|disk| Some(lock(&disk.faults).remove(&id)?.hits));
+        hits.ok_or(DiskError::NoSuchAilment(id))
     }
 
-    fn ailments(&self) -> Vec<AilmentId> {
+    fn ailments(&self) -> Vec<DiskFaultId> {
         let all = self.disks.values().flat_map(|disk| {
-            let ids: Vec<AilmentId> = lock(&disk.ailments).keys().copied().collect();
+            let ids: Vec<DiskFaultId> = lock(&disk.faults).keys().copied().collect();
             ids
         });
         all.collect()

@@ -1,16 +1,16 @@
 //! Selects the network backend from the user's preference and the probe results.
 
 use super::{Row, iptables::NETEM};
-use crate::network::{Backend, Choice, Wanted};
+use crate::network::{Backend, BackendPreference, Choice};
 
 /// Selects the backend. `kernel` holds the iptables and tc probe results for the planned faults,
 /// and is empty if the plan has no network faults.
-pub(super) fn decide(preference: Wanted, kernel: &[Row]) -> Choice {
+pub(super) fn decide(preference: BackendPreference, kernel: &[Row]) -> Choice {
     let missing = kernel.iter().find(|row| !row.is_available());
     let (backend, why) = match (preference, missing) {
-        (Wanted::Switch, _) => (Backend::Switch, "as requested".to_owned()),
-        (Wanted::Iptables, _) => (Backend::Iptables, "as requested".to_owned()),
-        (Wanted::Auto, Some(row)) => {
+        (BackendPreference::Switch, _) => (Backend::Switch, "as requested".to_owned()),
+        (BackendPreference::Iptables, _) => (Backend::Iptables, "as requested".to_owned()),
+        (BackendPreference::Auto, Some(row)) => {
             // The run header prints this. `ordeal doctor` prints the details and the remedy.
             let why = if row.effects.is_empty() {
                 "iptables is unavailable".to_owned()
@@ -21,11 +21,11 @@ pub(super) fn decide(preference: Wanted, kernel: &[Row]) -> Choice {
             };
             (Backend::Switch, why)
         }
-        (Wanted::Auto, None) if kernel.is_empty() => {
+        (BackendPreference::Auto, None) if kernel.is_empty() => {
             let why = "no network faults are planned".to_owned();
             (Backend::Switch, why)
         }
-        (Wanted::Auto, None) => {
+        (BackendPreference::Auto, None) => {
             let why = "supports all planned faults".to_owned();
             (Backend::Iptables, why)
         }
@@ -69,26 +69,26 @@ mod tests {
 
         let cases = [
             (
-                Wanted::Auto,
+                BackendPreference::Auto,
                 vec![partition.clone(), loss],
                 Backend::Iptables,
             ),
             (
-                Wanted::Auto,
+                BackendPreference::Auto,
                 vec![partition.clone(), no_netem.clone()],
                 Backend::Switch,
             ),
-            (Wanted::Auto, vec![no_iptables], Backend::Switch),
-            (Wanted::Auto, vec![no_tee], Backend::Switch),
-            (Wanted::Auto, vec![], Backend::Switch),
+            (BackendPreference::Auto, vec![no_iptables], Backend::Switch),
+            (BackendPreference::Auto, vec![no_tee], Backend::Switch),
+            (BackendPreference::Auto, vec![], Backend::Switch),
             // An explicit preference is honored. The unavailable row then rejects the plan.
             (
-                Wanted::Iptables,
+                BackendPreference::Iptables,
                 vec![partition, no_netem],
                 Backend::Iptables,
             ),
-            (Wanted::Iptables, vec![], Backend::Iptables),
-            (Wanted::Switch, vec![], Backend::Switch),
+            (BackendPreference::Iptables, vec![], Backend::Iptables),
+            (BackendPreference::Switch, vec![], Backend::Switch),
         ];
         let lines = cases.map(|(preference, rows, backend)| {
             let choice = decide(preference, &rows);

@@ -8,7 +8,7 @@ use crate::{
     fault::FaultClass,
     grudge::Grudge,
     network::{Backend, Network, OldConnection, Switch, SwitchOptions},
-    probe::{N1, ProbeBudget, ProbeError, ProbeResult, in_time},
+    probe::{N1, ProbeBudget, ProbeError, ProbeResult, with_retry},
     sandbox::Sandbox,
 };
 
@@ -27,7 +27,7 @@ pub(super) fn examine(sandbox: &Sandbox) -> Row {
         mechanism: MECHANISM,
         probe: "partition n1 from n2 for 300 ms, heal, wait for an open connection to resume"
             .to_owned(),
-        result: in_time(|budget| attempt(sandbox, budget)),
+        result: with_retry(|budget| attempt(sandbox, budget)),
     }
 }
 
@@ -67,6 +67,6 @@ fn resumed(switch: &Switch, budget: &ProbeBudget) -> Result<Duration, ProbeError
         return Err(budget.timed_out("the partition did not drop a packet"));
     }
     // After such a short partition, the next retransmission is at most one second away.
-    let resumed = old.resumes(3 * budget.wait);
+    let resumed = old.await_resumption(3 * budget.wait);
     resumed.ok_or_else(|| budget.timed_out("the connection did not resume"))
 }

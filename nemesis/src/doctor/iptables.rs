@@ -11,7 +11,7 @@ use crate::{
         partition::probe::{PARTITION, cut},
     },
     network::{Backend, Iptables, IptablesOptions},
-    probe::{ProbeBudget, ProbeError, ProbeResult, in_time},
+    probe::{ProbeBudget, ProbeError, ProbeResult, with_retry},
     sandbox::Sandbox,
 };
 
@@ -52,7 +52,7 @@ pub(super) fn examine(
     if needed.is_empty() {
         return Vec::new();
     }
-    let network = in_time(|_| Ok(Iptables::create(sandbox, 1, &IptablesOptions::default())?));
+    let network = with_retry(|_| Ok(Iptables::create(sandbox, 1, &IptablesOptions::default())?));
     let row = |((_, mechanism), effects): (_, Vec<PacketEffect>)| {
         let (fault, probe) = if effects.is_empty() {
             (FaultClass::Partition, PARTITION.description.to_owned())
@@ -65,7 +65,7 @@ pub(super) fn examine(
             mechanism,
             probe,
             result: match &network {
-                Ok(network) => in_time(|budget| attempt(network, &effects, budget)),
+                Ok(network) => with_retry(|budget| attempt(network, &effects, budget)),
                 Err(why) => Err(why.clone()),
             },
             effects,

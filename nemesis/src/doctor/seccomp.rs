@@ -10,10 +10,10 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use super::{Row, examine};
 use crate::{
-    disk::{DiskBackend, DiskChoice, DiskWanted, Disks, SeccompDisks},
-    fault::{Ailment, FaultClass, disk::probe::mount_point},
+    disk::{DiskBackend, DiskBackendPreference, DiskChoice, Disks, SeccompDisks},
+    fault::{DiskFaultKind, FaultClass, disk::probe::mount_point},
     network::{Switch, SwitchOptions},
-    probe::{N1, ProbeBudget, ProbeError, ProbeResult, cannot, command, in_time},
+    probe::{N1, ProbeBudget, ProbeError, ProbeResult, command, probe_failure, with_retry},
     process::{Lifecycle, Processes, State},
     sandbox::Sandbox,
     schedule::Schedule,
@@ -27,7 +27,7 @@ const PROBE: &str = "make `sync` of a directory fail with EIO, heal, run `sync` 
 /// schedule has no disk faults.
 pub fn choose_disk(
     sandbox: &Sandbox,
-    preference: DiskWanted,
+    preference: DiskBackendPreference,
     schedule: &Schedule,
 ) -> (Option<DiskChoice>, Vec<Row>) {
     let mut classes = schedule.classes();
@@ -39,24 +39,29 @@ pub fn choose_disk(
     if classes.is_empty() {
         return (None, Vec::new());
     }
-    let takes_fuse = schedule.ailments().into_iter().any(Ailment::takes_fuse);
-    if preference == DiskWanted::Seccomp {
+    let needs_fuse = schedule
+        .disk_fault_kinds()
+        .into_iter()
+        .any(DiskFaultKind::needs_fuse);
+    if preference == DiskBackendPreference::Seccomp {
         let rows = classes
             .into_iter()
-            .map(|class| probe_class(sandbox, class, takes_fuse));
+            .map(|class| probe_class(sandbox, class, needs_fuse));
         return (choice(DiskBackend::Seccomp, "as requested"), rows.collect());
     }
     let mut rows = examine(sandbox, &classes);
     let missing = rows.iter().find(|row| !row.is_available());
     let why = match (preference, missing) {
-        (DiskWanted::Fuse, _) => return (choice(DiskBackend::Fuse, "as requested"), rows),
+        (DiskBackendPreference::Fuse, _) => {
+            return (choice(DiskBackend::Fuse, "as requested"), rows);
+        }
         (_, None) => {
             let why = "supports all planned faults";
             return (choice(DiskBackend::Fuse, why), rows);
         }
         (_, Some(_)) => "FUSE is unavailable",
     };
-    if classes == BTreeSet::from([FaultClass::Disk]) && !takes_fuse {
+    if classes == BTreeSet::from([FaultClass::Disk]) && !needs_fuse {
         let row = examine_seccomp(sandbox);
         if row.is_available() {
             return (choice(DiskBackend::Seccomp, why), vec![row]);
@@ -72,8 +77,8 @@ pub fn choose_disk(
     )
 }
 
-fn probe_class(sandbox: &Sandbox, class: FaultClass, takes_fuse: bool) -> Row {
-    if class == FaultClass::Disk && !takes_fuse {
+fn probe_class(sandbox: &Sandbox, class: FaultClass, needs_fuse: bool) -> Row {
+    if class == FaultClass::Disk && !needs_fuse {
         return examine_seccomp(sandbox);
     }
     let error = ProbeError::Unsupported {
@@ -87,7 +92,7 @@ fn probe_class(sandbox: &Sandbox, class: FaultClass, takes_fuse: bool) -> Row {
 }
 
 pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
-    row(in_time(|budget| {
+    row(with_retry(|budget| {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default())?;
         attempt(&switch, budget)
     }))
@@ -132,11 +137,11 @@ impl Drop for Scratch {
 fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
     let scratch = Scratch::mount()?;
     let paths = BTreeMap::from([(N1, scratch.0.to_owned())]);
-    let faults = BTreeSet::from([Ailment::FsyncError]);
+    let faults = BTreeSet::from([DiskFaultKind::FsyncError]);
     let disks = Arc::new(SeccompDisks::new(paths, &faults)?);
 
     let filter = Arc::clone(&disks);
-    let processes = Processes::prepared(
+    let processes = Processes::with_prepare_hook(
         switch,
         BTreeMap::from([(N1, command("sync", &[scratch.0]))]),
         |_| {},
@@ -147,17 +152,17 @@ fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
         let ended = || matches!(processes.state(N1), State::Died(_));
         budget.until("`sync` did not exit", ended)?;
         match processes.state(N1) {
-            State::Died(death) => Ok(death),
-            other => cannot(format!("`sync` is in the unexpected state {other:?}")),
+            State::Died(exit) => Ok(exit),
+            other => probe_failure(format!("`sync` is in the unexpected state {other:?}")),
         }
     };
-    let id = disks.install(N1, Ailment::FsyncError)?;
+    let id = disks.install(N1, DiskFaultKind::FsyncError)?;
     let during = run_sync();
     let hits = disks.heal(id)?;
     let (during, after) = (during?, run_sync()?);
     match (hits, during.exit_code(), after.exit_code()) {
         (1.., Some(1), Some(0)) => Ok("failed with EIO, then succeeded after the heal".to_owned()),
-        _ => cannot(format!(
+        _ => probe_failure(format!(
             "expected `sync` to fail only during the fault; got {} during it ({hits} calls hit it) \
          and {} after the heal",
             during.status, after.status

@@ -32,9 +32,9 @@ use super::{
     target::{Targets, targets},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{Asked, Whom};
+pub use crate::compat::{Addressee, Asked, Whom};
 use crate::{
-    lever::OrderKind,
+    backend::AdminCommandKind,
     node::{NODES_MAX, Node},
     text::spaced,
 };
@@ -45,7 +45,7 @@ pub struct MemberFault {
     /// The nodes to add or remove.
     pub change: MemberChange,
     /// Whether the leader is partitioned before it receives the command.
-    pub asked: Addressee,
+    pub asked: CommandTarget,
 }
 
 /// The nodes that a membership fault adds or removes.
@@ -66,7 +66,7 @@ pub enum MemberChange {
 
 /// The recipient of an admin command that only a leader can execute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Addressee {
+pub enum CommandTarget {
     /// The current leader.
     Leader,
     /// The current leader, after it has been partitioned from all other nodes.
@@ -81,7 +81,7 @@ pub enum AdminFault {
         /// The intended new leader.
         to: Follower,
         /// Whether the leader is partitioned before it receives the command.
-        asked: Addressee,
+        asked: CommandTarget,
     },
     /// Makes a follower start an election.
     Campaign(Follower),
@@ -130,13 +130,13 @@ impl AdminFault {
     }
 
     /// Returns the kinds of admin commands that the target must support for this fault.
-    pub fn kinds(&self) -> &'static [OrderKind] {
+    pub fn kinds(&self) -> &'static [AdminCommandKind] {
         match self {
-            Self::Transfer { .. } => &[OrderKind::Transfer],
-            Self::Campaign(_) => &[OrderKind::Campaign],
-            Self::StepDown => &[OrderKind::StepDown],
-            Self::Snapshot(_) => &[OrderKind::Snapshot],
-            Self::Compact(_) => &[OrderKind::Snapshot, OrderKind::Compact],
+            Self::Transfer { .. } => &[AdminCommandKind::Transfer],
+            Self::Campaign(_) => &[AdminCommandKind::Campaign],
+            Self::StepDown => &[AdminCommandKind::StepDown],
+            Self::Snapshot(_) => &[AdminCommandKind::Snapshot],
+            Self::Compact(_) => &[AdminCommandKind::Snapshot, AdminCommandKind::Compact],
         }
     }
 }
@@ -152,7 +152,7 @@ impl fmt::Display for MemberFault {
     }
 }
 
-impl fmt::Display for Addressee {
+impl fmt::Display for CommandTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader => Ok(()),
@@ -204,7 +204,7 @@ impl FaultParameters for MemberFault {
     /// Checks that every joining node is a spare and that at least one member remains.
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         let joining = self.joining();
-        let leaving = self.leaving().map_or(0, |old| old.most(count));
+        let leaving = self.leaving().map_or(0, |old| old.max_nodes(count));
         let reason = if joining.iter().any(|node| node.0 <= count) {
             "a joining node must be a spare, numbered above the existing nodes"
         } else if joining.iter().any(|node| node.0 > NODES_MAX) {
@@ -243,11 +243,11 @@ fn parse_replace(text: &str) -> Result<MemberChange, NotationError> {
 fn split_recipient<'a>(
     text: &'a str,
     form: &'static str,
-) -> Result<(&'a str, Addressee), NotationError> {
+) -> Result<(&'a str, CommandTarget), NotationError> {
     match text.split_once(':') {
-        None => Ok((text, Addressee::Leader)),
+        None => Ok((text, CommandTarget::Leader)),
         Some((nodes, suffix)) if suffix.trim() == "isolated" => {
-            Ok((nodes.trim(), Addressee::Isolated))
+            Ok((nodes.trim(), CommandTarget::Isolated))
         }
         Some(_) => Err(NotationError::Form(form)),
     }

@@ -36,7 +36,8 @@ use super::{
     parameters::FaultParameters,
     target::{Targets, targets},
 };
-pub use crate::disk::{Ailment, Damage, Keep};
+pub use crate::compat::Ailment;
+pub use crate::disk::{Damage, DiskFaultKind, Keep};
 
 /// A fault that cuts the power of one or more nodes at the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,7 +54,7 @@ pub struct DiskFault {
     /// The nodes whose disks are affected.
     pub targets: Targets,
     /// The kind of disk fault.
-    pub ailment: Ailment,
+    pub ailment: DiskFaultKind,
 }
 
 /// A fault that alters a node's stored data while the node is down.
@@ -128,7 +129,7 @@ impl FaultParameters for DiskFault {
     }
 
     fn hits_processes(&self) -> bool {
-        self.ailment.is_noticed()
+        self.ailment.is_detectable()
     }
 }
 
@@ -136,22 +137,24 @@ impl FaultParameters for DiskFault {
 const SLOW_MS_MAX: u64 = 2000;
 
 /// Parses the kind of a disk fault. On failure, returns the usage examples to show.
-fn parse_kind(text: &str) -> Result<Ailment, &'static str> {
+fn parse_kind(text: &str) -> Result<DiskFaultKind, &'static str> {
     let words: Vec<&str> = text.split_whitespace().collect();
     Ok(match words.as_slice() {
-        ["read-error"] => Ailment::ReadError,
-        ["write-error"] => Ailment::WriteError,
-        ["fsync-error"] => Ailment::FsyncError,
-        ["lying-fsync"] => Ailment::LyingFsync,
-        ["lying-write"] => Ailment::LyingWrite,
-        ["read-flip"] => Ailment::ReadFlip,
+        ["read-error"] => DiskFaultKind::ReadError,
+        ["write-error"] => DiskFaultKind::WriteError,
+        ["fsync-error"] => DiskFaultKind::FsyncError,
+        ["lying-fsync"] => DiskFaultKind::LyingFsync,
+        ["lying-write"] => DiskFaultKind::LyingWrite,
+        ["read-flip"] => DiskFaultKind::ReadFlip,
         ["slow-fsync", delay] => {
             let ms = number(delay, "ms", 1..=SLOW_MS_MAX).ok_or(SLOW)?;
-            Ailment::SlowFsync(Duration::from_millis(ms))
+            DiskFaultKind::SlowFsync(Duration::from_millis(ms))
         }
         ["slow-fsync", ..] => return Err(SLOW),
-        ["full"] => Ailment::Full,
-        ["full", "after", kb] => Ailment::FullAfter(number(kb, "kb", 1..=u32::MAX).ok_or(FULL)?),
+        ["full"] => DiskFaultKind::Full,
+        ["full", "after", kb] => {
+            DiskFaultKind::FullAfter(number(kb, "kb", 1..=u32::MAX).ok_or(FULL)?)
+        }
         ["full", ..] => return Err(FULL),
         _ => return Err(DISK),
     })

@@ -25,9 +25,9 @@ pub(crate) use self::{
     stimulus::Stimulus,
 };
 use crate::{
+    backend::{Admin, FaultBackends, Observer},
     disk::Disks,
     fault::PlannedFault,
-    lever::{Admin, Levers, Observer},
     network::Network,
     node::{Edge, Node},
     process::Lifecycle,
@@ -74,7 +74,7 @@ pub struct Injector<'a> {
     /// The number of spare nodes that run in addition to the members.
     pub spares: u16,
     /// The fault backends.
-    pub levers: &'a Levers,
+    pub levers: &'a FaultBackends,
     /// The source of the current leader and of the nodes' serving state.
     pub observer: &'a dyn Observer,
     /// A function that returns the harness's monotonic time in nanoseconds.

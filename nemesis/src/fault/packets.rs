@@ -37,7 +37,7 @@ const DISTANCE_MAX: Duration = Duration::from_millis(10);
 
 impl Packets {
     /// Returns true if the only effect is a delay of at most 10 ms between all nodes.
-    pub(super) fn is_distance(&self) -> bool {
+    pub(super) fn is_background_latency(&self) -> bool {
         let longest = self.shaping.delay().map(|(from, more)| from + more);
         self.scope == Scope::Around(Targets::All)
             && self.shaping.effects().eq([PacketEffect::Delay])

@@ -48,7 +48,7 @@ impl Targets {
     }
 
     /// Returns the maximum number of targeted nodes in a cluster of `count` nodes.
-    pub fn most(&self, count: u16) -> usize {
+    pub fn max_nodes(&self, count: u16) -> usize {
         let count = usize::from(count);
         match self {
             Self::Nodes(nodes) => nodes.len(),
@@ -66,7 +66,7 @@ impl Targets {
     pub fn possible(&self, count: u16) -> BTreeSet<Node> {
         match self {
             Self::Nodes(nodes) => nodes.clone(),
-            _ if self.most(count) == 0 => BTreeSet::new(),
+            _ if self.max_nodes(count) == 0 => BTreeSet::new(),
             _ => Node::first(count).collect(),
         }
     }
@@ -85,7 +85,7 @@ impl Targets {
             Self::All => all().collect(),
             Self::One | Self::Minority | Self::Majority => {
                 let nodes = Node::shuffled(count, &mut ChaCha8Rng::seed_from_u64(seed));
-                nodes.into_iter().take(self.most(count)).collect()
+                nodes.into_iter().take(self.max_nodes(count)).collect()
             }
         }
     }
@@ -118,7 +118,7 @@ mod tests {
         let nodes = targets.resolve(count, leader.map(Node), seed);
         let possible = targets.possible(count);
         assert!(nodes.is_subset(&possible), "{role} of {count}");
-        assert!(nodes.len() <= targets.most(count), "{role} of {count}");
+        assert!(nodes.len() <= targets.max_nodes(count), "{role} of {count}");
         spaced(&nodes)
     }
 

@@ -35,7 +35,7 @@ impl Lag {
         let needed_ms = u64::from(next.fault.class() == FaultClass::Damage) * CATCH_UP_MS;
         let idle_ms = next.at_ms.saturating_sub(self.busy_until_ms);
         self.ms = self.ms.saturating_sub(idle_ms.saturating_sub(needed_ms));
-        let until_ms = if next.fault.is_distance() {
+        let until_ms = if next.fault.is_background_latency() {
             next.at_ms
         } else {
             next.heal_ms().saturating_add(needed_ms)
@@ -59,7 +59,7 @@ impl Lag {
 /// Returns true if `next` must wait for `earlier`: an admin command or membership change that was
 /// planned to end before `next` starts.
 pub(super) fn follows(next: &PlannedFault, earlier: &PlannedFault) -> bool {
-    earlier.fault.class().is_offered_by_target() && earlier.heal_ms() <= next.at_ms
+    earlier.fault.class().uses_admin_commands() && earlier.heal_ms() <= next.at_ms
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ impl Injector<'_> {
     ///
     /// The network is healed first, because a network fault may have prevented the original members
     /// from being restored.
-    pub fn heal_left(&self, records: &mut [FaultRecord]) {
+    pub fn retry_failed_heals(&self, records: &mut [FaultRecord]) {
         let remaining = self.heal_network(records);
         if remaining.is_none() {
             self.heal_members(records);

@@ -11,7 +11,7 @@ named_enum! {
     /// The network backend that a plan requests.
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
-    pub enum Wanted {
+    pub enum BackendPreference {
         /// Use iptables and tc if probes show that they support all planned faults, and the switch
         /// otherwise.
         #[default]
@@ -77,8 +77,8 @@ impl Backend {
 impl fmt::Display for Backend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Self::Iptables => Wanted::Iptables.name(),
-            Self::Switch => Wanted::Switch.name(),
+            Self::Iptables => BackendPreference::Iptables.name(),
+            Self::Switch => BackendPreference::Switch.name(),
         })
     }
 }
@@ -94,11 +94,13 @@ impl fmt::Display for Choice {
 #[error("unknown network backend `{0}`; expected auto, iptables or switch")]
 pub struct NetworkNameError(String);
 
-impl FromStr for Wanted {
+impl FromStr for BackendPreference {
     type Err = NetworkNameError;
 
     fn from_str(text: &str) -> Result<Self, NetworkNameError> {
-        let found = Self::ALL.into_iter().find(|wanted| wanted.name() == text);
+        let found = Self::ALL
+            .into_iter()
+            .find(|preference| preference.name() == text);
         found.ok_or_else(|| NetworkNameError(text.to_owned()))
     }
 }

@@ -75,7 +75,7 @@ impl OldConnection {
 
     /// Waits for the byte to arrive and returns the elapsed time, or `None` after `timeout`. Call
     /// it immediately after the heal.
-    pub fn resumes(mut self, timeout: Duration) -> Option<Duration> {
+    pub fn await_resumption(mut self, timeout: Duration) -> Option<Duration> {
         let healed = Instant::now();
         self.receiver.set_read_timeout(Some(timeout)).ok()?;
         self.receiver.read_exact(&mut [0]).ok()?;

@@ -28,8 +28,8 @@ use self::{
     tools::Tools,
 };
 use super::{
-    CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-    check_nodes, endpoints, veth::VethPairs,
+    NODES_MAX, Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
+    TcpBackoff, check_nodes, endpoints, veth::VethPairs,
 };
 use crate::{
     grudge::Grudge,
@@ -167,26 +167,29 @@ impl Network for Iptables {
         std::time::Duration::from_millis(50)
     }
 
-    fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         check_nodes(grudge.edges(), self.nodes())?;
-        self.inject(grudge.edges().collect(), None).map(CutId)
+        self.inject(grudge.edges().collect(), None).map(PartitionId)
     }
 
-    fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         let mut faults = lock(&self.faults);
         let id = faults.cut(cut)?.id;
         let fault = self.withdraw(&mut faults, id)?;
         fault.healed(fault.dropped(&fault.counted))
     }
 
-    fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         let faults = lock(&self.faults);
         let fault = faults.cut(cut)?;
         Ok(fault.dropped(&self.counts(fault)?))
     }
 
-    fn cuts(&self) -> Vec<CutId> {
-        lock(&self.faults).cuts().map(|it| CutId(it.id)).collect()
+    fn cuts(&self) -> Vec<PartitionId> {
+        lock(&self.faults)
+            .cuts()
+            .map(|it| PartitionId(it.id))
+            .collect()
     }
 
     /// Ignores `_seed`, because the kernel's random number generator cannot be seeded.
@@ -195,29 +198,29 @@ impl Network for Iptables {
         edges: &BTreeSet<Edge>,
         shaping: &Shaping,
         _seed: PacketSeed,
-    ) -> Result<ShapingId, NetworkError> {
+    ) -> Result<PacketFaultId, NetworkError> {
         check_nodes(edges.iter().copied(), self.nodes())?;
         check_effects(shaping)?;
         let id = self.inject(edges.clone(), Some(shaping.clone()))?;
-        Ok(ShapingId(id))
+        Ok(PacketFaultId(id))
     }
 
-    fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         let mut faults = lock(&self.faults);
         let id = faults.shaping(shaping)?.id;
         let fault = self.withdraw(&mut faults, id)?;
         fault.healed(fault.shaped(&fault.counted))
     }
 
-    fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         let faults = lock(&self.faults);
         let fault = faults.shaping(shaping)?;
         Ok(fault.shaped(&self.counts(fault)?))
     }
 
-    fn shapings(&self) -> Vec<ShapingId> {
+    fn shapings(&self) -> Vec<PacketFaultId> {
         let faults = lock(&self.faults);
-        faults.shapings().map(|it| ShapingId(it.id)).collect()
+        faults.shapings().map(|it| PacketFaultId(it.id)).collect()
     }
 }
 

@@ -72,7 +72,7 @@ impl Namespace {
     /// # Errors
     ///
     /// Fails if the namespace cannot be created or configured.
-    pub fn stand_in() -> io::Result<Self> {
+    pub fn with_all_addresses() -> io::Result<Self> {
         let configure = || {
             sys::raise_loopback()?;
             // A loopback interface accepts its whole subnet. Add the address as an alias, to keep

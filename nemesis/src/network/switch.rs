@@ -41,8 +41,8 @@ use self::{
 use crate::{
     grudge::Grudge,
     network::{
-        CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-        check_nodes, endpoint::failed, orphan,
+        NODES_MAX, Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
+        TcpBackoff, check_nodes, endpoint::failed, orphan,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -114,8 +114,8 @@ pub struct Switch {
 
 #[derive(Debug, Default)]
 struct SwitchFaults {
-    cuts: BTreeMap<CutId, CutCounters>,
-    shapings: BTreeMap<ShapingId, ShapedLinks>,
+    cuts: BTreeMap<PartitionId, CutCounters>,
+    shapings: BTreeMap<PacketFaultId, ShapedLinks>,
     next: u64,
     /// The number of packet faults removed so far.
     healed: u64,
@@ -239,17 +239,17 @@ impl Network for Switch {
         Ok(())
     }
 
-    fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         check_nodes(grudge.edges(), self.nodes())?;
         let mut faults = lock(&self.faults);
         faults.next += 1;
-        let id = CutId(faults.next);
+        let id = PartitionId(faults.next);
         faults.cuts.insert(id, CutCounters::new(grudge));
         self.apply(&faults);
         Ok(id)
     }
 
-    fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         let mut faults = lock(&self.faults);
         let healed = faults.cuts.remove(&cut);
         let healed = healed.ok_or(NetworkError::NoSuchCut(cut))?;
@@ -257,13 +257,13 @@ impl Network for Switch {
         Ok(healed.dropped())
     }
 
-    fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         let faults = lock(&self.faults);
         let installed = faults.cuts.get(&cut);
         Ok(installed.ok_or(NetworkError::NoSuchCut(cut))?.dropped())
     }
 
-    fn cuts(&self) -> Vec<CutId> {
+    fn cuts(&self) -> Vec<PartitionId> {
         lock(&self.faults).cuts.keys().copied().collect()
     }
 
@@ -272,18 +272,18 @@ impl Network for Switch {
         edges: &BTreeSet<Edge>,
         shaping: &Shaping,
         seed: PacketSeed,
-    ) -> Result<ShapingId, NetworkError> {
+    ) -> Result<PacketFaultId, NetworkError> {
         check_nodes(edges.iter().copied(), self.nodes())?;
         let mut faults = lock(&self.faults);
         faults.next += 1;
-        let id = ShapingId(faults.next);
+        let id = PacketFaultId(faults.next);
         let links = ShapedLinks::new(edges.iter().copied(), shaping, seed);
         faults.shapings.insert(id, links);
         self.apply(&faults);
         Ok(id)
     }
 
-    fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         let mut faults = lock(&self.faults);
         let healed = faults.shapings.remove(&shaping);
         let healed = healed.ok_or(NetworkError::NoSuchShaping(shaping))?;
@@ -293,7 +293,7 @@ impl Network for Switch {
         Ok(healed.shaped())
     }
 
-    fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         let faults = lock(&self.faults);
         let installed = faults.shapings.get(&shaping);
         installed
@@ -301,7 +301,7 @@ impl Network for Switch {
             .ok_or(NetworkError::NoSuchShaping(shaping))
     }
 
-    fn shapings(&self) -> Vec<ShapingId> {
+    fn shapings(&self) -> Vec<PacketFaultId> {
         lock(&self.faults).shapings.keys().copied().collect()
     }
 }

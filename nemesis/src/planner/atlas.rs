@@ -53,8 +53,10 @@
 use std::collections::BTreeSet;
 
 use super::spec::{PlanSpec, Stream};
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{destroyed_most, expendable_most};
 use crate::{
-    fault::{AdminFault, Ailment, Fault, Shape, Targets},
+    fault::{AdminFault, DiskFaultKind, Fault, Shape, Targets},
     node::Node,
     schedule::{PlannedFault, Schedule},
 };
@@ -63,15 +65,15 @@ use crate::{
 pub const CATCH_UP_MS: u64 = 4000;
 
 /// Returns how many disks may be destroyed in a cluster of `count` nodes: the largest minority.
-pub fn expendable_most(count: u16) -> usize {
-    Targets::Minority.most(count)
+pub fn max_expendable(count: u16) -> usize {
+    Targets::Minority.max_nodes(count)
 }
 
 /// Returns the nodes whose disks may be destroyed in this run. The choice depends only on the seed
 /// and the cluster size.
 pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
     let nodes = Node::shuffled(spec.nodes, &mut spec.rng(Stream::Expendable));
-    let most = expendable_most(spec.nodes);
+    let most = max_expendable(spec.nodes);
     nodes.into_iter().take(most).collect()
 }
 
@@ -91,10 +93,14 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
                 destroyed.extend(nodes.intersection(&unwritten));
                 powered_off.extend(nodes);
             }
-            Fault::Disk(fault) if fault.ailment.is_lie() => lied_to.extend(nodes),
-            Fault::Disk(fault) if fault.ailment == Ailment::FsyncError => unwritten.extend(nodes),
+            Fault::Disk(fault) if fault.ailment.is_silent_loss() => lied_to.extend(nodes),
+            Fault::Disk(fault) if fault.ailment == DiskFaultKind::FsyncError => {
+                unwritten.extend(nodes);
+            }
             // A node that reads corrupt data during startup may truncate its log.
-            Fault::Disk(fault) if fault.ailment == Ailment::ReadFlip => destroyed.extend(nodes),
+            Fault::Disk(fault) if fault.ailment == DiskFaultKind::ReadFlip => {
+                destroyed.extend(nodes);
+            }
             _ => {}
         }
     }
@@ -109,8 +115,8 @@ pub(super) fn is_damage_safe(fault: &Fault) -> bool {
         Fault::Partition(Shape::ClientCut(_)) => true,
         Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
         // A lying disk has no effect until the power is lost.
-        Fault::Disk(fault) => fault.ailment.is_lie(),
-        fault => fault.is_distance(),
+        Fault::Disk(fault) => fault.ailment.is_silent_loss(),
+        fault => fault.is_background_latency(),
     }
 }
 
@@ -120,11 +126,13 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
     let faults = &schedule.faults;
     let loses_data = |planned: &PlannedFault| match &planned.fault {
         Fault::Damage(_) => true,
-        Fault::Disk(fault) => fault.ailment == Ailment::ReadFlip,
+        Fault::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
         Fault::PowerLoss(_) => {
             let powered_off = planned.fault.possible_targets(count);
             faults.iter().any(|lie| {
-                lie.fault.ailment().is_some_and(Ailment::is_lie)
+                lie.fault
+                    .disk_fault_kind()
+                    .is_some_and(DiskFaultKind::is_silent_loss)
                     && lie.at_ms <= planned.heal_ms()
                     && !lie.fault.possible_targets(count).is_disjoint(&powered_off)
             })
@@ -143,7 +151,7 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
 
 /// Returns an upper bound on the number of disks that `schedule` destroys. A role such as `leader`
 /// may match different nodes in each fault.
-pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
+pub fn max_destroyed(schedule: &Schedule, count: u16) -> usize {
     let (mut named, mut unnamed) = (Schedule::default(), 0);
     // The named nodes with fsync errors, and how many of them lose power afterward.
     let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
@@ -151,11 +159,11 @@ pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
         let fault = &planned.fault;
         match (fault, fault.targets()) {
             (Fault::Damage(_), Some(Targets::Nodes(_))) => named.faults.push(planned.clone()),
-            (Fault::Damage(_), Some(targets)) => unnamed += targets.most(count),
-            (Fault::Disk(disk), Some(targets)) if disk.ailment == Ailment::FsyncError => {
+            (Fault::Damage(_), Some(targets)) => unnamed += targets.max_nodes(count),
+            (Fault::Disk(disk), Some(targets)) if disk.ailment == DiskFaultKind::FsyncError => {
                 let later = schedule.faults[index..].iter();
-                let taken = later.map(|later| powered_off_most(fault, &later.fault, count));
-                let taken = targets.most(count).min(taken.sum());
+                let taken = later.map(|later| max_powered_off(fault, &later.fault, count));
+                let taken = targets.max_nodes(count).min(taken.sum());
                 match targets {
                     Targets::Nodes(nodes) => {
                         failing.extend(nodes);
@@ -175,12 +183,12 @@ pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
 
 /// Returns an upper bound on the number of nodes that the fsync error `failing` and the power loss
 /// `other` both hit, or 0 if `other` is not a power loss.
-fn powered_off_most(failing: &Fault, other: &Fault, count: u16) -> usize {
+fn max_powered_off(failing: &Fault, other: &Fault, count: u16) -> usize {
     let Fault::PowerLoss(loss) = other else {
         return 0;
     };
     let both = &failing.possible_targets(count) & &other.possible_targets(count);
-    loss.targets.most(count).min(both.len())
+    loss.targets.max_nodes(count).min(both.len())
 }
 
 #[cfg(test)]
@@ -215,7 +223,7 @@ mod tests {
 
     #[test]
     fn each_role_counts_as_new_nodes() {
-        let most = |faults: &[&str]| destroyed_most(&schedule(faults), 5);
+        let most = |faults: &[&str]| max_destroyed(&schedule(faults), 5);
         assert_eq!(most(&["damage leader: truncate"]), 1);
         assert_eq!(most(&["damage leader: truncate", "damage one: wipe"]), 2);
         assert_eq!(
@@ -234,7 +242,7 @@ mod tests {
         assert_eq!(destroyed_by(&["power-loss all", failing]), "");
         assert_eq!(destroyed_by(&[failing, "power-loss n2 n3"]), "n2");
         assert_eq!(destroyed_by(&[failing, "power-loss leader"]), "n1 n2");
-        let most = |faults: &[&str]| destroyed_most(&schedule(faults), 5);
+        let most = |faults: &[&str]| max_destroyed(&schedule(faults), 5);
         assert_eq!(most(&[failing, "power-loss leader"]), 1);
         assert_eq!(
             most(&[failing, "power-loss leader", "power-loss leader"]),
@@ -332,7 +340,7 @@ mod tests {
 
     #[test]
     fn largest_minority_is_expendable() {
-        let most: Vec<usize> = (0..=7).map(expendable_most).collect();
+        let most: Vec<usize> = (0..=7).map(max_expendable).collect();
         assert_eq!(most, [0, 0, 0, 1, 1, 2, 2, 3]);
     }
 }

@@ -55,7 +55,7 @@ const STEP_MS: u64 = 250;
 /// Adds background faults to `schedule`: latency between nodes, brief leader partitions and one
 /// graceful restart. A single-node cluster gets only the restart.
 #[must_use]
-pub fn with_everyday_trouble(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     let mut rng = spec.rng(Stream::Background);
     let mut faults = schedule.faults;
     let end_ms = spec.time_ms.saturating_sub(FINAL_IDLE_MS);

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     fault::{
-        Addressee, AdminFault, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
+        AdminFault, CommandTarget, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
     },
     node::Node,
     schedule::{PlannedFault, Schedule},
@@ -36,7 +36,7 @@ const INTERVAL_MS: std::ops::Range<u64> = 1500..4000;
 
 /// Adds admin commands to the fault-free intervals of `schedule`. A single-node cluster gets none.
 #[must_use]
-pub fn with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     let mut rng = spec.rng(Stream::Commands);
     let mut faults = schedule.faults;
     let mut commands: Vec<PlannedFault> = Vec::new();
@@ -87,7 +87,8 @@ fn blocks_command(fault: &PlannedFault, at_ms: u64) -> bool {
 }
 
 fn is_harmless(fault: &PlannedFault) -> bool {
-    fault.fault.is_distance() || matches!(fault.fault.class(), FaultClass::Disk | FaultClass::Clock)
+    fault.fault.is_background_latency()
+        || matches!(fault.fault.class(), FaultClass::Disk | FaultClass::Clock)
 }
 
 /// Returns true if `fault` makes it unsafe to take a node out at `at_ms`, because it is disruptive
@@ -114,7 +115,7 @@ fn random_removal(nodes: u16, rng: &mut ChaCha8Rng) -> Fault {
     };
     Fault::Member(MemberFault {
         change: MemberChange::Shrink(targets),
-        asked: Addressee::Leader,
+        asked: CommandTarget::Leader,
     })
 }
 
@@ -124,7 +125,7 @@ fn random_commands(nodes: u16, rng: &mut ChaCha8Rng) -> Vec<AdminFault> {
         0 => vec![AdminFault::StepDown],
         1 => vec![AdminFault::Transfer {
             to: Follower::Any,
-            asked: Addressee::Leader,
+            asked: CommandTarget::Leader,
         }],
         _ => {
             let all = Node::shuffled(nodes, rng);

@@ -47,7 +47,7 @@ const FIRST_MS: u64 = 500;
 /// # Errors
 ///
 /// Fails in the same cases as [`plan`].
-pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
+pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     if spec.nemesis != Nemesis::Mixed || spec.time_ms < TIME_MIN_MS {
         return plan(spec);
     }

@@ -211,7 +211,7 @@ pub(super) fn at_leader(class: FaultClass) -> Option<Generator> {
 fn survivable() -> Vec<Generator> {
     let mut others = select(|_, pool, _| pool == Pool::Swarm);
     others.sort_by_key(|generator| {
-        generator.class.needs_disk() || generator.class.is_offered_by_target()
+        generator.class.needs_disk() || generator.class.uses_admin_commands()
     });
     [Nemesis::Mixed.generators(), others].concat()
 }
@@ -224,7 +224,7 @@ pub struct NemesisNameError(String);
 impl Nemesis {
     /// Returns true for `mixed`, `swarm` and `flip-flop`, which combine many fault classes and can
     /// omit unsupported ones.
-    pub fn is_a_choice(self) -> bool {
+    pub fn is_combined(self) -> bool {
         matches!(self, Self::Mixed | Self::Swarm | Self::FlipFlop)
     }
 }

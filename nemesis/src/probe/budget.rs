@@ -47,7 +47,7 @@ pub(crate) enum ProbeError {
 
 impl ProbeError {
     /// Prefixes the message with `step`, the part of the probe that failed.
-    pub(crate) fn of(self, step: &str) -> Self {
+    pub(crate) fn in_step(self, step: &str) -> Self {
         match self {
             Self::Failed(why) => Self::Failed(format!("{step}: {why}")),
             Self::TimedOut(why) => Self::TimedOut(format!("{step}: {why}")),
@@ -93,7 +93,7 @@ impl ProbeBudget {
 
     /// Converts the error of a socket call that used this budget's timeout. The message starts with
     /// `failure`.
-    pub(crate) fn over(&self, failure: &str, error: &io::Error) -> ProbeError {
+    pub(crate) fn socket_error(&self, failure: &str, error: &io::Error) -> ProbeError {
         if is_timeout(error) {
             self.timed_out(failure)
         } else {
@@ -173,7 +173,7 @@ fn probe_error(timed_out: bool, error: &dyn std::error::Error) -> ProbeError {
 
 /// Runs `attempt`, and retries it once with a larger budget if it times out. Returns errors in the
 /// form of [`ProbeError::encode`].
-pub(crate) fn in_time<T>(
+pub(crate) fn with_retry<T>(
     attempt: impl Fn(&ProbeBudget) -> Result<T, ProbeError>,
 ) -> Result<T, String> {
     retry_with_load(attempt, &load())
@@ -270,7 +270,7 @@ mod tests {
             ProbeError::Failed("two\nlines".to_owned()),
         ];
         let lines = errors.map(|error| {
-            let encoded = error.of("step").encode();
+            let encoded = error.in_step("step").encode();
             let (reason, remedy) = split_remedy(&encoded);
             format!("{reason} => {remedy:?}")
         });

@@ -53,8 +53,10 @@ impl<'a> ProbeSockets<'a> {
     pub(crate) fn receive(&self) -> Result<Vec<u8>, ProbeError> {
         let mut buffer = [0; 1500];
         let length = self.n1.recv(&mut buffer);
-        let length =
-            length.map_err(|error| self.budget.over("a datagram did not arrive", &error))?;
+        let length = length.map_err(|error| {
+            self.budget
+                .socket_error("a datagram did not arrive", &error)
+        })?;
         Ok(buffer[..length].to_vec())
     }
 

@@ -23,7 +23,7 @@ use std::{
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::{
-    Death, NodeCommand, Prepare, ProcessError, SpawnOptions, State, log,
+    NodeCommand, Prepare, ProcessError, SpawnOptions, State, UnexpectedExit, log,
     memory::{MemoryLimits, ProgramLimits},
     throttle::Throttle,
 };
@@ -47,7 +47,7 @@ pub(super) struct Supervisor {
     pub(super) node: Node,
     pub(super) command: NodeCommand,
     pub(super) namespace: Namespace,
-    pub(super) on_death: Arc<dyn Fn(Death) + Send + Sync>,
+    pub(super) on_exit: Arc<dyn Fn(UnexpectedExit) + Send + Sync>,
     pub(super) clock: Option<Arc<NodeClock>>,
     pub(super) prepare: Option<Prepare>,
     state: Mutex<ProcessState>,
@@ -65,7 +65,7 @@ pub(super) enum ProcessState {
     Absent,
     Live(LiveProcess),
     Ended(u32, ExitStatus),
-    Died(Death),
+    Died(UnexpectedExit),
 }
 
 impl ProcessState {
@@ -101,14 +101,14 @@ impl Supervisor {
         node: Node,
         command: NodeCommand,
         namespace: Namespace,
-        on_death: Arc<dyn Fn(Death) + Send + Sync>,
+        on_exit: Arc<dyn Fn(UnexpectedExit) + Send + Sync>,
         options: &SpawnOptions,
     ) -> Self {
         Self {
             node,
             command,
             namespace,
-            on_death,
+            on_exit,
             clock: options.clocks.as_ref().and_then(|clocks| clocks.of(node)),
             prepare: options.prepare.clone(),
             state: Mutex::new(ProcessState::Absent),
@@ -128,7 +128,7 @@ impl Supervisor {
                 pid: process.tree.number(),
             },
             ProcessState::Ended(pid, _) => State::Ended { pid: *pid },
-            ProcessState::Died(death) => State::Died(death.clone()),
+            ProcessState::Died(exit) => State::Died(exit.clone()),
         }
     }
 
@@ -272,7 +272,7 @@ impl Supervisor {
             ProcessState::Live(process) => return Ok(process),
             ProcessState::Absent => "was never started".to_owned(),
             ProcessState::Ended(pid, _) => format!("is not running (pid {pid} was stopped)"),
-            ProcessState::Died(death) => format!("exited unexpectedly ({})", death.status),
+            ProcessState::Died(exit) => format!("exited unexpectedly ({})", exit.status),
         };
         Err(self.wrong_state(verb, is))
     }

@@ -44,7 +44,7 @@ impl Supervisor {
                 format!("{status}, but its child processes had to be killed")
             }
             (_, Some(status)) => status.to_string(),
-            (ProcessState::Died(death), None) => death.status.clone(),
+            (ProcessState::Died(exit), None) => exit.status.clone(),
             _ => "unknown".to_owned(),
         };
         Ok(Stopped {

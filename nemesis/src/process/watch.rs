@@ -17,7 +17,7 @@ use std::{
 use rustix::process::{Signal, WaitId, WaitIdOptions, waitid};
 
 use super::{
-    Death, log,
+    UnexpectedExit, log,
     supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
 use crate::process_tree::ProcessTree;
@@ -58,7 +58,7 @@ impl Supervisor {
         };
         let was_requested =
             is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
-        let death = (!was_requested).then(|| Death {
+        let exit = (!was_requested).then(|| UnexpectedExit {
             node: self.node,
             pid,
             status,
@@ -67,10 +67,10 @@ impl Supervisor {
         });
         // Report before changing the state, so that a thread that sees `Died` can rely on the
         // report.
-        if let Some(death) = &death {
-            (self.on_death)(death.clone());
+        if let Some(exit) = &exit {
+            (self.on_exit)(exit.clone());
         }
-        *state = death.map_or(ProcessState::Ended(pid, ended), ProcessState::Died);
+        *state = exit.map_or(ProcessState::Ended(pid, ended), ProcessState::Died);
         self.changed.notify_all();
     }
 

@@ -21,7 +21,7 @@ pub struct Members {
 
 /// The change in one node's log and snapshot indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogKept {
+pub struct LogIndexes {
     /// The node that received the command.
     pub node: Node,
     /// The lowest index in the log, before and after the command.
@@ -41,7 +41,7 @@ impl fmt::Display for Members {
     }
 }
 
-impl fmt::Display for LogKept {
+impl fmt::Display for LogIndexes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             node,

@@ -10,7 +10,7 @@ use crate::{node::Node, text::counted};
 ended! {
     PowerLost, killed;
     DamagedNode, killed;
-    DiskMet;
+    DiskHits;
 }
 
 /// Evidence that one node lost power.
@@ -36,7 +36,7 @@ pub struct Lost {
 
 /// Evidence that requests hit a fault on one node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskMet {
+pub struct DiskHits {
     /// The node that owns the disk.
     pub node: Node,
     /// The number of requests that hit the fault.
@@ -91,7 +91,7 @@ impl fmt::Display for Lost {
     }
 }
 
-impl fmt::Display for DiskMet {
+impl fmt::Display for DiskHits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let requests = counted(self.requests, "disk request");
         write!(f, "{requests} hit the fault on {}", self.node)?;

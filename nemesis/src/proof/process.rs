@@ -183,7 +183,7 @@ pub struct Starved {
 impl Starved {
     /// Returns true if the node reached its limit: it exited for lack of memory, or its usage grew
     /// to within 256 KiB (about one thread stack) of the limit.
-    pub fn met(&self) -> bool {
+    pub fn reached_limit(&self) -> bool {
         const NEAR: u64 = 256 << 10;
         let is_near_limit = self.most.saturating_add(NEAR) >= self.limit;
         self.ended.is_some() || (self.most > self.had && is_near_limit)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::node::Node;
 
-/// The state from which a [`super::Play`] decides its next actions.
+/// The state from which an [`super::Interpreter`] decides its next actions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
     /// The time since the scenario began, in milliseconds.

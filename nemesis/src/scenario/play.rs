@@ -27,9 +27,9 @@ const HOLD_TIMEOUT_MS: u64 = 70_000;
 /// The default time allowed for an admin command to take effect.
 const COMMAND_DURATION: Duration = Duration::from_secs(5);
 
-/// An action that the caller of [`Play::look`] must perform.
+/// An action that the caller of [`Interpreter::observe`] must perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// Inject a fault, and report its state under `id` in later observations.
     Inject {
         /// The id of the fault.
@@ -89,7 +89,7 @@ pub enum StepStatus {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Turn {
     /// The actions to perform, in order.
-    pub acts: Vec<Act>,
+    pub acts: Vec<Action>,
     /// The events to record.
     pub told: Vec<StepEvent>,
     /// How the script ended, or `None` if it is still running.
@@ -98,7 +98,7 @@ pub struct Turn {
 
 /// The execution state of a script.
 #[derive(Debug)]
-pub struct Play<'a> {
+pub struct Interpreter<'a> {
     script: &'a Script,
     nodes: u16,
     rng: ChaCha8Rng,
@@ -112,7 +112,7 @@ pub struct Play<'a> {
     run: Option<StepRun>,
 }
 
-impl<'a> Play<'a> {
+impl<'a> Interpreter<'a> {
     /// Creates an interpreter for `script`, which must have been validated for a cluster of `nodes`
     /// nodes. `seed` determines the random choices of nodes.
     pub fn new(script: &'a Script, nodes: u16, seed: u64) -> Self {
@@ -130,7 +130,7 @@ impl<'a> Play<'a> {
 
     /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
     /// Returns the actions to perform and the events to record.
-    pub fn look(&mut self, observed: &Observation, time_ns: u64) -> Turn {
+    pub fn observe(&mut self, observed: &Observation, time_ns: u64) -> Turn {
         let mut turn = Turn::default();
         let script = self.script;
         while let Some(step) = script.steps.get(self.step_index) {
@@ -201,7 +201,7 @@ impl<'a> Play<'a> {
         step: &Step,
         run: &mut StepRun,
         observed: &Observation,
-        acts: &mut Vec<Act>,
+        acts: &mut Vec<Action>,
     ) -> Result<StepProgress, Unbound> {
         Ok(match step {
             Step::Let { name, nodes } => {
@@ -224,11 +224,11 @@ impl<'a> Play<'a> {
             Step::Heal(heal) => {
                 run.acted = true;
                 run.faults = self.faults_to_heal(heal, observed);
-                acts.push(Act::Heal(run.faults.clone()));
+                acts.push(Action::Heal(run.faults.clone()));
                 StepProgress::Pending
             }
             Step::Workload(Workload::Resume) => {
-                acts.push(Act::Resume);
+                acts.push(Action::Resume);
                 StepProgress::Met(String::new())
             }
             Step::Workload(Workload::Hold) => hold(run, observed, acts),
@@ -255,7 +255,7 @@ impl<'a> Play<'a> {
         name: Option<&str>,
         lasts: Option<Duration>,
         run: &mut StepRun,
-        acts: &mut Vec<Act>,
+        acts: &mut Vec<Action>,
     ) -> StepProgress {
         let fault: Fault = match text.parse() {
             Ok(fault) => fault,
@@ -270,7 +270,7 @@ impl<'a> Play<'a> {
         }
         run.acted = true;
         run.faults = vec![id];
-        acts.push(Act::Inject { id, fault, lasts });
+        acts.push(Action::Inject { id, fault, lasts });
         StepProgress::Pending
     }
 
@@ -313,10 +313,10 @@ impl<'a> Play<'a> {
 }
 
 /// Pauses the workload and waits until no operation is in flight.
-fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Act>) -> StepProgress {
+fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Action>) -> StepProgress {
     if !run.acted {
         run.acted = true;
-        acts.push(Act::Hold);
+        acts.push(Action::Hold);
         return StepProgress::Pending;
     }
     match observed.under_way {
@@ -361,10 +361,10 @@ mod tests {
 
     /// Runs `script` against the observations and returns one line per event and action.
     fn transcript(script: &Script, observations: Vec<Observation>) -> Vec<String> {
-        let mut play = Play::new(script, 3, 1);
+        let mut play = Interpreter::new(script, 3, 1);
         let mut lines = Vec::new();
         for observed in observations {
-            let turn = play.look(&observed, 0);
+            let turn = play.observe(&observed, 0);
             for event in turn
                 .told
                 .iter()

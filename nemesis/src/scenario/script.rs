@@ -15,7 +15,7 @@ use super::{
     timeline::Timeline,
 };
 use crate::{
-    fault::{Ailment, Fault},
+    fault::{DiskFaultKind, Fault},
     node::Node,
     planner::atlas,
     schedule::{Schedule, validate_targets},
@@ -44,7 +44,7 @@ pub struct ScriptError {
 
 /// Two steps whose faults are too close in time, each as its step number (from 1) and its fault's
 /// notation.
-pub type Close = [(usize, String); 2];
+pub type StepPair = [(usize, String); 2];
 
 /// The node and fault names that the steps so far have defined.
 #[derive(Default)]
@@ -119,7 +119,7 @@ impl Script {
 
     /// Returns two steps whose faults are too close by [`atlas::too_close`]. The first makes a node
     /// lose stored data, and the second may prevent other nodes from having a copy of that data.
-    pub fn too_close(&self, count: u16) -> Option<Close> {
+    pub fn too_close(&self, count: u16) -> Option<StepPair> {
         let timeline = self.timeline(count).ok()?;
         let schedule = timeline.schedule();
         let (one, other) = atlas::too_close(&schedule, count)?;
@@ -134,7 +134,11 @@ impl Script {
     /// known in advance.
     pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
         let faults = self.timeline(count).unwrap_or_default().faults;
-        let nodes = |fault: &Fault| fault.targets().map_or(0, |targets| targets.most(count));
+        let nodes = |fault: &Fault| {
+            fault
+                .targets()
+                .map_or(0, |targets| targets.max_nodes(count))
+        };
         let power_losses_from = |index: usize| -> usize {
             let later = faults[index..].iter().map(|one| &one.fault);
             let losses = later.filter(|fault| matches!(fault, Fault::PowerLoss(_)));
@@ -142,11 +146,11 @@ impl Script {
         };
         let destroyed = faults.iter().enumerate().map(|(index, one)| {
             let all = nodes(&one.fault);
-            let disks = match (&one.fault, one.fault.ailment()) {
-                (Fault::Damage(_), _) | (_, Some(Ailment::ReadFlip)) => all,
-                (_, Some(ailment)) if ailment.is_lie() && power_losses_from(0) > 0 => all,
+            let disks = match (&one.fault, one.fault.disk_fault_kind()) {
+                (Fault::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => all,
+                (_, Some(ailment)) if ailment.is_silent_loss() && power_losses_from(0) > 0 => all,
                 // The data of a failed fsync is lost only if a power loss follows.
-                (_, Some(Ailment::FsyncError)) => all.min(power_losses_from(index)),
+                (_, Some(DiskFaultKind::FsyncError)) => all.min(power_losses_from(index)),
                 _ => 0,
             };
             (one.number, disks)
@@ -231,7 +235,7 @@ impl BoundNames {
 
     fn command(&self, template: &Template, count: u16) -> Result<Fault, String> {
         let fault = self.fault(template, count)?;
-        if fault.class().is_offered_by_target() {
+        if fault.class().uses_admin_commands() {
             return Ok(fault);
         }
         Err(format!(

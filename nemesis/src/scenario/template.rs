@@ -247,9 +247,13 @@ mod tests {
         ] {
             assert_eq!(fill(text, 5, Some(2)).as_deref(), Ok(filled));
         }
-        let drawn = |text| fill(text, 5, Some(2)).unwrap().split(' ').count();
+        let node_count = |text| fill(text, 5, Some(2)).unwrap().split(' ').count();
         assert_eq!(
-            (drawn("$minority"), drawn("$majority"), drawn("$one")),
+            (
+                node_count("$minority"),
+                node_count("$majority"),
+                node_count("$one")
+            ),
             (2, 3, 1)
         );
         assert_ne!(fill("$follower", 2, Some(2)).as_deref(), Ok("n2"));

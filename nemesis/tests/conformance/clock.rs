@@ -28,9 +28,10 @@ use ordeal_nemesis::{
 };
 
 use crate::{
-    Measured, backend, measured_here,
+    Measured, backend,
+    fixture::{Fixture, N1, N2},
+    measured_here,
     probe::ProbeConnection,
-    rig::{N1, N2, Rig},
     support,
 };
 
@@ -96,11 +97,11 @@ fn is_ahead(connection: &mut ProbeConnection, ns: i64) -> bool {
 }
 
 pub(crate) fn applies_offset(sandbox: &Sandbox) {
-    let rig = Rig::with_clocks(sandbox);
-    let (mut connection, mut other) = (rig.dial(N1), rig.dial(N2));
+    let fixture = Fixture::with_clocks(sandbox);
+    let (mut connection, mut other) = (fixture.dial(N1), fixture.dial(N2));
     assert!(is_ahead(&mut connection, 0));
     let pid = connection.must("pid");
-    let proof = rig.during("clock n1: +3600s", || {
+    let proof = fixture.during("clock n1: +3600s", || {
         let (began, start) = (now_ns(), times(&mut connection));
         assert!(is_ahead(&mut connection, 3600 * S) && is_ahead(&mut other, 0));
         let end = times(&mut connection);
@@ -108,9 +109,9 @@ pub(crate) fn applies_offset(sandbox: &Sandbox) {
             end.after - start.before <= now_ns() - began,
             "the monotonic clock is unaffected"
         );
-        rig.processes.kill(N1).unwrap();
-        rig.processes.start(N1).unwrap();
-        let mut successor = rig.dial_again(N1);
+        fixture.processes.kill(N1).unwrap();
+        fixture.processes.start(N1).unwrap();
+        let mut successor = fixture.dial_again(N1);
         assert_ne!(successor.must("pid"), pid);
         assert!(is_ahead(&mut successor, 3600 * S));
     });
@@ -119,17 +120,17 @@ pub(crate) fn applies_offset(sandbox: &Sandbox) {
     };
     assert_eq!((nodes[0].node, nodes[0].ahead_ns), (N1, 3600 * S));
     assert_eq!(nodes[0].end_ns, Some(3600 * S), "{proof}");
-    assert!(is_ahead(&mut rig.dial(N1), 0) && is_ahead(&mut other, 0));
+    assert!(is_ahead(&mut fixture.dial(N1), 0) && is_ahead(&mut other, 0));
     // A process started after the heal has the correct time.
-    rig.processes.kill(N1).unwrap();
-    rig.processes.start(N1).unwrap();
-    assert!(is_ahead(&mut rig.dial_again(N1), 0));
+    fixture.processes.kill(N1).unwrap();
+    fixture.processes.start(N1).unwrap();
+    assert!(is_ahead(&mut fixture.dial_again(N1), 0));
 }
 
 pub(crate) fn applies_rate(sandbox: &Sandbox) {
-    let rig = Rig::with_clocks(sandbox);
-    let mut connection = rig.dial(N1);
-    let proof = rig.during("clock n1: rate 2", || {
+    let fixture = Fixture::with_clocks(sandbox);
+    let mut connection = fixture.dial(N1);
+    let proof = fixture.during("clock n1: rate 2", || {
         let first = times(&mut connection);
         std::thread::sleep(Duration::from_millis(300));
         let last = times(&mut connection);
@@ -149,9 +150,9 @@ pub(crate) fn applies_rate(sandbox: &Sandbox) {
 }
 
 pub(crate) fn applies_strobe(sandbox: &Sandbox) {
-    let rig = Rig::with_clocks(sandbox);
-    let mut connection = rig.dial(N1);
-    let _ = rig.during("clock n1: strobe -5s every 40ms", || {
+    let fixture = Fixture::with_clocks(sandbox);
+    let mut connection = fixture.dial(N1);
+    let _ = fixture.during("clock n1: strobe -5s every 40ms", || {
         let mut seen = [0; 2];
         while seen.iter().any(|count| *count < 20) {
             let before = now_ns();
@@ -171,14 +172,14 @@ pub(crate) fn applies_strobe(sandbox: &Sandbox) {
 }
 
 pub(crate) fn changes_apply_immediately(sandbox: &Sandbox) {
-    let rig = Rig::with_clocks(sandbox);
-    let mut connection = rig.dial(N1);
+    let fixture = Fixture::with_clocks(sandbox);
+    let mut connection = fixture.dial(N1);
     let pid = connection.must("pid");
-    let _ = rig.during("clock n1: +288s", || {
+    let _ = fixture.during("clock n1: +288s", || {
         assert!(is_ahead(&mut connection, 288 * S));
     });
     assert!(is_ahead(&mut connection, 0));
-    let clocks = rig.clocks.as_deref().unwrap();
+    let clocks = fixture.clocks.as_deref().unwrap();
     for ns in [1, -7 * S, 86_400 * S] {
         let reading = clocks.set(N1, Some(Skew::Offset { ns })).unwrap().unwrap();
         assert_eq!(
@@ -187,10 +188,10 @@ pub(crate) fn changes_apply_immediately(sandbox: &Sandbox) {
         );
         assert!(is_ahead(&mut connection, ns));
     }
-    rig.processes.pause(N1).unwrap();
+    fixture.processes.pause(N1).unwrap();
     let minute = Skew::Offset { ns: 60 * S };
     clocks.set(N1, Some(minute)).unwrap();
-    rig.processes.resume(N1).unwrap();
+    fixture.processes.resume(N1).unwrap();
     assert!(is_ahead(&mut connection, 60 * S));
     assert_eq!(clocks.wrong(), [N1]);
     clocks.set(N1, None).unwrap();
@@ -236,7 +237,7 @@ pub(crate) fn affects_c_programs(sandbox: &Sandbox) {
         }
         let log = directory.path().join(format!("{name}.log"));
         let command = command(directory.path().join(name), &[], &log);
-        let (clocks, processes) = fitted(&*network, command);
+        let (clocks, processes) = spawn_with_clocks(&*network, command);
         processes.start(N1).unwrap();
         for ahead_s in [0, -288, 288, 0] {
             let skew = Skew::Offset { ns: ahead_s * S };
@@ -258,15 +259,15 @@ fn command(program: PathBuf, args: &[&str], log: &Path) -> NodeCommand {
 }
 
 /// Prepares `command` as node n1, with the clock backend.
-fn fitted(network: &dyn Network, command: NodeCommand) -> (Arc<VdsoClocks>, Processes) {
+fn spawn_with_clocks(network: &dyn Network, command: NodeCommand) -> (Arc<VdsoClocks>, Processes) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let options = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
     let commands = BTreeMap::from([(N1, command)]);
-    let on_death = |death| panic!("unexpected exit: {death:?}");
-    let processes = Processes::fitted(network, commands, on_death, &options);
+    let on_exit = |exit| panic!("unexpected exit: {exit:?}");
+    let processes = Processes::with_options(network, commands, on_exit, &options);
     (clocks, processes)
 }
 
@@ -326,7 +327,7 @@ pub(crate) fn affects_go_programs(sandbox: &Sandbox) {
     ];
     let mut command = command(etcd, &args, &log);
     command.env.push(("TZ".into(), "UTC".into()));
-    let (clocks, processes) = fitted(&*network, command);
+    let (clocks, processes) = spawn_with_clocks(&*network, command);
     let hour = Skew::Offset { ns: 3600 * S };
     clocks.set(N1, Some(hour)).unwrap();
     let began = now_ns();
@@ -399,7 +400,7 @@ pub(crate) fn rejects_32_bit_executables(sandbox: &Sandbox) {
     let network = backend::network::<backend::Auto>(sandbox, 1);
     let network = network.expect("the switch needs no external commands");
     let log = directory.path().join("log");
-    let (clocks, processes) = fitted(&*network, command(program, &[], &log));
+    let (clocks, processes) = spawn_with_clocks(&*network, command(program, &[], &log));
     let error = processes.start(N1).unwrap_err();
     assert!(
         matches!(

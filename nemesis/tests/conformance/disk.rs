@@ -8,9 +8,9 @@ use ordeal_nemesis::{Proof, sandbox::Sandbox};
 use crate::{
     Measured,
     backend::Auto,
+    fixture::{Fixture, N1, N2},
     measured_here,
     probe::{ProbeConnection, SECTOR},
-    rig::{N1, N2, Rig},
     support::eventually,
 };
 
@@ -51,11 +51,11 @@ pub(crate) fn rows() -> Vec<Measured> {
 }
 
 /// Starts probes on simulated disks, and writes one synced file on n1.
-fn rig(sandbox: &Sandbox) -> Option<(Rig, ProbeConnection)> {
-    let rig = Rig::with_disks::<Auto>(sandbox)?;
-    let mut probe = rig.dial(N1);
+fn fixture(sandbox: &Sandbox) -> Option<(Fixture, ProbeConnection)> {
+    let fixture = Fixture::with_disks::<Auto>(sandbox)?;
+    let mut probe = fixture.dial(N1);
     synced(&mut probe, "log", "synced");
-    Some((rig, probe))
+    Some((fixture, probe))
 }
 
 fn synced(probe: &mut ProbeConnection, name: &str, text: &str) {
@@ -64,68 +64,68 @@ fn synced(probe: &mut ProbeConnection, name: &str, text: &str) {
 }
 
 /// Asserts that the disk of n1 works normally, and that synced data survives a power loss.
-fn assert_healthy(rig: &Rig) {
-    let mut probe = rig.dial(N1);
+fn assert_healthy(fixture: &Fixture) {
+    let mut probe = fixture.dial(N1);
     probe.must("make directory");
     synced(&mut probe, "well", "synced");
-    let _ = rig.during("power-loss n1", || {});
-    let mut probe = rig.dial(N1);
+    let _ = fixture.during("power-loss n1", || {});
+    let mut probe = fixture.dial(N1);
     assert_eq!(probe.text("well"), "synced");
 }
 
 // Read faults take effect after a short delay, while the kernel invalidates its page cache.
 
 pub(crate) fn read_error(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
-    let _ = rig.during("disk n1: read-error", || {
+    let _ = fixture.during("disk n1: read-error", || {
         eventually("a read fails", || {
             probe.request("read log").unwrap() == Err(EIO)
         });
         probe.must("append log -more");
         assert_eq!(probe.errno("read log"), EIO);
-        synced(&mut rig.dial(N2), "log", "well");
-        assert_eq!(rig.dial(N2).text("log"), "well");
+        synced(&mut fixture.dial(N2), "log", "well");
+        assert_eq!(fixture.dial(N2).text("log"), "well");
     });
     assert_eq!(probe.text("log"), "synced-more");
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn write_error(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
-    let _ = rig.during("disk n1: write-error", || {
+    let _ = fixture.during("disk n1: write-error", || {
         assert_eq!(probe.errno("append log -more"), EIO);
         assert_eq!(probe.text("log"), "synced");
     });
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -later");
     assert_eq!(probe.text("log"), "synced-later");
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn fsync_error(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
-    let _ = rig.during("disk n1: fsync-error", || {
+    let _ = fixture.during("disk n1: fsync-error", || {
         probe.must("append log -lost");
         assert_eq!(probe.errno("sync log"), EIO);
     });
     synced(&mut probe, "log", "-later");
-    let _ = rig.during("power-loss n1", || {});
-    assert_eq!(rig.dial(N1).text("log"), "synced\0\0\0\0\0-later");
-    assert_healthy(&rig);
+    let _ = fixture.during("power-loss n1", || {});
+    assert_eq!(fixture.dial(N1).text("log"), "synced\0\0\0\0\0-later");
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn full(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
     probe.must("over block 2 a");
-    let _ = rig.during("disk n1: full", || {
+    let _ = fixture.during("disk n1: full", || {
         for request in ["append log -more", "append new file", "make other"] {
             assert_eq!(probe.errno(request), ENOSPC, "{request}");
         }
@@ -135,14 +135,14 @@ pub(crate) fn full(sandbox: &Sandbox) {
     assert_eq!(probe.bytes("block"), vec![b'b'; 2 * SECTOR]);
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -more");
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn full_after(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
-    let proof = rig.during("disk n1: full after 1kb", || {
+    let proof = fixture.during("disk n1: full after 1kb", || {
         probe.must(&format!("append log {}", "-".repeat(1000)));
         assert_eq!(
             probe.errno(&format!("append log {}", "+".repeat(100))),
@@ -160,12 +160,12 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
     // The short write, the retry of its remainder, and the three later requests.
     assert_eq!(nodes[0].requests, 5, "{proof}");
     probe.must("append log x");
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     const SLOWER: Duration = Duration::from_millis(50);
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
     let mut fastest_of_ten = || {
@@ -177,47 +177,47 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
         };
         (0..10).map(sync).min().unwrap()
     };
-    let _ = rig.during("disk n1: slow-fsync 50ms", || {
+    let _ = fixture.during("disk n1: slow-fsync 50ms", || {
         assert!(fastest_of_ten() >= SLOWER);
     });
     let after = fastest_of_ten();
     assert!(after < SLOWER / 2, "{after:?}");
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn lying_fsync(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
-    let _ = rig.during("disk n1: lying-fsync", || {
+    let _ = fixture.during("disk n1: lying-fsync", || {
         synced(&mut probe, "log", "-lied");
     });
     assert_eq!(probe.text("log"), "synced-lied");
-    let _ = rig.during("power-loss n1", || {});
-    assert_eq!(rig.dial(N1).text("log"), "synced");
-    assert_healthy(&rig);
+    let _ = fixture.during("power-loss n1", || {});
+    assert_eq!(fixture.dial(N1).text("log"), "synced");
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn lying_write(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
-    let _ = rig.during("disk n1: lying-write", || {
+    let _ = fixture.during("disk n1: lying-write", || {
         synced(&mut probe, "log", "-lied");
     });
     synced(&mut probe, "log", "-later");
     assert_eq!(probe.text("log"), "synced-lied-later");
-    let _ = rig.during("power-loss n1", || {});
-    assert_eq!(rig.dial(N1).text("log"), "synced\0\0\0\0\0-later");
-    assert_healthy(&rig);
+    let _ = fixture.during("power-loss n1", || {});
+    assert_eq!(fixture.dial(N1).text("log"), "synced\0\0\0\0\0-later");
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn read_flip(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
     let right = probe.bytes("log");
-    let _ = rig.during("disk n1: read-flip", || {
+    let _ = fixture.during("disk n1: read-flip", || {
         let mut wrong = Vec::new();
         eventually("a read is corrupted", || {
             wrong = probe.bytes("log");
@@ -226,22 +226,26 @@ pub(crate) fn read_flip(sandbox: &Sandbox) {
         assert_eq!(wrong.len(), right.len());
         let bits = wrong.iter().zip(&right).map(|(a, b)| (a ^ b).count_ones());
         assert_eq!(bits.sum::<u32>(), 1);
-        assert_eq!(rig.dial(N2).must("names"), "", "n2's disk is unaffected");
+        assert_eq!(
+            fixture.dial(N2).must("names"),
+            "",
+            "n2's disk is unaffected"
+        );
     });
     assert_eq!(probe.bytes("log"), right);
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn bit_flip(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
     synced(&mut probe, "other", &"x".repeat(5000));
     let read = |probe: &mut ProbeConnection| [probe.bytes("log"), probe.bytes("other")].concat();
     let before = read(&mut probe);
     let mut flipped = Vec::new();
-    let _ = rig.during("damage n1: bit-flip 3", || {
-        flipped = read(&mut rig.dial_again(N1));
+    let _ = fixture.during("damage n1: bit-flip 3", || {
+        flipped = read(&mut fixture.dial_again(N1));
     });
     assert_eq!(flipped.len(), before.len());
     let bits = flipped
@@ -250,19 +254,19 @@ pub(crate) fn bit_flip(sandbox: &Sandbox) {
         .map(|(a, b)| (a ^ b).count_ones());
     assert_eq!(bits.sum::<u32>(), 3);
     // Healing only restarts the node. Damage that it tolerates is not reverted.
-    assert_eq!(read(&mut rig.dial(N1)), flipped);
-    assert_healthy(&rig);
+    assert_eq!(read(&mut fixture.dial(N1)), flipped);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn truncate(sandbox: &Sandbox) {
-    let Some((rig, mut probe)) = rig(sandbox) else {
+    let Some((fixture, mut probe)) = fixture(sandbox) else {
         return;
     };
     let whole: String = ('a'..='z').cycle().take(9000).collect();
     synced(&mut probe, "log", &whole);
     let whole = "synced".to_owned() + &whole;
-    let _ = rig.during("damage n1: truncate", || {
-        let cut = rig.dial_again(N1).text("log");
+    let _ = fixture.during("damage n1: truncate", || {
+        let cut = fixture.dial_again(N1).text("log");
         assert!(
             (1..=4096).contains(&(whole.len() - cut.len())),
             "{}",
@@ -270,31 +274,31 @@ pub(crate) fn truncate(sandbox: &Sandbox) {
         );
         assert!(whole.starts_with(&cut));
     });
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn restore(sandbox: &Sandbox) {
-    let Some((rig, probe)) = rig(sandbox) else {
+    let Some((fixture, probe)) = fixture(sandbox) else {
         return;
     };
     drop(probe);
-    let newer = || synced(&mut rig.dial(N1), "log", "-newer");
-    let _ = rig.during_after("damage n1: restore", &newer, || {
-        assert_eq!(rig.dial_again(N1).text("log"), "synced");
+    let newer = || synced(&mut fixture.dial(N1), "log", "-newer");
+    let _ = fixture.during_after("damage n1: restore", &newer, || {
+        assert_eq!(fixture.dial_again(N1).text("log"), "synced");
     });
-    assert_healthy(&rig);
+    assert_healthy(&fixture);
 }
 
 pub(crate) fn wipe(sandbox: &Sandbox) {
-    let Some((rig, _)) = rig(sandbox) else {
+    let Some((fixture, _)) = fixture(sandbox) else {
         return;
     };
-    let _ = rig.during("damage n1: wipe", || {
-        let mut probe = rig.dial_again(N1);
+    let _ = fixture.during("damage n1: wipe", || {
+        let mut probe = fixture.dial_again(N1);
         assert_eq!(probe.must("names"), "");
         assert_eq!(probe.errno("read log"), ENOENT);
         synced(&mut probe, "log", "fresh");
     });
-    assert_eq!(rig.dial(N1).text("log"), "fresh");
-    assert_healthy(&rig);
+    assert_eq!(fixture.dial(N1).text("log"), "fresh");
+    assert_healthy(&fixture);
 }

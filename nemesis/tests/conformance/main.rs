@@ -5,8 +5,8 @@
 //! fault or a backend:
 //!
 //! 1. Write a function that takes the sandbox and panics unless the fault has its documented
-//!    effect. Measure network faults on a [`support::line::Line`], and others on a [`rig::Rig`],
-//!    which injects faults into small [`probe`] processes.
+//!    effect. Measure network faults on a [`support::line::Line`], and others on a
+//!    [`fixture::Fixture`], which injects faults into small [`probe`] processes.
 //! 2. Add it to the list, or to the `rows` of its module, with the fault, the backend and the
 //!    expected observation as they should appear in the table. List backends that need netem after
 //!    the keyword `netem`.
@@ -24,12 +24,12 @@ mod backend;
 #[cfg(target_arch = "x86_64")]
 mod clock;
 mod disk;
+mod fixture;
 mod packets;
 mod partition;
 mod power;
 mod probe;
 mod process;
-mod rig;
 mod seccomp;
 mod signal;
 mod table;
@@ -66,7 +66,7 @@ pub(crate) struct Measured {
     /// The backend that injects the fault.
     pub(crate) backend: &'static str,
     /// The expected observation.
-    pub(crate) promise: &'static str,
+    pub(crate) expectation: &'static str,
     /// The test's name.
     pub(crate) test: &'static str,
     /// Whether the test needs netem, which many kernels lack. `.ci/netem` runs these tests.
@@ -77,19 +77,19 @@ pub(crate) struct Measured {
 
 /// Lists measurements of one fault on several network backends, some of which need netem.
 macro_rules! on_networks {
-    ($($fault:literal: $promise:literal,
+    ($($fault:literal: $expectation:literal,
         $module:ident::$test:ident on $($backend:ident)+ $(, netem $($with_netem:ident)+)?;)+) => {
         [$(
-            vec![$(on_networks!(@ $fault, $promise, $module::$test, $backend, false)),+],
-            vec![$($(on_networks!(@ $fault, $promise, $module::$test, $with_netem, true)),+)?],
+            vec![$(on_networks!(@ $fault, $expectation, $module::$test, $backend, false)),+],
+            vec![$($(on_networks!(@ $fault, $expectation, $module::$test, $with_netem, true)),+)?],
         )+].concat()
     };
-    (@ $fault:literal, $promise:literal,
+    (@ $fault:literal, $expectation:literal,
         $module:ident::$test:ident, $backend:ident, $netem:literal) => {
         Measured {
             fault: $fault,
             backend: <$backend as backend::Backend>::NAME,
-            promise: $promise,
+            expectation: $expectation,
             test: concat!(stringify!($test), "_on_", stringify!($backend)),
             netem: $netem,
             body: $module::$test::<$backend>,
@@ -100,11 +100,11 @@ macro_rules! on_networks {
 /// Lists measurements that each run on a single backend.
 #[macro_export]
 macro_rules! measured_here {
-    ($($fault:literal: $promise:literal, $backend:literal: $module:ident::$test:ident;)+) => {
+    ($($fault:literal: $expectation:literal, $backend:literal: $module:ident::$test:ident;)+) => {
         vec![$($crate::Measured {
             fault: $fault,
             backend: $backend,
-            promise: $promise,
+            expectation: $expectation,
             test: concat!(stringify!($module), "_", stringify!($test)),
             netem: false,
             body: $crate::$module::$test,

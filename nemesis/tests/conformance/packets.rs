@@ -9,7 +9,7 @@ use std::{
 
 use ordeal_nemesis::{
     Edge, Node, PacketEffect,
-    network::{NetworkError, PacketSeed, ShapingId, address},
+    network::{NetworkError, PacketFaultId, PacketSeed, address},
     sandbox::Sandbox,
 };
 
@@ -35,7 +35,7 @@ const SEED: PacketSeed = PacketSeed { seed: 1, fault: 1 };
 
 /// Creates a link on backend `B`, with `shaping` applied from n1 to n2. If the kernel lacks netem,
 /// checks that nothing was left installed, marks the test as ignored and returns `None`.
-fn shaped<B: Backend>(sandbox: &Sandbox, shaping: &str) -> Option<(Line, ShapingId)> {
+fn shaped<B: Backend>(sandbox: &Sandbox, shaping: &str) -> Option<(Line, PacketFaultId)> {
     let line = Line::over(network::<B>(sandbox, 3)?);
     line.assert_clean();
     let error = match line

@@ -13,8 +13,8 @@ use std::{
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use ordeal_nemesis::{
     Effect, Node, PlannedFault, Proof, Schedule,
+    backend::{FaultBackends, Observer},
     injector::{Injector, Stop, Timeouts},
-    lever::{Levers, Observer},
     network::{Switch, SwitchOptions, address},
     process::{Lifecycle, NodeCommand, Processes, State},
     sandbox::Sandbox,
@@ -117,9 +117,9 @@ impl Cluster {
 
     /// Injects `fault` while `during` runs, and for at least `for_ms` milliseconds.
     fn inject(&self, fault: &str, for_ms: u64, during: impl FnOnce() + Send) -> Effect {
-        let levers = Levers {
+        let backends = FaultBackends {
             processes: Some(self.processes.clone()),
-            ..Levers::default()
+            ..FaultBackends::default()
         };
         let planned = PlannedFault {
             id: 1,
@@ -140,7 +140,7 @@ impl Cluster {
             let records = Injector {
                 nodes: NODES,
                 spares: 0,
-                levers: &levers,
+                levers: &backends,
                 observer: self,
                 clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
                 sink: &|_| {},

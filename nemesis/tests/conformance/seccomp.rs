@@ -11,7 +11,7 @@ use std::{
 };
 
 use ordeal_nemesis::{
-    Ailment, Damage, Keep, Node, Skew,
+    Damage, DiskFaultKind, Keep, Node, Skew,
     clock::{Clocks, VdsoClocks},
     disk::{DiskError, Disks, SeccompDisks},
     network::{Switch, SwitchOptions},
@@ -175,19 +175,23 @@ mod sys {
     }
 }
 
-struct Rig {
+struct Fixture {
     _switch: Switch,
     processes: Processes,
     disks: Arc<SeccompDisks>,
     directory: TempDir,
 }
 
-impl Rig {
-    fn start(sandbox: &Sandbox, ailments: &[Ailment]) -> Self {
-        Self::fitted(sandbox, ailments, None)
+impl Fixture {
+    fn start(sandbox: &Sandbox, faults: &[DiskFaultKind]) -> Self {
+        Self::with_clocks(sandbox, faults, None)
     }
 
-    fn fitted(sandbox: &Sandbox, ailments: &[Ailment], clocks: Option<Arc<VdsoClocks>>) -> Self {
+    fn with_clocks(
+        sandbox: &Sandbox,
+        faults: &[DiskFaultKind],
+        clocks: Option<Arc<VdsoClocks>>,
+    ) -> Self {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
         let directory = tempfile::tempdir().unwrap();
         for pipe in ["requests", "responses"] {
@@ -209,15 +213,15 @@ impl Rig {
             log: directory.path().join("log"),
         };
         let paths = BTreeMap::from([(N1, directory.path().join("data"))]);
-        let ailments: BTreeSet<Ailment> = ailments.iter().copied().collect();
-        let disks = Arc::new(SeccompDisks::new(paths, &ailments).unwrap());
+        let faults: BTreeSet<DiskFaultKind> = faults.iter().copied().collect();
+        let disks = Arc::new(SeccompDisks::new(paths, &faults).unwrap());
         let filter = Arc::clone(&disks);
         let options = SpawnOptions {
             prepare: Some(Arc::new(move |node, command| filter.filter(node, command))),
             clocks,
         };
         let commands = BTreeMap::from([(N1, command)]);
-        let processes = Processes::fitted(&switch, commands, |_| {}, &options);
+        let processes = Processes::with_options(&switch, commands, |_| {}, &options);
         processes.start(N1).unwrap();
         Self {
             _switch: switch,
@@ -236,10 +240,10 @@ impl Rig {
         (number.parse().unwrap(), ms.parse().unwrap())
     }
 
-    /// Asserts that while `ailment` is active, the operations in `fail` fail with errno `number`
+    /// Asserts that while `kind` is active, the operations in `fail` fail with errno `number`
     /// and are counted, and those in `others` succeed. After the heal, all must succeed.
-    fn fails(&self, ailment: Ailment, number: i32, fail: &[&str], others: &[&str]) {
-        let id = self.disks.install(N1, ailment).unwrap();
+    fn fails(&self, kind: DiskFaultKind, number: i32, fail: &[&str], others: &[&str]) {
+        let id = self.disks.install(N1, kind).unwrap();
         for operation in fail {
             assert_eq!(
                 self.operation(operation, "data/file").0,
@@ -280,12 +284,17 @@ const SYNC: [&str; 7] = [
 ];
 
 pub(crate) fn read_error(sandbox: &Sandbox) {
-    let rig = Rig::start(sandbox, &[Ailment::ReadError]);
-    rig.fails(Ailment::ReadError, libc::EIO, &IO[..2], &["write", "fsync"]);
+    let fixture = Fixture::start(sandbox, &[DiskFaultKind::ReadError]);
+    fixture.fails(
+        DiskFaultKind::ReadError,
+        libc::EIO,
+        &IO[..2],
+        &["write", "fsync"],
+    );
 }
 
 pub(crate) fn write_error(sandbox: &Sandbox) {
-    let rig = Rig::start(sandbox, &[Ailment::WriteError]);
+    let fixture = Fixture::start(sandbox, &[DiskFaultKind::WriteError]);
     let fail = [
         "copy in place",
         "send in place",
@@ -293,19 +302,24 @@ pub(crate) fn write_error(sandbox: &Sandbox) {
         "pwrite",
         "append",
     ];
-    rig.fails(Ailment::WriteError, libc::EIO, &fail, &["read", "fsync"]);
-    let data = fs::read_to_string(rig.directory.path().join("data/file")).unwrap();
+    fixture.fails(
+        DiskFaultKind::WriteError,
+        libc::EIO,
+        &fail,
+        &["read", "fsync"],
+    );
+    let data = fs::read_to_string(fixture.directory.path().join("data/file")).unwrap();
     assert!(data.starts_with("over"), "{data}");
 }
 
 pub(crate) fn fsync_error(sandbox: &Sandbox) {
-    let rig = Rig::start(sandbox, &[Ailment::FsyncError]);
-    rig.fails(Ailment::FsyncError, libc::EIO, &SYNC, &IO);
+    let fixture = Fixture::start(sandbox, &[DiskFaultKind::FsyncError]);
+    fixture.fails(DiskFaultKind::FsyncError, libc::EIO, &SYNC, &IO);
 }
 
 pub(crate) fn full(sandbox: &Sandbox) {
-    let rig = Rig::start(sandbox, &[Ailment::Full]);
-    let id = rig.disks.install(N1, Ailment::Full).unwrap();
+    let fixture = Fixture::start(sandbox, &[DiskFaultKind::Full]);
+    let id = fixture.disks.install(N1, DiskFaultKind::Full).unwrap();
     const GROW: [&str; 10] = [
         "append",
         "grow",
@@ -320,12 +334,12 @@ pub(crate) fn full(sandbox: &Sandbox) {
     ];
     for operation in GROW {
         assert_eq!(
-            rig.operation(operation, "data/file").0,
+            fixture.operation(operation, "data/file").0,
             libc::ENOSPC,
             "{operation}"
         );
         assert_eq!(
-            rig.operation(operation, "beside/file").0,
+            fixture.operation(operation, "beside/file").0,
             0,
             "{operation} outside the data directory"
         );
@@ -338,16 +352,20 @@ pub(crate) fn full(sandbox: &Sandbox) {
         "shorter",
         "fsync",
     ] {
-        assert_eq!(rig.operation(operation, "data/file").0, 0, "{operation}");
+        assert_eq!(
+            fixture.operation(operation, "data/file").0,
+            0,
+            "{operation}"
+        );
     }
-    let length = fs::metadata(rig.directory.path().join("data/file"))
+    let length = fs::metadata(fixture.directory.path().join("data/file"))
         .unwrap()
         .len();
     assert_eq!(length, 4, "the file did not grow");
-    assert_eq!(rig.disks.heal(id).unwrap(), 10);
+    assert_eq!(fixture.disks.heal(id).unwrap(), 10);
     for operation in GROW {
         assert_eq!(
-            rig.operation(operation, "data/file").0,
+            fixture.operation(operation, "data/file").0,
             0,
             "{operation} after the heal"
         );
@@ -355,84 +373,96 @@ pub(crate) fn full(sandbox: &Sandbox) {
 }
 
 pub(crate) fn full_after(sandbox: &Sandbox) {
-    let kilobyte = Ailment::FullAfter(1);
-    let rig = Rig::start(sandbox, &[kilobyte]);
-    let id = rig.disks.install(N1, kilobyte).unwrap();
-    let append = || rig.operation("append", "data/file").0;
-    assert_eq!(rig.operation("grow", "data/file").0, libc::ENOSPC);
+    let kilobyte = DiskFaultKind::FullAfter(1);
+    let fixture = Fixture::start(sandbox, &[kilobyte]);
+    let id = fixture.disks.install(N1, kilobyte).unwrap();
+    let append = || fixture.operation("append", "data/file").0;
+    assert_eq!(fixture.operation("grow", "data/file").0, libc::ENOSPC);
     for already in (0..1024).step_by(4) {
         assert_eq!(append(), 0, "after growing by {already} bytes");
     }
     assert_eq!(append(), libc::ENOSPC);
     for (operation, file) in [("write", "data/file"), ("append", "beside/file")] {
-        assert_eq!(rig.operation(operation, file).0, 0);
+        assert_eq!(fixture.operation(operation, file).0, 0);
     }
-    let path = rig.directory.path().join("data/file");
+    let path = fixture.directory.path().join("data/file");
     assert_eq!(fs::metadata(&path).unwrap().len(), 4 + 1024);
     // Truncating a file frees space.
     let file = OpenOptions::new().write(true).open(&path).unwrap();
     file.set_len(1024).unwrap();
     assert_eq!((append(), append()), (0, libc::ENOSPC));
-    assert_eq!(rig.disks.heal(id).unwrap(), 3);
+    assert_eq!(fixture.disks.heal(id).unwrap(), 3);
     assert_eq!(append(), 0);
 }
 
 pub(crate) fn slow_fsync(sandbox: &Sandbox) {
-    let slow = Ailment::SlowFsync(Duration::from_millis(80));
-    let rig = Rig::start(sandbox, &[slow]);
-    let id = rig.disks.install(N1, slow).unwrap();
+    let slow = DiskFaultKind::SlowFsync(Duration::from_millis(80));
+    let fixture = Fixture::start(sandbox, &[slow]);
+    let id = fixture.disks.install(N1, slow).unwrap();
     for operation in SYNC {
-        let (number, ms) = rig.operation(operation, "data/file");
+        let (number, ms) = fixture.operation(operation, "data/file");
         assert!(
             number == 0 && ms >= 80,
             "{operation}: {number} after {ms} ms"
         );
     }
-    assert_eq!(rig.operation("write", "data/file").0, 0);
-    assert_eq!(rig.disks.heal(id).unwrap(), SYNC.len() as u64);
+    assert_eq!(fixture.operation("write", "data/file").0, 0);
+    assert_eq!(fixture.disks.heal(id).unwrap(), SYNC.len() as u64);
     // The heal releases a delayed call immediately.
-    let slowest = Ailment::SlowFsync(Duration::from_millis(2000));
-    let id = rig.disks.install(N1, slowest).unwrap();
+    let slowest = DiskFaultKind::SlowFsync(Duration::from_millis(2000));
+    let id = fixture.disks.install(N1, slowest).unwrap();
     std::thread::scope(|scope| {
-        let waits = scope.spawn(|| rig.operation("fsync", "data/file"));
-        eventually("the call is delayed", || rig.disks.met(id).unwrap() == 1);
-        rig.disks.heal(id).unwrap();
+        let waits = scope.spawn(|| fixture.operation("fsync", "data/file"));
+        eventually("the call is delayed", || {
+            fixture.disks.met(id).unwrap() == 1
+        });
+        fixture.disks.heal(id).unwrap();
         let (number, ms) = waits.join().unwrap();
         assert!(number == 0 && ms < 1500, "{number} after {ms} ms");
     });
     // A process with a delayed call can be killed.
-    let id = rig.disks.install(N1, slowest).unwrap();
-    fs::write(rig.directory.path().join("requests"), "fsync data/file").unwrap();
-    eventually("the call is delayed", || rig.disks.met(id).unwrap() == 1);
-    let _ = rig.processes.kill(N1).unwrap();
-    assert!(matches!(rig.processes.state(N1), State::Ended { .. }));
-    rig.disks.heal(id).unwrap();
+    let id = fixture.disks.install(N1, slowest).unwrap();
+    fs::write(fixture.directory.path().join("requests"), "fsync data/file").unwrap();
+    eventually("the call is delayed", || {
+        fixture.disks.met(id).unwrap() == 1
+    });
+    let _ = fixture.processes.kill(N1).unwrap();
+    assert!(matches!(fixture.processes.state(N1), State::Ended { .. }));
+    fixture.disks.heal(id).unwrap();
 }
 
 pub(crate) fn lying_fsync(sandbox: &Sandbox) {
-    let both = [Ailment::LyingFsync, Ailment::FsyncError];
-    let rig = Rig::start(sandbox, &both);
-    let id = rig.disks.install(N1, Ailment::LyingFsync).unwrap();
+    let both = [DiskFaultKind::LyingFsync, DiskFaultKind::FsyncError];
+    let fixture = Fixture::start(sandbox, &both);
+    let id = fixture
+        .disks
+        .install(N1, DiskFaultKind::LyingFsync)
+        .unwrap();
     for operation in SYNC {
-        assert_eq!(rig.operation(operation, "data/file").0, 0);
+        assert_eq!(fixture.operation(operation, "data/file").0, 0);
     }
-    assert_eq!(rig.operation("sync", "data/file").0, 0);
+    assert_eq!(fixture.operation("sync", "data/file").0, 0);
     // The three synchronous writes are not affected, because their sync cannot be skipped
     // separately.
-    assert_eq!(rig.disks.heal(id).unwrap(), 5);
+    assert_eq!(fixture.disks.heal(id).unwrap(), 5);
     // Faults that need FUSE, or that the filter was not configured for, are rejected.
     let rejected = |error| match error {
         DiskError::Unsupported { why, .. } => why,
         other => panic!("{other}"),
     };
-    let power = rejected(rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap_err());
-    let damage = rejected(rig.disks.damage(N1, Damage::Wipe, 0).unwrap_err());
-    let unfiltered = rejected(rig.disks.install(N1, Ailment::ReadError).unwrap_err());
+    let power = rejected(fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap_err());
+    let damage = rejected(fixture.disks.damage(N1, Damage::Wipe, 0).unwrap_err());
+    let unfiltered = rejected(
+        fixture
+            .disks
+            .install(N1, DiskFaultKind::ReadError)
+            .unwrap_err(),
+    );
     assert!(power == damage && power != unfiltered);
     // A restarted process gets the filter too.
-    let _ = rig.processes.kill(N1).unwrap();
-    rig.processes.start(N1).unwrap();
-    rig.fails(Ailment::FsyncError, libc::EIO, &SYNC, &IO);
+    let _ = fixture.processes.kill(N1).unwrap();
+    fixture.processes.start(N1).unwrap();
+    fixture.fails(DiskFaultKind::FsyncError, libc::EIO, &SYNC, &IO);
 }
 
 /// Checks a process with both a seccomp filter and a clock patch, each installed before its first
@@ -441,15 +471,22 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
 pub(crate) fn combines_with_clock_skew(sandbox: &Sandbox) {
     const HOUR_MS: u64 = 3_600_000;
     let clocks = Arc::new(VdsoClocks::new([N1]));
-    let rig = Rig::fitted(sandbox, &[Ailment::FsyncError], Some(Arc::clone(&clocks)));
+    let fixture = Fixture::with_clocks(
+        sandbox,
+        &[DiskFaultKind::FsyncError],
+        Some(Arc::clone(&clocks)),
+    );
     let is_ahead = |ms| {
         let before = now_ms();
-        let (_, reported) = rig.operation("time", "data/file");
+        let (_, reported) = fixture.operation("time", "data/file");
         (before..=now_ms()).contains(&(reported - ms))
     };
-    let fsync = || rig.operation("fsync", "data/file").0;
+    let fsync = || fixture.operation("fsync", "data/file").0;
     assert!(is_ahead(0) && fsync() == 0);
-    let id = rig.disks.install(N1, Ailment::FsyncError).unwrap();
+    let id = fixture
+        .disks
+        .install(N1, DiskFaultKind::FsyncError)
+        .unwrap();
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
@@ -458,11 +495,11 @@ pub(crate) fn combines_with_clock_skew(sandbox: &Sandbox) {
         assert!(is_ahead(HOUR_MS));
         assert_eq!(fsync(), libc::EIO);
         // A restarted process has both too.
-        rig.processes.kill(N1).unwrap();
-        rig.processes.start(N1).unwrap();
+        fixture.processes.kill(N1).unwrap();
+        fixture.processes.start(N1).unwrap();
     }
     clocks.set(N1, None).unwrap();
     assert_eq!((is_ahead(0), fsync()), (true, libc::EIO));
-    rig.disks.heal(id).unwrap();
+    fixture.disks.heal(id).unwrap();
     assert_eq!((is_ahead(0), fsync()), (true, 0));
 }

@@ -5,9 +5,10 @@ use std::{fs, io::ErrorKind, path::Path, time::Duration};
 use ordeal_nemesis::sandbox::Sandbox;
 
 use crate::{
-    Measured, measured_here,
+    Measured,
+    fixture::{Fixture, N1, N2},
+    measured_here,
     probe::ProbeConnection,
-    rig::{N1, N2, Rig},
 };
 
 pub(crate) fn rows() -> Vec<Measured> {
@@ -21,11 +22,11 @@ pub(crate) fn rows() -> Vec<Measured> {
 }
 
 pub(crate) fn kill(sandbox: &Sandbox) {
-    let rig = Rig::plain(sandbox);
-    let (mut client, mut peer) = (rig.dial(N1), rig.dial_from(N2, N1));
+    let fixture = Fixture::plain(sandbox);
+    let (mut client, mut peer) = (fixture.dial(N1), fixture.dial_from(N2, N1));
     let before = client.must("pid");
     assert_eq!(peer.must("pid"), before);
-    let _ = rig.during("kill n1", || {
+    let _ = fixture.during("kill n1", || {
         for connection in [&mut client, &mut peer] {
             let ended = connection.receive().unwrap_err().kind();
             assert_eq!(ended, ErrorKind::UnexpectedEof);
@@ -35,9 +36,9 @@ pub(crate) fn kill(sandbox: &Sandbox) {
             .err()
             .unwrap();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
-        rig.dial(N2).must("pid");
+        fixture.dial(N2).must("pid");
     });
-    assert_ne!(rig.dial(N1).must("pid"), before);
+    assert_ne!(fixture.dial(N1).must("pid"), before);
 }
 
 /// Returns the state letter of each thread of `pid`.
@@ -52,11 +53,11 @@ fn states(pid: &str) -> Vec<char> {
 
 pub(crate) fn pause(sandbox: &Sandbox) {
     const SILENCE: Duration = Duration::from_millis(300);
-    let rig = Rig::plain(sandbox);
-    let mut client = rig.dial(N1);
+    let fixture = Fixture::plain(sandbox);
+    let mut client = fixture.dial(N1);
     let before = client.must("pid");
     client.must("gap");
-    let _ = rig.during("pause n1", || {
+    let _ = fixture.during("pause n1", || {
         let states = states(&before);
         assert!(states.len() > 1 && states.iter().all(|letter| *letter == 'T'));
         // The kernel accepts the connection, but the process does not respond.
@@ -65,7 +66,7 @@ pub(crate) fn pause(sandbox: &Sandbox) {
             new.request("pid").unwrap_err().kind(),
             ErrorKind::WouldBlock
         );
-        rig.dial(N2).must("pid");
+        fixture.dial(N2).must("pid");
     });
     assert_eq!(client.must("pid"), before);
     let gap_ms: u128 = client.must("gap").parse().unwrap();

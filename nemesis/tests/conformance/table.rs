@@ -17,7 +17,7 @@ fn table() -> String {
     let mut rows: Vec<(&str, &str)> = Vec::new();
     let mut backends: BTreeMap<(&str, &str), Vec<String>> = BTreeMap::new();
     for measurement in measured() {
-        let row = (measurement.fault, measurement.promise);
+        let row = (measurement.fault, measurement.expectation);
         if !rows.contains(&row) {
             rows.push(row);
         }
@@ -27,10 +27,10 @@ fn table() -> String {
     }
     let mut text = String::from("| fault | backends | expected observation |\n|---|---|---|\n");
     for row in rows {
-        let (fault, promise) = row;
+        let (fault, expectation) = row;
         writeln!(
             text,
-            "| {fault} | {} | {promise} |",
+            "| {fault} | {} | {expectation} |",
             backends[&row].join(" · ")
         )
         .unwrap();

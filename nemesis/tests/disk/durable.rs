@@ -11,7 +11,7 @@ use std::{
 
 use ordeal_nemesis::{Keep, disk::Disks, sandbox::Sandbox};
 
-use super::{N1, rig};
+use super::{N1, fixture};
 
 type Write = fn(&File) -> io::Result<()>;
 
@@ -75,20 +75,20 @@ pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
             write(file).and_then(|()| sync_the_file_system(file))
         }),
     ];
-    let rig = rig(sandbox);
+    let fixture = fixture(sandbox);
     let mut open = Vec::new();
     for (call, flags, _, write) in calls {
-        drop(rig.synced(call, b"old"));
+        drop(fixture.synced(call, b"old"));
         let mut options = OpenOptions::new();
         let options = options.read(true).write(true).custom_flags(flags);
-        let file = options.open(rig.at(call)).unwrap();
+        let file = options.open(fixture.at(call)).unwrap();
         write(&file).unwrap_or_else(|error| panic!("{call}: {error}"));
         // Keep the file open until the power loss, although closing it would not make it durable.
         open.push(file);
     }
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     for (call, _, is_durable, _) in calls {
-        let left = fs::read_to_string(rig.at(call)).unwrap();
+        let left = fs::read_to_string(fixture.at(call)).unwrap();
         let bytes = if is_durable { "new" } else { "old" };
         assert_eq!(left, bytes, "{call}");
     }

@@ -10,11 +10,11 @@ use std::{
 use nix::fcntl::{RenameFlags, renameat2};
 use ordeal_nemesis::sandbox::Sandbox;
 
-use super::rig;
+use super::fixture;
 
 pub(crate) fn simulated_disk_behaves_like_tmpfs(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let simulated = exercise(&rig.path);
+    let fixture = fixture(sandbox);
+    let simulated = exercise(&fixture.path);
     let tmpfs = tempfile::tempdir_in("/dev/shm").unwrap();
     assert_eq!(simulated, exercise(tmpfs.path()));
 }

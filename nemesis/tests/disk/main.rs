@@ -27,7 +27,7 @@ use durable::only_fsync_variants_make_data_durable;
 use filesystem::simulated_disk_behaves_like_tmpfs;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
 use ordeal_nemesis::{
-    Ailment, Damage, Keep, Node,
+    Damage, DiskFaultKind, Keep, Node,
     disk::{Directories, DiskError, Disks, FuseDisks},
     sandbox::Sandbox,
 };
@@ -63,29 +63,29 @@ fn main() -> ExitCode {
 
 const N1: Node = Node(1);
 
-struct Rig {
+struct Fixture {
     disks: FuseDisks,
     path: PathBuf,
     _directory: TempDir,
 }
 
-fn rig(sandbox: &Sandbox) -> Rig {
-    rig_with(sandbox, Directories::Journalled)
+fn fixture(sandbox: &Sandbox) -> Fixture {
+    fixture_with(sandbox, Directories::Journalled)
 }
 
-fn rig_with(sandbox: &Sandbox, directories: Directories) -> Rig {
+fn fixture_with(sandbox: &Sandbox, directories: Directories) -> Fixture {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("data");
     fs::create_dir(&path).unwrap();
     let paths = BTreeMap::from([(N1, path.clone())]);
-    Rig {
+    Fixture {
         disks: FuseDisks::mount(sandbox, paths, directories).unwrap(),
         path,
         _directory: directory,
     }
 }
 
-impl Rig {
+impl Fixture {
     fn at(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
@@ -114,12 +114,12 @@ fn errno(result: io::Result<impl Sized>) -> Option<i32> {
 // ---------------------------------------------------------------- a file system
 
 fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
+    let fixture = fixture(sandbox);
     let file = File::options()
         .read(true)
         .write(true)
         .create_new(true)
-        .open(rig.at("db"))
+        .open(fixture.at("db"))
         .unwrap();
     fallocate(&file, FallocateFlags::empty(), 0, 64 << 20).unwrap();
     assert_eq!(file.metadata().unwrap().len(), 64 << 20);
@@ -150,14 +150,14 @@ fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
     assert_eq!(unsafe { libc::munmap(map.as_mut_ptr().cast(), 8192) }, 0);
 
     let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).unwrap();
-    let other = File::open(rig.at("db")).unwrap();
+    let other = File::open(fixture.at("db")).unwrap();
     let refused = Flock::lock(other, FlockArg::LockExclusiveNonblock);
     assert_eq!(refused.unwrap_err().1, nix::errno::Errno::EWOULDBLOCK);
 
     let direct = OpenOptions::new()
         .read(true)
         .custom_flags(OFlag::O_DIRECT.bits())
-        .open(rig.at("db"))
+        .open(fixture.at("db"))
         .unwrap();
     let mut buffer = vec![0; 3 * 4096];
     let from = buffer.as_ptr().align_offset(4096);
@@ -166,65 +166,65 @@ fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
     drop(lock);
     drop(direct);
     // Data written through a mapping is durable after an fsync.
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(rig.at("db")).unwrap()[5000], 42);
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fs::read(fixture.at("db")).unwrap()[5000], 42);
 }
 
 // ---------------------------------------------------------------- power
 
 fn power_loss_drops_exactly_the_unsynced_bytes(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"synced");
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
     file.write_all(b" unsynced").unwrap();
-    fs::write(rig.at("new"), "never synced").unwrap();
+    fs::write(fixture.at("new"), "never synced").unwrap();
     drop(file);
-    let lost = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(rig.names(), ["log"]);
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"synced");
+    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["log"]);
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
     assert_eq!((lost.files, lost.bytes, lost.names), (2, 9 + 12, 1));
-    let lost = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!((lost.files, lost.bytes, lost.names), (0, 0, 0));
 }
 
 fn rename_survives_only_after_a_sync(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    rig.synced("old", b"old");
-    rig.synced("new", b"new");
-    fs::rename(rig.at("new"), rig.at("old")).unwrap();
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(rig.names(), ["new", "old"]);
-    assert_eq!(fs::read(rig.at("old")).unwrap(), b"old");
-    fs::rename(rig.at("new"), rig.at("old")).unwrap();
-    File::open(&rig.path).unwrap().sync_all().unwrap();
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(rig.names(), ["old"]);
-    assert_eq!(fs::read(rig.at("old")).unwrap(), b"new");
+    let fixture = fixture(sandbox);
+    fixture.synced("old", b"old");
+    fixture.synced("new", b"new");
+    fs::rename(fixture.at("new"), fixture.at("old")).unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["new", "old"]);
+    assert_eq!(fs::read(fixture.at("old")).unwrap(), b"old");
+    fs::rename(fixture.at("new"), fixture.at("old")).unwrap();
+    File::open(&fixture.path).unwrap().sync_all().unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["old"]);
+    assert_eq!(fs::read(fixture.at("old")).unwrap(), b"new");
 }
 
 fn strict_mode_loses_unsynced_directory_entries(sandbox: &Sandbox) {
-    let rig = rig_with(sandbox, Directories::Strict);
-    rig.synced("lost", b"bytes");
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(rig.names(), [""; 0]);
-    rig.synced("kept", b"bytes");
-    File::open(&rig.path).unwrap().sync_all().unwrap();
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(rig.names(), ["kept"]);
+    let fixture = fixture_with(sandbox, Directories::Strict);
+    fixture.synced("lost", b"bytes");
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), [""; 0]);
+    fixture.synced("kept", b"bytes");
+    File::open(&fixture.path).unwrap().sync_all().unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["kept"]);
 }
 
 fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
+    let fixture = fixture(sandbox);
     // Allocate the buffers first, because the kernel may split a write whose source pages are not
     // resident.
     let [old, z, y] = [b'.', b'Z', b'Y'].map(|byte| vec![byte; 4096]);
     // Returns one letter per sector: the byte with which the sector is filled.
     let tear = |seed, keep| {
-        let file = rig.synced("log", &[&old[..], &old].concat());
+        let file = fixture.synced("log", &[&old[..], &old].concat());
         file.write_all_at(&z, 0).unwrap();
         file.write_all_at(&y, 4096).unwrap();
         drop(file);
-        let _ = rig.disks.lose_power(N1, keep, seed).unwrap();
-        let read = fs::read(rig.at("log")).unwrap();
+        let _ = fixture.disks.lose_power(N1, keep, seed).unwrap();
+        let read = fs::read(fixture.at("log")).unwrap();
         assert_eq!(read.len(), 8192);
         let letter = |sector: &[u8]| {
             assert!(
@@ -256,87 +256,87 @@ fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
 }
 
 fn open_file_returns_eio_after_a_power_loss(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"synced");
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!(errno(file.write_all(b"late")), Some(libc::EIO));
     assert_eq!(errno(file.sync_all()), Some(libc::EIO));
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"synced");
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
 }
 
 // ---------------------------------------------------------------- disk faults
 
-/// Runs `during` while `ailment` is active. Returns the number of requests that hit the fault.
-fn with_fault(rig: &Rig, ailment: Ailment, during: impl FnOnce()) -> u64 {
-    let id = rig.disks.install(N1, ailment).unwrap();
-    assert_eq!(rig.disks.met(id).unwrap(), 0);
+/// Runs `during` while `kind` is active. Returns the number of requests that hit the fault.
+fn with_fault(fixture: &Fixture, kind: DiskFaultKind, during: impl FnOnce()) -> u64 {
+    let id = fixture.disks.install(N1, kind).unwrap();
+    assert_eq!(fixture.disks.met(id).unwrap(), 0);
     during();
-    let hits = rig.disks.met(id).unwrap();
-    assert_eq!(rig.disks.heal(id).unwrap(), hits);
-    assert_eq!(rig.disks.ailments(), []);
-    let twice = rig.disks.heal(id).unwrap_err();
+    let hits = fixture.disks.met(id).unwrap();
+    assert_eq!(fixture.disks.heal(id).unwrap(), hits);
+    assert_eq!(fixture.disks.ailments(), []);
+    let twice = fixture.disks.heal(id).unwrap_err();
     assert!(matches!(twice, DiskError::NoSuchAilment(_)));
     hits
 }
 
 fn reads_fail_until_healed(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let _open = rig.synced("log", b"bytes");
+    let fixture = fixture(sandbox);
+    let _open = fixture.synced("log", b"bytes");
     assert_eq!(
-        fs::read(rig.at("log")).unwrap(),
+        fs::read(fixture.at("log")).unwrap(),
         b"bytes",
         "this read fills the page cache"
     );
-    let hits = with_fault(&rig, Ailment::ReadError, || {
-        assert_eq!(errno(fs::read(rig.at("log"))), Some(libc::EIO));
-        fs::write(rig.at("other"), "can be written").unwrap();
+    let hits = with_fault(&fixture, DiskFaultKind::ReadError, || {
+        assert_eq!(errno(fs::read(fixture.at("log"))), Some(libc::EIO));
+        fs::write(fixture.at("other"), "can be written").unwrap();
     });
     assert!(hits > 0);
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"bytes");
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
 }
 
 fn writes_fail_until_healed(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"bytes");
-    let hits = with_fault(&rig, Ailment::WriteError, || {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"bytes");
+    let hits = with_fault(&fixture, DiskFaultKind::WriteError, || {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::EIO));
     });
     assert!(hits > 0);
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"bytes");
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
     file.write_all(b" more").unwrap();
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"bytes more");
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes more");
 }
 
 fn failed_fsync_loses_its_data(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"synced");
-    let hits = with_fault(&rig, Ailment::FsyncError, || {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
+    let hits = with_fault(&fixture, DiskFaultKind::FsyncError, || {
         file.write_all(b" lost").unwrap();
         assert_eq!(errno(file.sync_data()), Some(libc::EIO));
     });
     assert_eq!(hits, 1);
     assert_eq!(
-        fs::read(rig.at("log")).unwrap(),
+        fs::read(fixture.at("log")).unwrap(),
         b"synced lost",
         "the data stays readable until the power loss"
     );
     file.write_all(b" later").unwrap();
     file.sync_all().unwrap();
     drop(file);
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!(
-        fs::read(rig.at("log")).unwrap(),
+        fs::read(fixture.at("log")).unwrap(),
         b"synced\0\0\0\0\0 later",
         "exactly the data of the failed fsync is lost"
     );
 }
 
 fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"bytes");
-    let hits = with_fault(&rig, Ailment::Full, || {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"bytes");
+    let hits = with_fault(&fixture, DiskFaultKind::Full, || {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::ENOSPC));
-        assert_eq!(errno(fs::create_dir(rig.at("d"))), Some(libc::ENOSPC));
+        assert_eq!(errno(fs::create_dir(fixture.at("d"))), Some(libc::ENOSPC));
         let grown = fallocate(&file, FallocateFlags::empty(), 0, 9999);
         assert_eq!(grown.unwrap_err(), nix::errno::Errno::ENOSPC);
         file.write_all_at(b"BYTES", 0).unwrap();
@@ -344,14 +344,14 @@ fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
     assert_eq!(hits, 3);
     file.seek(SeekFrom::End(0)).unwrap();
     file.write_all(b" more").unwrap();
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"BYTES more");
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"BYTES more");
 }
 
 fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"bytes");
-    let slow = Ailment::SlowFsync(Duration::from_millis(50));
-    let hits = with_fault(&rig, slow, || {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"bytes");
+    let slow = DiskFaultKind::SlowFsync(Duration::from_millis(50));
+    let hits = with_fault(&fixture, slow, || {
         for _ in 0..3 {
             file.write_all(b"x").unwrap();
             let began = Instant::now();
@@ -361,15 +361,17 @@ fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
     });
     assert_eq!(hits, 3);
     // The heal releases a delayed fsync immediately.
-    let id = rig
+    let id = fixture
         .disks
-        .install(N1, Ailment::SlowFsync(Duration::from_secs(2)))
+        .install(N1, DiskFaultKind::SlowFsync(Duration::from_secs(2)))
         .unwrap();
     let began = Instant::now();
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| file.sync_all().unwrap());
-        support::eventually("the fsync is delayed", || rig.disks.met(id).unwrap() == 1);
-        rig.disks.heal(id).unwrap();
+        support::eventually("the fsync is delayed", || {
+            fixture.disks.met(id).unwrap() == 1
+        });
+        fixture.disks.heal(id).unwrap();
         waits.join().unwrap();
     });
     assert!(began.elapsed() < Duration::from_millis(1500));
@@ -377,41 +379,47 @@ fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
 
 fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
     for (is_killed, left) in [(true, "synced"), (false, "synced and more")] {
-        let rig = rig(sandbox);
-        rig.synced("log", b"synced")
+        let fixture = fixture(sandbox);
+        fixture
+            .synced("log", b"synced")
             .write_all(b" and more")
             .unwrap();
-        let slow = Ailment::SlowFsync(Duration::from_secs(2));
-        let id = rig.disks.install(N1, slow).unwrap();
-        let mut sync = Command::new("sync").arg(rig.at("log")).spawn().unwrap();
-        support::eventually("the fsync is delayed", || rig.disks.met(id).unwrap() == 1);
+        let slow = DiskFaultKind::SlowFsync(Duration::from_secs(2));
+        let id = fixture.disks.install(N1, slow).unwrap();
+        let mut sync = Command::new("sync").arg(fixture.at("log")).spawn().unwrap();
+        support::eventually("the fsync is delayed", || {
+            fixture.disks.met(id).unwrap() == 1
+        });
         if is_killed {
             sync.kill().unwrap();
         }
-        rig.disks.heal(id).unwrap();
+        fixture.disks.heal(id).unwrap();
         sync.wait().unwrap();
-        rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-        assert_eq!(fs::read_to_string(rig.at("log")).unwrap(), left);
+        fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+        assert_eq!(fs::read_to_string(fixture.at("log")).unwrap(), left);
     }
 }
 
 fn lying_fsync_persists_nothing(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let mut file = rig.synced("log", b"synced");
-    let hits = with_fault(&rig, Ailment::LyingFsync, || {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
+    let hits = with_fault(&fixture, DiskFaultKind::LyingFsync, || {
         file.write_all(b" lied").unwrap();
         file.sync_all().unwrap();
     });
     assert_eq!(hits, 1);
     drop(file);
-    let lost = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"synced");
+    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
     assert_eq!(lost.bytes, 5);
-    let mut file = OpenOptions::new().append(true).open(rig.at("log")).unwrap();
+    let mut file = OpenOptions::new()
+        .append(true)
+        .open(fixture.at("log"))
+        .unwrap();
     file.write_all(b" honest").unwrap();
     file.sync_all().unwrap();
-    let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(rig.at("log")).unwrap(), b"synced honest");
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced honest");
 }
 
 // ---------------------------------------------------------------- damage
@@ -421,16 +429,16 @@ fn bits(bytes: &[u8]) -> u32 {
 }
 
 fn bit_flips_can_be_repaired(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    let empty = rig.disks.damage(N1, Damage::BitFlip(1), 0).unwrap_err();
+    let fixture = fixture(sandbox);
+    let empty = fixture.disks.damage(N1, Damage::BitFlip(1), 0).unwrap_err();
     assert!(
         matches!(empty, DiskError::Nothing { node: N1, .. }),
         "{empty}"
     );
-    drop(rig.synced("a", &[0; 5000]));
-    fs::write(rig.at("b"), [0; 5000]).unwrap();
-    let damaged = rig.disks.damage(N1, Damage::BitFlip(3), 7).unwrap();
-    let read = || ["a", "b"].map(|name| fs::read(rig.at(name)).unwrap());
+    drop(fixture.synced("a", &[0; 5000]));
+    fs::write(fixture.at("b"), [0; 5000]).unwrap();
+    let damaged = fixture.disks.damage(N1, Damage::BitFlip(3), 7).unwrap();
+    let read = || ["a", "b"].map(|name| fs::read(fixture.at(name)).unwrap());
     let flipped = read();
     assert_eq!(bits(&flipped[0]) + bits(&flipped[1]), 3);
     assert_eq!(damaged.bytes, 3);
@@ -442,60 +450,63 @@ fn bit_flips_can_be_repaired(sandbox: &Sandbox) {
     let at = flipped[over].iter().position(|byte| *byte != 0).unwrap();
     let file = OpenOptions::new()
         .write(true)
-        .open(rig.at(["a", "b"][over]))
+        .open(fixture.at(["a", "b"][over]))
         .unwrap();
     file.write_all_at(&[255], at as u64).unwrap();
     drop(file);
-    rig.disks.repair(N1).unwrap();
+    fixture.disks.repair(N1).unwrap();
     let left = read();
     assert_eq!((bits(&left[0]) + bits(&left[1]), left[over][at]), (8, 255));
     // If more bits are requested than exist, each is flipped once, and the repair restores all.
-    fs::remove_file(rig.at("a")).unwrap();
-    fs::write(rig.at("b"), [0; 1000]).unwrap();
-    let damaged = rig.disks.damage(N1, Damage::BitFlip(u16::MAX), 7).unwrap();
+    fs::remove_file(fixture.at("a")).unwrap();
+    fs::write(fixture.at("b"), [0; 1000]).unwrap();
+    let damaged = fixture
+        .disks
+        .damage(N1, Damage::BitFlip(u16::MAX), 7)
+        .unwrap();
     assert_eq!(damaged.bytes, 1000);
-    assert_eq!(fs::read(rig.at("b")).unwrap(), [255; 1000]);
-    rig.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(rig.at("b")).unwrap(), [0; 1000]);
+    assert_eq!(fs::read(fixture.at("b")).unwrap(), [255; 1000]);
+    fixture.disks.repair(N1).unwrap();
+    assert_eq!(fs::read(fixture.at("b")).unwrap(), [0; 1000]);
 }
 
 fn truncation_can_be_repaired(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
+    let fixture = fixture(sandbox);
     let whole: Vec<u8> = (0..=255).cycle().take(10_000).collect();
-    drop(rig.synced("a", &whole));
-    let damaged = rig.disks.damage(N1, Damage::Truncate, 7).unwrap();
-    let read = fs::read(rig.at("a")).unwrap();
+    drop(fixture.synced("a", &whole));
+    let damaged = fixture.disks.damage(N1, Damage::Truncate, 7).unwrap();
+    let read = fs::read(fixture.at("a")).unwrap();
     assert_eq!(read.len() as u64, 10_000 - damaged.bytes);
     assert!((1..=4096).contains(&damaged.bytes));
     assert_eq!(read, whole[..read.len()]);
-    rig.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(rig.at("a")).unwrap(), whole);
+    fixture.disks.repair(N1).unwrap();
+    assert_eq!(fs::read(fixture.at("a")).unwrap(), whole);
 }
 
 fn restore_rolls_back_to_the_checkpoint(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    drop(rig.synced("a", b"older"));
-    rig.disks.remember();
-    fs::write(rig.at("a"), "newer").unwrap();
-    fs::write(rig.at("b"), "new").unwrap();
-    let damaged = rig.disks.damage(N1, Damage::Restore, 0).unwrap();
-    assert_eq!(rig.names(), ["a"]);
-    assert_eq!(fs::read(rig.at("a")).unwrap(), b"older");
+    let fixture = fixture(sandbox);
+    drop(fixture.synced("a", b"older"));
+    fixture.disks.remember();
+    fs::write(fixture.at("a"), "newer").unwrap();
+    fs::write(fixture.at("b"), "new").unwrap();
+    let damaged = fixture.disks.damage(N1, Damage::Restore, 0).unwrap();
+    assert_eq!(fixture.names(), ["a"]);
+    assert_eq!(fs::read(fixture.at("a")).unwrap(), b"older");
     assert_eq!(damaged.files, ["a".to_owned(), "b".to_owned()].into());
-    rig.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(rig.at("a")).unwrap(), b"newer");
-    assert_eq!(fs::read(rig.at("b")).unwrap(), b"new");
+    fixture.disks.repair(N1).unwrap();
+    assert_eq!(fs::read(fixture.at("a")).unwrap(), b"newer");
+    assert_eq!(fs::read(fixture.at("b")).unwrap(), b"new");
 }
 
 fn wiped_disk_is_empty_and_writable(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    fs::create_dir(rig.at("d")).unwrap();
-    drop(rig.synced("d/a", b"bytes"));
-    let damaged = rig.disks.damage(N1, Damage::Wipe, 0).unwrap();
-    assert_eq!((rig.names(), damaged.bytes), (vec![], 5));
-    fs::create_dir(rig.at("d")).unwrap();
-    drop(rig.synced("d/b", b"fresh"));
-    assert_eq!(fs::read(rig.at("d/b")).unwrap(), b"fresh");
+    let fixture = fixture(sandbox);
+    fs::create_dir(fixture.at("d")).unwrap();
+    drop(fixture.synced("d/a", b"bytes"));
+    let damaged = fixture.disks.damage(N1, Damage::Wipe, 0).unwrap();
+    assert_eq!((fixture.names(), damaged.bytes), (vec![], 5));
+    fs::create_dir(fixture.at("d")).unwrap();
+    drop(fixture.synced("d/b", b"fresh"));
+    assert_eq!(fs::read(fixture.at("d/b")).unwrap(), b"fresh");
 }
 
 // ---------------------------------------------------------------- mounts
@@ -519,17 +530,17 @@ fn mount_fails_without_a_fuse_device(sandbox: &Sandbox) {
 }
 
 fn unload_copies_files_to_the_real_directory(sandbox: &Sandbox) {
-    let rig = rig(sandbox);
-    fs::create_dir(rig.at("d")).unwrap();
-    drop(rig.synced("d/a", b"synced"));
-    fs::write(rig.at("b"), "not synced").unwrap();
-    symlink("b", rig.at("s")).unwrap();
-    rig.disks.unload().unwrap();
+    let fixture = fixture(sandbox);
+    fs::create_dir(fixture.at("d")).unwrap();
+    drop(fixture.synced("d/a", b"synced"));
+    fs::write(fixture.at("b"), "not synced").unwrap();
+    symlink("b", fixture.at("s")).unwrap();
+    fixture.disks.unload().unwrap();
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap();
     assert!(!mounts.contains("ordeal"), "{mounts}");
-    assert_eq!(rig.names(), ["b", "d", "s"]);
-    assert_eq!(fs::read(rig.at("d/a")).unwrap(), b"synced");
-    assert_eq!(fs::read(rig.at("s")).unwrap(), b"not synced");
+    assert_eq!(fixture.names(), ["b", "d", "s"]);
+    assert_eq!(fs::read(fixture.at("d/a")).unwrap(), b"synced");
+    assert_eq!(fs::read(fixture.at("s")).unwrap(), b"not synced");
 }
 
 /// Mounts a disk, prints `mounted`, and keeps writing to it until killed.

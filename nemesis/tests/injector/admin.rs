@@ -10,17 +10,17 @@ use std::{
 
 use ordeal_nemesis::{
     Effect, Node, Proof,
+    backend::{Admin, AdminCommand, AdminError, FaultBackends, NodeStatus},
     injector::{FaultPhase, FaultRecord},
-    lever::{Admin, Levers, Order, OrderError, Standing},
     network::Network,
-    proof::LogKept,
+    proof::LogIndexes,
 };
 
 use crate::{Fixture, LIFECYCLE, fakes::FakeNetwork, why};
 
 /// A three-node cluster, initially led by n2, that applies commands immediately.
 pub(crate) struct FakeAdmin {
-    state: Mutex<Standing>,
+    state: Mutex<NodeStatus>,
     leader: Mutex<Node>,
     commands: Mutex<Vec<String>>,
     /// How the cluster responds to commands.
@@ -50,7 +50,7 @@ pub(crate) enum Behavior {
 
 impl FakeAdmin {
     pub(crate) fn new(behavior: Behavior) -> Arc<Self> {
-        let standing = Standing {
+        let status = NodeStatus {
             leads: true,
             term: 1,
             voters: Node::first(3).collect(),
@@ -58,10 +58,10 @@ impl FakeAdmin {
             last: 10,
             first: 1,
             applied: 10,
-            ..Standing::default()
+            ..NodeStatus::default()
         };
         Arc::new(Self {
-            state: Mutex::new(standing),
+            state: Mutex::new(status),
             leader: Mutex::new(Node(2)),
             commands: Mutex::default(),
             behavior,
@@ -90,14 +90,14 @@ impl FakeAdmin {
 }
 
 impl Admin for FakeAdmin {
-    fn order(&self, node: Node, order: &Order) -> Result<(), OrderError> {
+    fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
         self.commands
             .lock()
             .unwrap()
-            .push(format!("{node}: {order}"));
+            .push(format!("{node}: {command}"));
         let mut state = self.state.lock().unwrap();
-        let (text, why) = (order.to_string(), "test reason".to_owned());
-        let refused = Err(OrderError::Refused {
+        let (text, why) = (command.to_string(), "test reason".to_owned());
+        let refused = Err(AdminError::Refused {
             node,
             order: text.clone(),
             why: why.clone(),
@@ -106,16 +106,18 @@ impl Admin for FakeAdmin {
             .network
             .as_ref()
             .is_some_and(|network| !network.cuts().is_empty());
-        match (self.behavior, order) {
-            (_, Order::Remove(Node(4))) if is_partitioned => return refused,
-            (Behavior::Rejects, _) | (Behavior::OneByOne, Order::Change(_)) => return refused,
-            (Behavior::KeepsSpare, Order::Remove(Node(4))) => return refused,
+        match (self.behavior, command) {
+            (_, AdminCommand::Remove(Node(4))) if is_partitioned => return refused,
+            (Behavior::Rejects, _) | (Behavior::OneByOne, AdminCommand::Change(_)) => {
+                return refused;
+            }
+            (Behavior::KeepsSpare, AdminCommand::Remove(Node(4))) => return refused,
             (Behavior::NeverResponds | Behavior::ElectsSilently, _) => {
                 if self.behavior == Behavior::ElectsSilently {
                     *self.leader.lock().unwrap() = node;
                     state.term += 1;
                 }
-                return Err(OrderError::Unclear {
+                return Err(AdminError::Unclear {
                     node,
                     order: text,
                     why,
@@ -124,52 +126,52 @@ impl Admin for FakeAdmin {
             _ => {}
         }
         state.members_index += 1;
-        match order {
-            Order::AddLearner(node) => drop(state.learners.insert(*node)),
-            Order::Promote(node) => {
+        match command {
+            AdminCommand::AddLearner(node) => drop(state.learners.insert(*node)),
+            AdminCommand::Promote(node) => {
                 assert!(state.learners.remove(node));
                 state.voters.insert(*node);
             }
-            Order::Remove(node) => {
+            AdminCommand::Remove(node) => {
                 assert!(state.voters.remove(node) || state.learners.remove(node));
             }
-            Order::Change(voters) => {
+            AdminCommand::Change(voters) => {
                 state.voters.clone_from(voters);
                 state.learners.clear();
             }
-            Order::Transfer(to) => {
+            AdminCommand::Transfer(to) => {
                 *self.leader.lock().unwrap() = *to;
                 state.term += 1;
             }
-            Order::Campaign => {
+            AdminCommand::Campaign => {
                 let loses = matches!(self.behavior, Behavior::Loses(times) if state.term <= times);
                 *self.leader.lock().unwrap() = if loses { Node(1) } else { node };
                 state.term += 1;
             }
-            Order::StepDown => state.term += 1,
-            Order::Snapshot => state.snapshot = state.applied,
-            Order::Compact => state.first = state.snapshot + 1,
+            AdminCommand::StepDown => state.term += 1,
+            AdminCommand::Snapshot => state.snapshot = state.applied,
+            AdminCommand::Compact => state.first = state.snapshot + 1,
         }
         Ok(())
     }
 
-    fn standing(&self, node: Node) -> Result<Standing, OrderError> {
+    fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {
         let state = self.state.lock().unwrap().clone();
         let status_requests = self.status_requests.fetch_add(1, Ordering::Relaxed);
         let has_leader =
             !matches!(self.behavior, Behavior::Elects(first) if status_requests < first);
         let leads = has_leader && node == *self.leader.lock().unwrap();
-        Ok(Standing { leads, ..state })
+        Ok(NodeStatus { leads, ..state })
     }
 }
 
 fn run(admin: &Arc<FakeAdmin>, fixture: &Fixture, faults: &[&str]) -> Vec<FaultRecord> {
     let admin = Some(admin.clone() as Arc<dyn Admin>);
-    let levers = Levers {
+    let backends = FaultBackends {
         admin,
-        ..fixture.levers()
+        ..fixture.backends()
     };
-    fixture.run_with(&levers, faults)
+    fixture.run_with(&backends, faults)
 }
 
 /// Returns the confirmed effect of a change from one leader and term to another.
@@ -300,7 +302,7 @@ fn isolated_leader_receives_the_command() {
     let records = run(&admin, &fixture, &faults);
     let Effect::Installed(Proof::AskedAlone {
         node,
-        order,
+        order: command,
         dropped,
         after: Some(after),
     }) = &records[0].effect
@@ -308,7 +310,7 @@ fn isolated_leader_receives_the_command() {
         panic!("{records:?}")
     };
     // The leader is not asked to remove itself, and the partition includes the spare.
-    assert_eq!((*node, order.as_str()), (Node(2), "change n2 n3"));
+    assert_eq!((*node, command.as_str()), (Node(2), "change n2 n3"));
     assert_eq!(dropped.packets.len(), 6);
     assert_eq!(after.voters, first());
     assert!(records[1].effect.is_installed(), "{records:?}");
@@ -320,7 +322,7 @@ fn node_status_confirms_compaction_and_leader_changes() {
     let (admin, fixture) = (FakeAdmin::new(Behavior::Accepts), Fixture::default());
     let faults = ["0+20 compact n1 n3", "40+20 step-down", "80+20 transfer n3"];
     let records = run(&admin, &fixture, &faults);
-    let log = |node, first, snapshot| LogKept {
+    let log = |node, first, snapshot| LogIndexes {
         node: Node(node),
         first,
         snapshot,

@@ -8,11 +8,11 @@ use std::{
 };
 
 use ordeal_nemesis::{
-    Ailment, Damage, Edge, Fault, FaultClass, Keep, Shaping, Skew,
+    Damage, DiskFaultKind, Edge, Fault, FaultClass, Keep, Shaping, Skew,
+    backend::{Admin, AdminCommand, AdminError, NodeStatus},
     clock::{ClockError, Clocks, Reading},
-    disk::{AilmentId, DiskError, Disks},
-    lever::{Admin, Order, OrderError, Standing},
-    network::{CutId, Namespace, Network, NetworkError, PacketSeed, ShapingId},
+    disk::{DiskError, DiskFaultId, Disks},
+    network::{Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId},
     process::{Lifecycle, ProcessError},
     proof::{Damaged, Dropped, Killed, Lost, Paused, Shaped, Slowed, Starved, Stopped},
 };
@@ -78,12 +78,12 @@ impl<L> FailingBackend<L> {
         })
     }
 
-    fn admin(&self, call: &'static str, node: Node, order: &str) -> Result<(), OrderError> {
+    fn admin(&self, call: &'static str, node: Node, order: &str) -> Result<(), AdminError> {
         if self.call != call {
             return Ok(());
         }
         let (order, why) = (order.to_owned(), BROKEN.to_owned());
-        Err(OrderError::Unclear { node, order, why })
+        Err(AdminError::Unclear { node, order, why })
     }
 
     fn disk(&self, call: &'static str) -> Result<(), DiskError> {
@@ -146,9 +146,9 @@ impl Lifecycle for FailingBackend<FakeProcesses> {
         self.inner.hasten(node)
     }
 
-    fn limit_memory(&self, node: Node, room: u64) -> Result<Starved, ProcessError> {
+    fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError> {
         self.process("limit_memory", node)?;
-        self.inner.limit_memory(node, room)
+        self.inner.limit_memory(node, headroom)
     }
 
     fn memory(&self, node: Node) -> Result<u64, ProcessError> {
@@ -185,21 +185,21 @@ impl Network for FailingBackend<FakeNetwork> {
         self.network("renew")
     }
 
-    fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         self.network("cut")?;
         self.inner.cut(grudge)
     }
 
-    fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         self.network("heal")?;
         self.inner.heal(cut)
     }
 
-    fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         self.inner.dropped(cut)
     }
 
-    fn cuts(&self) -> Vec<CutId> {
+    fn cuts(&self) -> Vec<PartitionId> {
         self.inner.cuts()
     }
 
@@ -208,21 +208,21 @@ impl Network for FailingBackend<FakeNetwork> {
         edges: &BTreeSet<Edge>,
         shaping: &Shaping,
         seed: PacketSeed,
-    ) -> Result<ShapingId, NetworkError> {
+    ) -> Result<PacketFaultId, NetworkError> {
         self.network("shape")?;
         self.inner.shape(edges, shaping, seed)
     }
 
-    fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         self.network("unshape")?;
         self.inner.unshape(shaping)
     }
 
-    fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         self.inner.shaped(shaping)
     }
 
-    fn shapings(&self) -> Vec<ShapingId> {
+    fn shapings(&self) -> Vec<PacketFaultId> {
         self.inner.shapings()
     }
 }
@@ -230,7 +230,7 @@ impl Network for FailingBackend<FakeNetwork> {
 /// Fake disks on which every damage changes one byte.
 #[derive(Default)]
 struct FakeDisks {
-    faults: Mutex<BTreeMap<AilmentId, Node>>,
+    faults: Mutex<BTreeMap<DiskFaultId, Node>>,
     next: AtomicU64,
 }
 
@@ -242,25 +242,25 @@ impl Disks for FailingBackend<FakeDisks> {
         Ok(Lost::default())
     }
 
-    fn install(&self, node: Node, _: Ailment) -> Result<AilmentId, DiskError> {
+    fn install(&self, node: Node, _: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
         self.disk("install")?;
-        let id = AilmentId(self.inner.next.fetch_add(1, Relaxed));
+        let id = DiskFaultId(self.inner.next.fetch_add(1, Relaxed));
         self.inner.faults.lock().unwrap().insert(id, node);
         Ok(id)
     }
 
-    fn met(&self, _: AilmentId) -> Result<u64, DiskError> {
+    fn met(&self, _: DiskFaultId) -> Result<u64, DiskError> {
         Ok(u64::from(self.call != IDLE_DISK))
     }
 
-    fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
+    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
         self.disk("heal disk")?;
         self.disk(IDLE_DISK)?;
         self.inner.faults.lock().unwrap().remove(&id).unwrap();
         Ok(1)
     }
 
-    fn ailments(&self) -> Vec<AilmentId> {
+    fn ailments(&self) -> Vec<DiskFaultId> {
         self.inner.faults.lock().unwrap().keys().copied().collect()
     }
 
@@ -312,16 +312,19 @@ impl FailingBackend<FakeClocks> {
 }
 
 impl Admin for FailingBackend<FakeAdmin> {
-    fn order(&self, at: Node, order: &Order) -> Result<(), OrderError> {
+    fn order(&self, at: Node, order: &AdminCommand) -> Result<(), AdminError> {
         self.admin("order", at, &order.to_string())?;
         // These commands restore the original members.
-        if matches!(order, Order::Remove(Node(4)) | Order::AddLearner(Node(1))) {
+        if matches!(
+            order,
+            AdminCommand::Remove(Node(4)) | AdminCommand::AddLearner(Node(1))
+        ) {
             self.admin("order back", at, &order.to_string())?;
         }
         self.inner.order(at, order)
     }
 
-    fn standing(&self, node: Node) -> Result<Standing, OrderError> {
+    fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {
         self.admin("standing", node, "status")?;
         self.inner.standing(node)
     }
@@ -370,7 +373,7 @@ fn lasts_ms(fault: &str) -> u32 {
 }
 
 fn run(fixture: &Fixture, call: &'static str, fault: &str) -> Vec<FaultRecord> {
-    let levers = Levers {
+    let backends = FaultBackends {
         processes: Some(Arc::new(FailingBackend {
             inner: fixture.processes.clone(),
             call,
@@ -393,7 +396,7 @@ fn run(fixture: &Fixture, call: &'static str, fault: &str) -> Vec<FaultRecord> {
         })),
     };
     let first = format!("0+{} {fault}", lasts_ms(fault));
-    fixture.run_with(&levers, &[&first, "5+20 pause n2"])
+    fixture.run_with(&backends, &[&first, "5+20 pause n2"])
 }
 
 fn steps_of(fixture: &Fixture, fault: u32) -> Vec<FaultPhase> {

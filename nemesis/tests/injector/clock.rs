@@ -2,8 +2,8 @@
 
 use ordeal_nemesis::{
     Skew,
+    backend::{ClockReport, Observer},
     clock::{ClockError, Clocks, Reading},
-    lever::{ClockReport, Observer},
 };
 
 use super::*;
@@ -56,16 +56,16 @@ impl ReportingClocks {
             reporting,
             events: Mutex::default(),
         });
-        let levers = Levers {
+        let backends = FaultBackends {
             clocks: Some(clocks.clone()),
-            ..Levers::default()
+            ..FaultBackends::default()
         };
         let stop = Stop::new();
         let faults = vec![planned(1, &format!("0+150 {fault}"))];
         let records = Injector {
             nodes: NODES,
             spares: 0,
-            levers: &levers,
+            levers: &backends,
             observer: &*clocks,
             clock: &|| clocks.now_ns(),
             sink: &|event| clocks.events.lock().unwrap().push(event),

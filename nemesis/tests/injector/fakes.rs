@@ -13,10 +13,10 @@ use std::{
 
 use ordeal_nemesis::{
     Edge, Grudge, Node, Shaping,
+    backend::Observer,
     fault::PacketEffect,
-    lever::Observer,
-    network::{CutId, Namespace, Network, NetworkError, PacketSeed, ShapingId},
-    process::{Death, Lifecycle, ProcessError, State},
+    network::{Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId},
+    process::{Lifecycle, ProcessError, State, UnexpectedExit},
     proof::{Dropped, Killed, PacketCounts, Paused, Shaped, Slowed, Starved, Stopped},
 };
 
@@ -25,13 +25,13 @@ pub(crate) const NODES: u16 = 3;
 /// A fake network. By default, a partition immediately drops one packet on each edge.
 #[derive(Default)]
 pub(crate) struct FakeNetwork {
-    pub(crate) installed: Mutex<BTreeMap<CutId, Grudge>>,
+    pub(crate) installed: Mutex<BTreeMap<PartitionId, Grudge>>,
     pub(crate) next: AtomicU64,
     /// If true, no packets are sent, so partitions drop nothing.
     pub(crate) quiet: AtomicBool,
     pub(crate) install_fails: bool,
     pub(crate) healing_fails: bool,
-    pub(crate) shapings: Mutex<BTreeMap<ShapingId, (BTreeSet<Edge>, Shaping)>>,
+    pub(crate) shapings: Mutex<BTreeMap<PacketFaultId, (BTreeSet<Edge>, Shaping)>>,
     /// The seeds passed to `shape`.
     pub(crate) seeds: Mutex<Vec<PacketSeed>>,
     /// An effect that hits no packet until the connections are reset.
@@ -100,16 +100,16 @@ impl Network for FakeNetwork {
         true
     }
 
-    fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         if self.install_fails {
             return Err(broken());
         }
-        let id = CutId(self.next.fetch_add(1, Relaxed));
+        let id = PartitionId(self.next.fetch_add(1, Relaxed));
         self.installed.lock().unwrap().insert(id, grudge.clone());
         Ok(id)
     }
 
-    fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         if self.healing_fails {
             return Err(broken());
         }
@@ -117,11 +117,11 @@ impl Network for FakeNetwork {
         Ok(self.dropped_by(&healed))
     }
 
-    fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
+    fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         Ok(self.dropped_by(&self.installed.lock().unwrap()[&cut]))
     }
 
-    fn cuts(&self) -> Vec<CutId> {
+    fn cuts(&self) -> Vec<PartitionId> {
         self.installed.lock().unwrap().keys().copied().collect()
     }
 
@@ -130,12 +130,12 @@ impl Network for FakeNetwork {
         edges: &BTreeSet<Edge>,
         shaping: &Shaping,
         seed: PacketSeed,
-    ) -> Result<ShapingId, NetworkError> {
+    ) -> Result<PacketFaultId, NetworkError> {
         if self.install_fails {
             return Err(broken());
         }
         self.seeds.lock().unwrap().push(seed);
-        let id = ShapingId(self.next.fetch_add(1, Relaxed));
+        let id = PacketFaultId(self.next.fetch_add(1, Relaxed));
         if shaping.to_string() == "reset 100%" {
             *self.unhit.lock().unwrap() = None;
         }
@@ -144,7 +144,7 @@ impl Network for FakeNetwork {
         Ok(id)
     }
 
-    fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         if self.healing_fails {
             return Err(broken());
         }
@@ -152,11 +152,11 @@ impl Network for FakeNetwork {
         Ok(self.counts(&healed))
     }
 
-    fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
+    fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         Ok(self.counts(&self.shapings.lock().unwrap()[&shaping]))
     }
 
-    fn shapings(&self) -> Vec<ShapingId> {
+    fn shapings(&self) -> Vec<PacketFaultId> {
         self.shapings.lock().unwrap().keys().copied().collect()
     }
 }
@@ -215,14 +215,14 @@ impl FakeProcesses {
     }
 
     fn die(&self, node: Node, pid: u32, status: &str, last_line: &str) {
-        let death = Death {
+        let exit = UnexpectedExit {
             node,
             pid,
             status: status.to_owned(),
             panic: None,
             log_tail: vec![last_line.to_owned()],
         };
-        self.set(node, State::Died(death));
+        self.set(node, State::Died(exit));
     }
 
     pub(crate) fn set(&self, node: Node, state: State) {
@@ -319,7 +319,7 @@ impl Lifecycle for FakeProcesses {
         Ok(self.slowed(node).unwrap())
     }
 
-    fn limit_memory(&self, node: Node, room: u64) -> Result<Starved, ProcessError> {
+    fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError> {
         let pid = self.expect_running("limit the memory of", node)?;
         if let Some((status, last_line)) = self.exits_when_limited {
             self.die(node, pid, status, last_line);
@@ -327,7 +327,7 @@ impl Lifecycle for FakeProcesses {
         Ok(Starved {
             node,
             pid,
-            limit: (4 << 20) + room,
+            limit: (4 << 20) + headroom,
             had: 4 << 20,
             most: 4 << 20,
             ended: None,

@@ -19,8 +19,8 @@ use std::{
 use fakes::{FakeNetwork, FakeObserver, FakeProcesses, NODES};
 use ordeal_nemesis::{
     Effect, Grudge, Node, PlannedFault, Proof, Schedule,
+    backend::{FaultBackends, Observer},
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
-    lever::{Levers, Observer},
     network::Network,
     process::{Lifecycle, State},
 };
@@ -39,8 +39,8 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn levers(&self) -> Levers {
-        Levers {
+    fn backends(&self) -> FaultBackends {
+        FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.network.clone()),
             disks: None,
@@ -50,16 +50,16 @@ impl Fixture {
     }
 
     fn run(&self, faults: &[&str]) -> Vec<FaultRecord> {
-        self.run_with(&self.levers(), faults)
+        self.run_with(&self.backends(), faults)
     }
 
     /// Runs `faults`, each written as `AT+FOR FAULT` with times in milliseconds.
-    fn run_with(&self, levers: &Levers, faults: &[&str]) -> Vec<FaultRecord> {
-        self.run_among(NODES, levers, faults)
+    fn run_with(&self, backends: &FaultBackends, faults: &[&str]) -> Vec<FaultRecord> {
+        self.run_among(NODES, backends, faults)
     }
 
     /// Runs `faults` in a cluster that has `nodes` members.
-    fn run_among(&self, nodes: u16, levers: &Levers, faults: &[&str]) -> Vec<FaultRecord> {
+    fn run_among(&self, nodes: u16, backends: &FaultBackends, faults: &[&str]) -> Vec<FaultRecord> {
         let began = Instant::now();
         let faults: Vec<_> = (1..)
             .zip(faults)
@@ -67,8 +67,8 @@ impl Fixture {
             .collect();
         Injector {
             nodes,
-            spares: u16::from(levers.admin.is_some()),
-            levers,
+            spares: u16::from(backends.admin.is_some()),
+            levers: backends,
             observer: &self.observer,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
             sink: &|event| self.events.lock().unwrap().push(event),
@@ -298,7 +298,7 @@ fn fault_on_unmatched_role_is_skipped() {
         let fixture = Fixture::default();
         *fixture.observer.leader.lock().unwrap() = leader;
         let faults = [&*format!("0+200 {fault}")];
-        let records = fixture.run_among(nodes, &fixture.levers(), &faults);
+        let records = fixture.run_among(nodes, &fixture.backends(), &faults);
         assert_eq!(
             records[0].effect.status(),
             "skipped",
@@ -374,7 +374,7 @@ fn node_killed_twice_recovers_with_latest_process() {
     let injector = Injector {
         nodes: NODES,
         spares: 0,
-        levers: &fixture.levers(),
+        levers: &fixture.backends(),
         observer: &LateObserver(101),
         clock: &|| 0,
         sink: &|_| {},
@@ -443,7 +443,7 @@ fn timed_out_pause_is_resumed_and_indeterminate() {
 fn fault_without_backend_is_skipped() {
     let fixture = Fixture::default();
     let records = fixture.run_with(
-        &Levers::default(),
+        &FaultBackends::default(),
         &["0+9 isolate n1", "1+9 kill n1", "2+9 pause n1"],
     );
     let statuses: BTreeSet<_> = records

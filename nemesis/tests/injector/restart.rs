@@ -134,9 +134,9 @@ fn only_out_of_memory_exit_confirms_limit() {
     ] {
         let (record, fixture) = limited(status, last_line);
         assert!(matches!(record.effect, Effect::NoEffect(_)), "{record:?}");
-        let State::Died(death) = fixture.processes.state(Node(1)) else {
+        let State::Died(exit) = fixture.processes.state(Node(1)) else {
             panic!("a node that exited for another reason was restarted: {record:?}")
         };
-        assert!(!record.explains(&death), "{record:?}");
+        assert!(!record.explains(&exit), "{record:?}");
     }
 }

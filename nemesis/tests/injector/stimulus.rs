@@ -1,10 +1,10 @@
 //! Stimuli that force an idle node to hit a fault.
 
 use ordeal_nemesis::{
-    Ailment, Damage, Keep,
-    disk::{AilmentId, DiskError, Disks},
+    Damage, DiskFaultKind, Keep,
+    backend::{Admin, AdminCommand, AdminError, NodeStatus},
+    disk::{DiskError, DiskFaultId, Disks},
     fault::PacketEffect,
-    lever::{Admin, Order, OrderError, Standing},
     proof::{Damaged, Lost},
 };
 
@@ -15,7 +15,7 @@ struct IdleDisk {
     processes: Arc<FakeProcesses>,
     commands: Arc<RecordingAdmin>,
     /// The active disk fault, and the state of n1's process when it was installed.
-    active_fault: Mutex<Option<(Ailment, State)>>,
+    active_fault: Mutex<Option<(DiskFaultKind, State)>>,
 }
 
 impl Disks for IdleDisk {
@@ -25,29 +25,31 @@ impl Disks for IdleDisk {
         unreachable!("these tests inject no power loss")
     }
 
-    fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
-        *self.active_fault.lock().unwrap() = Some((ailment, self.processes.state(node)));
-        Ok(AilmentId(1))
+    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
+        *self.active_fault.lock().unwrap() = Some((kind, self.processes.state(node)));
+        Ok(DiskFaultId(1))
     }
 
-    fn met(&self, _: AilmentId) -> Result<u64, DiskError> {
-        let (ailment, before) = self.active_fault.lock().unwrap().clone().unwrap();
-        let met = match ailment {
-            Ailment::Full | Ailment::FsyncError => !self.commands.0.lock().unwrap().is_empty(),
+    fn met(&self, _: DiskFaultId) -> Result<u64, DiskError> {
+        let (kind, before) = self.active_fault.lock().unwrap().clone().unwrap();
+        let met = match kind {
+            DiskFaultKind::Full | DiskFaultKind::FsyncError => {
+                !self.commands.0.lock().unwrap().is_empty()
+            }
             _ => self.processes.state(Node(1)) != before,
         };
         Ok(met.into())
     }
 
-    fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
+    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
         let met = self.met(id);
         *self.active_fault.lock().unwrap() = None;
         met
     }
 
-    fn ailments(&self) -> Vec<AilmentId> {
+    fn ailments(&self) -> Vec<DiskFaultId> {
         let active_fault = self.active_fault.lock().unwrap().is_some();
-        active_fault.then_some(AilmentId(1)).into_iter().collect()
+        active_fault.then_some(DiskFaultId(1)).into_iter().collect()
     }
 
     fn damage(&self, _: Node, _: Damage, _: u64) -> Result<Damaged, DiskError> {
@@ -64,15 +66,15 @@ impl Disks for IdleDisk {
 struct RecordingAdmin(Mutex<Vec<String>>, Arc<FakeNetwork>);
 
 impl Admin for RecordingAdmin {
-    fn order(&self, at: Node, order: &Order) -> Result<(), OrderError> {
+    fn order(&self, at: Node, order: &AdminCommand) -> Result<(), AdminError> {
         self.0.lock().unwrap().push(format!("{at}: {order}"));
-        if *order == Order::Campaign {
+        if *order == AdminCommand::Campaign {
             self.1.quiet.store(false, Relaxed);
         }
         Ok(())
     }
 
-    fn standing(&self, _: Node) -> Result<Standing, OrderError> {
+    fn standing(&self, _: Node) -> Result<NodeStatus, AdminError> {
         unreachable!("these tests do not query the status")
     }
 }
@@ -84,12 +86,12 @@ fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<Str
         commands: commands.clone(),
         active_fault: Mutex::default(),
     };
-    let levers = Levers {
+    let backends = FaultBackends {
         disks: Some(Arc::new(disks)),
         admin: has_admin.then(|| commands.clone() as Arc<dyn Admin>),
-        ..fixture.levers()
+        ..fixture.backends()
     };
-    let mut records = fixture.run_with(&levers, &[&format!("0+200 {fault}")]);
+    let mut records = fixture.run_with(&backends, &[&format!("0+200 {fault}")]);
     assert!(records[0].healed && fixture.all_run(), "{records:?}");
     let sent = commands.0.lock().unwrap().clone();
     (records.remove(0), sent)

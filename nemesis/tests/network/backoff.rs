@@ -14,8 +14,8 @@ use std::{
 
 use ordeal_nemesis::{
     Effect, Grudge, Node, PlannedFault, Proof, Schedule,
+    backend::FaultBackends,
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
-    lever::Levers,
     network::{Network, OldConnection, Switch, SwitchOptions, TcpBackoff, address},
     sandbox::Sandbox,
 };
@@ -65,7 +65,7 @@ pub(crate) fn uncapped_backoff_outlasts_a_partition(sandbox: &Sandbox) {
     let unhealed = OldConnection::over(&*switch, &grudge);
     assert!(unhealed.is_none(), "connecting fails during the partition");
     let _ = switch.heal(cut).unwrap();
-    let resumed = old.resumes(Duration::from_secs(30));
+    let resumed = old.await_resumption(Duration::from_secs(30));
     assert!(resumed.is_some(), "the connection resumes");
     let edge = Grudge::clients(&set(&[1]));
     assert!(
@@ -235,14 +235,14 @@ impl Run {
             on_event(&event);
             events.lock().unwrap().push(event);
         };
-        let levers = Levers {
+        let backends = FaultBackends {
             network: Some(network),
-            ..Levers::default()
+            ..FaultBackends::default()
         };
         let records = Injector {
             nodes: 2,
             spares: 0,
-            levers: &levers,
+            levers: &backends,
             observer: &partial_install::NoObserver,
             clock: &|| u64::try_from(self.began.elapsed().as_nanos()).unwrap(),
             sink: &sink,

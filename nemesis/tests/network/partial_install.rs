@@ -16,10 +16,10 @@ use std::{
 
 use ordeal_nemesis::{
     Edge, Effect, Grudge, Node, Schedule,
+    backend::{FaultBackends, Observer},
     doctor::choose,
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
-    lever::{Levers, Observer},
-    network::{Iptables, IptablesOptions, Network, NetworkError, PacketSeed, Wanted},
+    network::{BackendPreference, Iptables, IptablesOptions, Network, NetworkError, PacketSeed},
     sandbox::{self, Sandbox},
     schedule::PlannedFault,
 };
@@ -85,7 +85,7 @@ fn missing(sandbox: &Sandbox) -> Option<String> {
     let schedule = Schedule {
         faults: faults.into(),
     };
-    let (_, rows) = choose(sandbox, Wanted::Iptables, &schedule);
+    let (_, rows) = choose(sandbox, BackendPreference::Iptables, &schedule);
     let row = rows.into_iter().find(|row| !row.is_available())?;
     Some(format!("{}: {}", row.mechanism, row.result.unwrap_err()))
 }
@@ -217,9 +217,9 @@ impl PartialInstall {
             for_ms: 300,
             fault: fault.parse().unwrap(),
         };
-        let levers = Levers {
+        let backends = FaultBackends {
             network: Some(self.network.clone()),
-            ..Levers::default()
+            ..FaultBackends::default()
         };
         let (began, events) = (Instant::now(), Mutex::new(Vec::new()));
         let sink = |event: FaultEvent| {
@@ -232,7 +232,7 @@ impl PartialInstall {
         let records = Injector {
             nodes: 3,
             spares: 0,
-            levers: &levers,
+            levers: &backends,
             observer: &NoObserver,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
             sink: &sink,

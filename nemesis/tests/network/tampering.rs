@@ -10,9 +10,9 @@ use std::{
 
 use ordeal_nemesis::{
     Edge, Effect, Grudge, Node, Schedule,
+    backend::FaultBackends,
     injector::{FaultEvent, Injector, Stop, Timeouts},
-    lever::Levers,
-    network::{CutId, Iptables, IptablesOptions, Network, NetworkError, PacketSeed, Variant},
+    network::{Iptables, IptablesOptions, Network, NetworkError, PacketSeed, PartitionId, Variant},
     sandbox::Sandbox,
     schedule::PlannedFault,
 };
@@ -114,7 +114,7 @@ impl Disturbed {
         for way in ways {
             let cut = self.network.cut(&isolate()).unwrap();
             self.assert_blocked(&isolate(), "before the interference");
-            let CutId(id) = cut;
+            let PartitionId(id) = cut;
             for args in way {
                 self.tamper(&args.replace("ID", &id.to_string()));
             }
@@ -158,15 +158,15 @@ impl Disturbed {
             for_ms: 400,
             fault: "isolate n1".parse().unwrap(),
         };
-        let levers = Levers {
+        let backends = FaultBackends {
             network: Some(self.network.clone()),
-            ..Levers::default()
+            ..FaultBackends::default()
         };
         let (began, stop, events) = (Instant::now(), Stop::new(), Mutex::new(Vec::new()));
         let injector = Injector {
             nodes: 3,
             spares: 0,
-            levers: &levers,
+            levers: &backends,
             observer: &NoObserver,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
             sink: &|event: FaultEvent| events.lock().unwrap().push(event.message),

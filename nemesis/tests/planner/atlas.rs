@@ -10,7 +10,7 @@ fn at_most_a_minority_of_disks_is_destroyed() {
             return;
         }
         let destroyed = atlas::destroyed(schedule, spec.nodes);
-        let most = atlas::expendable_most(spec.nodes);
+        let most = atlas::max_expendable(spec.nodes);
         assert!(
             destroyed.len() <= most,
             "{spec:?}: {destroyed:?}\n{schedule}"

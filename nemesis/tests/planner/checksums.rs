@@ -5,7 +5,7 @@
 
 use std::{fs, path::Path};
 
-use ordeal_nemesis::planner::{Nemesis, PlanSpec, plan, with_orders};
+use ordeal_nemesis::planner::{Nemesis, PlanSpec, plan, with_admin_commands};
 
 #[test]
 fn plans_match_recorded_checksums() {
@@ -28,7 +28,7 @@ fn line(nemesis: Nemesis) -> String {
         let nodes = 1 + u16::try_from(seed % 7).unwrap();
         let spec = PlanSpec::new(nemesis, nodes, 30_000, seed);
         let text = match plan(&spec) {
-            Ok(schedule) => format!("{schedule}{}", with_orders(schedule.clone(), &spec)),
+            Ok(schedule) => format!("{schedule}{}", with_admin_commands(schedule.clone(), &spec)),
             Err(error) => error.to_string(),
         };
         // FNV-1a gives the same hash on every platform.

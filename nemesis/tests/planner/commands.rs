@@ -2,7 +2,7 @@
 
 use ordeal_nemesis::{
     FaultClass, PlannedFault,
-    planner::{Nemesis, PlanSpec, plan, with_orders},
+    planner::{Nemesis, PlanSpec, plan, with_admin_commands},
 };
 
 #[test]
@@ -12,7 +12,7 @@ fn commands_fill_gaps_without_changing_faults() {
         for nodes in [1, 3, 5] {
             let spec = PlanSpec::new(Nemesis::Mixed, nodes, 30_000, seed);
             let without = plan(&spec).unwrap();
-            let with = with_orders(without.clone(), &spec);
+            let with = with_admin_commands(without.clone(), &spec);
             with.validate(nodes, spec.time_ms - 500).unwrap();
             let (commands, mut faults): (Vec<PlannedFault>, Vec<PlannedFault>) =
                 with.faults.into_iter().partition(|planned| {

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use ordeal_nemesis::{
     Fault, FaultClass, Schedule,
     planner::{
-        Nemesis, PlanSpec, atlas, plan, plan_with_compositions, with_bit_rot, with_everyday_trouble,
+        Nemesis, PlanSpec, atlas, plan, plan_with_compound_faults, with_background_faults,
+        with_bit_rot,
     },
 };
 
 fn schedule(spec: &PlanSpec) -> Schedule {
-    with_everyday_trouble(plan_with_compositions(spec).unwrap(), spec)
+    with_background_faults(plan_with_compound_faults(spec).unwrap(), spec)
 }
 
 #[test]
@@ -27,7 +28,7 @@ fn compound_schedules_are_valid_and_survivable() {
             let spec = PlanSpec::new(Nemesis::Mixed, nodes, time_ms, seed);
             let schedule = schedule(&spec);
             schedule.validate(nodes, time_ms - 500).unwrap();
-            assert!(atlas::destroyed_most(&schedule, nodes) <= atlas::expendable_most(nodes));
+            assert!(atlas::max_destroyed(&schedule, nodes) <= atlas::max_expendable(nodes));
             assert_eq!(schedule, self::schedule(&spec), "planning is deterministic");
             let faults = schedule.faults.iter();
             texts.extend(faults.map(|planned| planned.fault.to_string()));
@@ -70,21 +71,21 @@ fn excluded_classes_are_not_added() {
 fn only_long_mixed_runs_get_compound_faults() {
     for (nemesis, time_ms) in [(Nemesis::Mixed, 19_999), (Nemesis::Swarm, 30_000)] {
         let spec = PlanSpec::new(nemesis, 5, time_ms, 7);
-        assert_eq!(plan_with_compositions(&spec), plan(&spec));
+        assert_eq!(plan_with_compound_faults(&spec), plan(&spec));
     }
 }
 
 #[test]
 fn only_small_uniform_delay_is_background_latency() {
-    let is_distance = |text: &str| text.parse::<Fault>().unwrap().is_distance();
-    assert!(is_distance("packets all: delay 8ms ±2ms"));
+    let is_background_latency = |text: &str| text.parse::<Fault>().unwrap().is_background_latency();
+    assert!(is_background_latency("packets all: delay 8ms ±2ms"));
     for other in [
         "packets all: delay 9ms ±2ms",
         "packets n1: delay 1ms",
         "packets all: delay 1ms, loss 1%",
         "isolate leader",
     ] {
-        assert!(!is_distance(other), "{other}");
+        assert!(!is_background_latency(other), "{other}");
     }
 }
 
@@ -97,7 +98,7 @@ fn three_seeds_cover_compounds_and_bit_rot() {
             let schedule = with_bit_rot(schedule(&spec), &spec);
             schedule.validate(5, 30_000).unwrap();
             assert_eq!(atlas::too_close(&schedule, 5), None);
-            assert!(atlas::destroyed_most(&schedule, 5) <= 2);
+            assert!(atlas::max_destroyed(&schedule, 5) <= 2);
             texts += &schedule.to_string();
         }
         assert_eq!(texts.matches("bit-flip").count(), 1);

@@ -12,14 +12,14 @@ use nix::{
     unistd::Pid,
 };
 use ordeal_nemesis::{
-    Ailment, Skew,
+    DiskFaultKind, Skew,
     clock::{Clocks, VdsoClocks},
     disk::SeccompDisks,
     process::{Lifecycle, NodeCommand, Prepare, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
-use crate::{N1, Rig, exists, on_sigterm, sleeps, support, thread_states};
+use crate::{Fixture, N1, exists, on_sigterm, sleeps, support, thread_states};
 
 // ---------------------------------------------------------------- programs
 
@@ -87,13 +87,13 @@ fn script(directory: &Path, script: &str) -> NodeCommand {
     }
 }
 
-fn rig(sandbox: &Sandbox, text: &str) -> Rig {
-    Rig::with(sandbox, |directory| script(directory, text))
+fn fixture(sandbox: &Sandbox, text: &str) -> Fixture {
+    Fixture::with(sandbox, |directory| script(directory, text))
 }
 
 /// Returns the numbers that follow `prefix` in the node's log.
-fn logged(rig: &Rig, prefix: &str) -> Vec<u32> {
-    let log = rig.log();
+fn logged(fixture: &Fixture, prefix: &str) -> Vec<u32> {
+    let log = fixture.log();
     let logged = log.lines().filter_map(|line| line.strip_prefix(prefix));
     logged
         .map(|number| number.trim().parse().unwrap())
@@ -116,29 +116,29 @@ fn runs(pid: u32) -> bool {
 // ---------------------------------------------------------------- tests
 
 pub(crate) fn faults_work_after_the_main_thread_exits(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "loses_its_main_thread");
-    let pid = rig.start();
+    let fixture = Fixture::new(sandbox, "loses_its_main_thread");
+    let pid = fixture.start();
     support::eventually("the main thread has exited", || {
         thread_states(pid).starts_with('Z')
     });
     for _ in 0..3 {
-        let paused = rig.processes.pause(N1).unwrap();
+        let paused = fixture.processes.pause(N1).unwrap();
         assert_eq!((paused.pid, paused.threads), (pid, 1));
         assert_eq!(thread_states(pid), "ZT");
-        assert!(rig.processes.listens(N1).unwrap());
-        assert_eq!(rig.processes.resume(N1).unwrap(), pid);
+        assert!(fixture.processes.listens(N1).unwrap());
+        assert_eq!(fixture.processes.resume(N1).unwrap(), pid);
         assert_ne!(thread_states(pid), "ZT");
     }
-    let limited = rig.processes.limit_memory(N1, 1 << 20).unwrap();
-    assert!(limited.had > 0 && rig.processes.memory(N1).unwrap() >= limited.had);
-    rig.processes.allow_memory(N1).unwrap();
-    rig.processes.slow(N1, 20).unwrap();
-    let slowed = || rig.processes.slowed(N1).unwrap();
+    let limited = fixture.processes.limit_memory(N1, 1 << 20).unwrap();
+    assert!(limited.had > 0 && fixture.processes.memory(N1).unwrap() >= limited.had);
+    fixture.processes.allow_memory(N1).unwrap();
+    fixture.processes.slow(N1, 20).unwrap();
+    let slowed = || fixture.processes.slowed(N1).unwrap();
     support::eventually("the process is stopped periodically", || slowed().stops > 2);
-    let _ = rig.processes.hasten(N1).unwrap();
-    let _ = rig.processes.kill(N1).unwrap();
+    let _ = fixture.processes.hasten(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
     assert!(!exists(pid));
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 }
 
 pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
@@ -149,9 +149,9 @@ pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
         "$NODE counts_sigterms; echo over",
         "exec $NODE counts_sigterms",
     ] {
-        let rig = rig(sandbox, text);
-        rig.start();
-        let stopped = rig
+        let fixture = fixture(sandbox, text);
+        fixture.start();
+        let stopped = fixture
             .processes
             .terminate(N1, Duration::from_secs(10))
             .unwrap();
@@ -161,20 +161,20 @@ pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
             "{text}: the server was given time to exit"
         );
         assert_eq!(
-            rig.log().matches("goodbye").count(),
+            fixture.log().matches("goodbye").count(),
             1,
             "{text}: {}",
-            rig.log()
+            fixture.log()
         );
         assert!(is_alone(), "{text}");
-        rig.assert_no_deaths();
+        fixture.assert_no_deaths();
     }
 }
 
 pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
-    let rig = rig(sandbox, "$NODE ignores_sigterm & wait $!");
-    rig.start();
-    let stopped = rig
+    let fixture = fixture(sandbox, "$NODE ignores_sigterm & wait $!");
+    fixture.start();
+    let stopped = fixture
         .processes
         .terminate(N1, Duration::from_millis(200))
         .unwrap();
@@ -185,7 +185,7 @@ pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
         "{stopped:?}"
     );
     assert!(is_alone());
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 }
 
 pub(crate) fn kill_prevents_a_supervisor_from_respawning(sandbox: &Sandbox) {
@@ -195,70 +195,70 @@ pub(crate) fn kill_prevents_a_supervisor_from_respawning(sandbox: &Sandbox) {
         supervise busy & supervise \"$NODE works\" & setsid sh -c \"$NODE works & exit\"
         echo ready; wait";
     for _ in 0..10 {
-        let rig = rig(sandbox, text);
-        rig.start();
+        let fixture = fixture(sandbox, text);
+        fixture.start();
         support::eventually("both workers run", || {
-            rig.log().matches("worker ").count() == 2
+            fixture.log().matches("worker ").count() == 2
         });
-        let _ = rig.processes.kill(N1).unwrap();
+        let _ = fixture.processes.kill(N1).unwrap();
         assert!(is_alone(), "no process is left when kill returns");
-        assert!(!rig.log().contains("restarted"), "{}", rig.log());
-        rig.assert_no_deaths();
+        assert!(!fixture.log().contains("restarted"), "{}", fixture.log());
+        fixture.assert_no_deaths();
     }
 }
 
 pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
-    let rig = rig(sandbox, "setsid $NODE listens & echo started");
-    let pid = rig.start();
-    let server = logged(&rig, "server ")[0];
+    let fixture = fixture(sandbox, "setsid $NODE listens & echo started");
+    let pid = fixture.start();
+    let server = logged(&fixture, "server ")[0];
     support::eventually("the root process has exited", || thread_states(pid) == "Z");
-    let paused = rig.processes.pause(N1).unwrap();
+    let paused = fixture.processes.pause(N1).unwrap();
     assert_eq!((paused.pid, paused.processes), (pid, 1));
     assert_eq!(thread_states(server), "T");
-    rig.processes.resume(N1).unwrap();
-    let _ = rig.processes.kill(N1).unwrap();
+    fixture.processes.resume(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
     assert!(!runs(server) && !exists(pid));
-    assert_eq!(rig.processes.state(N1), State::Ended { pid });
+    assert_eq!(fixture.processes.state(N1), State::Ended { pid });
 
-    rig.start();
-    let server = logged(&rig, "server ")[1];
-    let stopped = rig
+    fixture.start();
+    let server = logged(&fixture, "server ")[1];
+    let stopped = fixture
         .processes
         .terminate(N1, Duration::from_secs(10))
         .unwrap();
     assert!(stopped.in_order && !runs(server), "{stopped:?}");
-    rig.assert_no_deaths();
+    fixture.assert_no_deaths();
 
-    let pid = rig.start();
-    let server = logged(&rig, "server ")[2];
+    let pid = fixture.start();
+    let server = logged(&fixture, "server ")[2];
     support::eventually("the root process has exited", || thread_states(pid) == "Z");
     kill(Pid::from_raw(server.try_into().unwrap()), Signal::SIGKILL).unwrap();
-    let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
-    assert_eq!(death.pid, pid);
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    assert_eq!(exit.pid, pid);
     // The root's exit status is followed by a remark about the daemon.
-    assert!(death.status.starts_with("exit status: 0,"), "{death:?}");
+    assert!(exit.status.starts_with("exit status: 0,"), "{exit:?}");
 }
 
 pub(crate) fn children_of_a_failed_root_are_killed(sandbox: &Sandbox) {
-    let rig = rig(
+    let fixture = fixture(
         sandbox,
         "setsid $NODE sleeps & while ! grep -q ready log; do :; done; exit 3",
     );
-    let pid = rig.start();
-    let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
-    assert_eq!((death.pid, death.status.as_str()), (pid, "exit status: 3"));
+    let pid = fixture.start();
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    assert_eq!((exit.pid, exit.status.as_str()), (pid, "exit status: 3"));
     support::eventually("no process is left", is_alone);
 }
 
 pub(crate) fn memory_limit_reaches_a_wrapped_server(sandbox: &Sandbox) {
-    let rig = rig(sandbox, "$NODE sleeps & wait $!");
-    rig.start();
+    let fixture = fixture(sandbox, "$NODE sleeps & wait $!");
+    fixture.start();
     let (had, limited) = (
-        rig.processes.memory(N1).unwrap(),
-        rig.processes.limit_memory(N1, 64 << 20).unwrap(),
+        fixture.processes.memory(N1).unwrap(),
+        fixture.processes.limit_memory(N1, 64 << 20).unwrap(),
     );
     assert_eq!((limited.had, limited.limit), (had, had + (64 << 20)));
-    assert!(rig.processes.memory(N1).unwrap() >= had);
+    assert!(fixture.processes.memory(N1).unwrap() >= had);
     let limits = || {
         let pids = fs::read_dir("/proc").unwrap();
         let pids = pids.map(|entry| entry.unwrap().path().join("limits"));
@@ -272,24 +272,26 @@ pub(crate) fn memory_limit_reaches_a_wrapped_server(sandbox: &Sandbox) {
         softs.filter(|soft| soft != "unlimited").count()
     };
     assert_eq!(limits(), 2, "the script and its server");
-    rig.processes.allow_memory(N1).unwrap();
+    fixture.processes.allow_memory(N1).unwrap();
     assert_eq!(limits(), 0);
 }
 
 pub(crate) fn allocation_failure_of_a_respawned_server_is_reported(sandbox: &Sandbox) {
-    let rig = rig(
+    let fixture = fixture(
         sandbox,
         "echo ready; while :; do $NODE allocates; sleep 0.02; done",
     );
-    rig.start();
-    support::eventually("an allocation succeeds", || rig.log().contains("allocated"));
-    let limited = rig.processes.limit_memory(N1, 1 << 20).unwrap();
-    let refused = || rig.processes.refused_memory(N1);
+    fixture.start();
+    support::eventually("an allocation succeeds", || {
+        fixture.log().contains("allocated")
+    });
+    let limited = fixture.processes.limit_memory(N1, 1 << 20).unwrap();
+    let refused = || fixture.processes.refused_memory(N1);
     support::eventually("an allocation fails", || refused().is_some());
     assert!(refused().unwrap().contains("memory allocation of"));
     let pid = limited.pid;
-    assert_eq!(rig.processes.state(N1), State::Running { pid });
-    rig.processes.allow_memory(N1).unwrap();
+    assert_eq!(fixture.processes.state(N1), State::Running { pid });
+    fixture.processes.allow_memory(N1).unwrap();
     assert_eq!(refused(), None);
 }
 
@@ -308,12 +310,12 @@ pub(crate) fn supervises(_: &[String]) {
 }
 
 pub(crate) fn restarted_server_keeps_its_memory_limit(sandbox: &Sandbox) {
-    let rig = rig(sandbox, "exec $NODE supervises");
+    let fixture = fixture(sandbox, "exec $NODE supervises");
     let server = |incarnation: usize| {
         support::eventually("the server runs", || {
-            logged(&rig, "worker ").len() == incarnation
+            logged(&fixture, "worker ").len() == incarnation
         });
-        logged(&rig, "worker ")[incarnation - 1]
+        logged(&fixture, "worker ")[incarnation - 1]
     };
     let limit = |pid| {
         let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
@@ -321,27 +323,27 @@ pub(crate) fn restarted_server_keeps_its_memory_limit(sandbox: &Sandbox) {
         let soft = line.unwrap().split_whitespace().nth(3).unwrap();
         soft.parse::<u64>().unwrap()
     };
-    rig.start();
+    fixture.start();
     let first = server(1);
-    rig.processes.limit_memory(N1, 8 << 20).unwrap();
+    fixture.processes.limit_memory(N1, 8 << 20).unwrap();
     let before = limit(first);
     assert!(
         before < 64 << 20,
         "the small server is limited to {before} bytes"
     );
-    let _ = rig.processes.kill(N1).unwrap();
-    rig.start();
-    rig.processes.limit_memory(N1, 64 << 20).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
+    fixture.start();
+    fixture.processes.limit_memory(N1, 64 << 20).unwrap();
     let second = server(2);
-    let _ = rig.processes.memory(N1).unwrap();
+    let _ = fixture.processes.memory(N1).unwrap();
     assert_eq!(
         limit(second),
         before,
         "the server does not get its supervisor's limit"
     );
-    rig.processes.allow_memory(N1).unwrap();
-    let _ = rig.processes.kill(N1).unwrap();
-    rig.assert_no_deaths();
+    fixture.processes.allow_memory(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
+    fixture.assert_no_deaths();
 }
 
 /// A script with three kinds of process: a child that calls exec, a forked child whose own children
@@ -357,7 +359,7 @@ pub(crate) fn clock_skew_reaches_every_process(sandbox: &Sandbox) {
 /// A process can have only one seccomp listener, and the disk backend installs its own first.
 pub(crate) fn clock_skew_works_with_the_seccomp_disk_backend(sandbox: &Sandbox) {
     assert_clocks_agree(sandbox, |directory, clocks| {
-        let (paths, faults) = ([(N1, directory.to_owned())], [Ailment::FsyncError]);
+        let (paths, faults) = ([(N1, directory.to_owned())], [DiskFaultKind::FsyncError]);
         let disks = SeccompDisks::new(paths.into(), &faults.into()).unwrap();
         let disks = disks.with_clocks(Arc::clone(clocks));
         Some(Arc::new(move |node, command| disks.filter(node, command)))
@@ -374,36 +376,36 @@ fn assert_clocks_agree(
         prepare: prepare(directory.path(), &clocks),
         clocks: Some(Arc::clone(&clocks)),
     };
-    let rig = Rig::fitted(sandbox, &options, |directory| script(directory, CLOCKS));
+    let fixture = Fixture::with_options(sandbox, &options, |directory| script(directory, CLOCKS));
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
     let mut seen = 0;
     for start in [None, Some(hour)] {
         clocks.set(N1, start).unwrap();
-        let pid = rig.processes.start(N1).unwrap();
+        let pid = fixture.processes.start(N1).unwrap();
         // The initial skew must apply from each process's first line of output.
-        assert_all_are_ahead(&rig, seen, 0, start.is_some());
+        assert_all_are_ahead(&fixture, seen, 0, start.is_some());
         for skew in [Some(hour), None, Some(hour)] {
             let reading = clocks.set(N1, skew).unwrap().unwrap();
             let hours = i64::from(skew.is_some());
             let expected = (pid, hours * 3_600_000_000_000);
             assert_eq!((reading.pid, reading.ahead_ns), expected);
-            seen = rig.log().lines().count();
+            seen = fixture.log().lines().count();
             // Skip one line each, which may hold a time read before the change.
-            assert_all_are_ahead(&rig, seen, 1, skew.is_some());
+            assert_all_are_ahead(&fixture, seen, 1, skew.is_some());
         }
-        let _ = rig.processes.kill(N1).unwrap();
-        seen = rig.log().lines().count();
+        let _ = fixture.processes.kill(N1).unwrap();
+        seen = fixture.log().lines().count();
     }
 }
 
 /// Asserts that all times logged after line `from` are one hour ahead if `an_hour` is true, and
 /// correct otherwise. Ignores the first `skip` times of each process.
-fn assert_all_are_ahead(rig: &Rig, from: usize, skip: usize, an_hour: bool) {
+fn assert_all_are_ahead(fixture: &Fixture, from: usize, skip: usize, an_hour: bool) {
     for prefix in ["own ", "child ", "date "] {
         let logged = || {
-            let log = rig.log();
+            let log = fixture.log();
             // The last line may be incomplete.
             let whole = log.rfind('\n').map_or("", |end| &log[..end]);
             let lines = whole.lines().skip(from);

@@ -33,7 +33,7 @@ use nix::{
 };
 use ordeal_nemesis::{
     Edge, Node, PacketEffect,
-    network::{Network, PacketSeed, ShapingId, address},
+    network::{Network, PacketFaultId, PacketSeed, address},
 };
 
 use super::{eventually, eventually_with};
@@ -118,7 +118,7 @@ impl Line {
         arrived
     }
 
-    pub(crate) fn shape(&self, shaping: &str, seed: u64) -> ShapingId {
+    pub(crate) fn shape(&self, shaping: &str, seed: u64) -> PacketFaultId {
         let edges = BTreeSet::from([Edge::new(Node(1), Node(2))]);
         let seed = PacketSeed { seed, fault: 1 };
         let shaping = shaping.parse().unwrap();
@@ -191,7 +191,7 @@ impl Line {
 
     /// Waits until `count` packets have hit the fault, heals it, and returns the backend's counter
     /// for `effect`.
-    pub(crate) fn heal(&self, id: ShapingId, count: u64, effect: PacketEffect) -> usize {
+    pub(crate) fn heal(&self, id: PacketFaultId, count: u64, effect: PacketEffect) -> usize {
         eventually("all packets hit the fault", || {
             self.network.shaped(id).unwrap().total().packets == count
         });

@@ -1,32 +1,27 @@
 //! The former names of renamed items.
 
 use crate::catalogue::{Misbehavior, ParseWorkloadError};
-use crate::mix::MixError;
 use crate::operation::InvalidEvent;
 use crate::pairing::{Operation, OperationStatus, Pairing};
 use crate::{Axis, INITIAL_BALANCE, Request, WorkloadName, large_value, manual, request};
 use ordeal_checker::history::Event;
 use serde_json::Value;
 
-/// The former name of [`Misbehavior`].
-#[deprecated(note = "use `Misbehavior`")]
-pub type Mistake = Misbehavior;
+// Enums are re-exported, because a type alias does not support `use Old::*`.
+/// Deprecated: renamed to [`Misbehavior`](crate::catalogue::Misbehavior).
+pub use crate::catalogue::Misbehavior as Mistake;
+/// Deprecated: renamed to [`MixError`](crate::mix::MixError).
+pub use crate::mix::MixError as BadMix;
+/// Deprecated: renamed to [`OperationStatus`](crate::pairing::OperationStatus).
+pub use crate::pairing::OperationStatus as Ending;
 
 /// The former name of [`ParseWorkloadError`].
 #[deprecated(note = "use `ParseWorkloadError`")]
 pub type NoWorkload = ParseWorkloadError;
 
-/// The former name of [`MixError`].
-#[deprecated(note = "use `MixError`")]
-pub type BadMix = MixError;
-
 /// The former name of [`InvalidEvent`].
 #[deprecated(note = "use `InvalidEvent`")]
 pub type Foreign = InvalidEvent;
-
-/// The former name of [`OperationStatus`].
-#[deprecated(note = "use `OperationStatus`")]
-pub type Ending = OperationStatus;
 
 /// The former name of [`INITIAL_BALANCE`].
 #[deprecated(note = "use `INITIAL_BALANCE`")]

@@ -7,9 +7,8 @@ use ordeal_checker::history::Event;
 use ordeal_checker::verdict::Finding;
 use std::time::Duration;
 
-/// The former name of [`HistoryError`].
-#[deprecated(note = "use `HistoryError`")]
-pub type Unjudgeable = HistoryError;
+/// Deprecated: renamed to [`HistoryError`].
+pub use crate::check::HistoryError as Unjudgeable;
 
 /// One check of a history.
 #[deprecated(note = "use `HistoryCheck`")]

@@ -44,7 +44,7 @@ fn total(accounts: &Accounts) -> Amount {
 
 impl Bank {
     /// Creates a check that allows negative balances.
-    pub(in crate::check) fn with_debts() -> Self {
+    pub(in crate::check) fn with_overdrafts() -> Self {
         Bank {
             allows_overdrafts: true,
             ..Bank::default()

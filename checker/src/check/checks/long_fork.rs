@@ -103,7 +103,7 @@ impl Check for LongFork {
         if event.f != "txn" {
             return Err(unknown_function(&event.f, "txn"));
         }
-        for step in transaction::steps_in(&event.value, false)? {
+        for step in transaction::parse_steps(&event.value, false)? {
             match step {
                 Step::Write(name, value) => {
                     let earlier = self.written.insert(name.to_string(), (value, event.time));
@@ -127,12 +127,12 @@ impl Check for LongFork {
         if operation.completion.kind != EventKind::Ok {
             return Ok(());
         }
-        let invoked = transaction::steps_in(&operation.invocation.value, false)?;
+        let invoked = transaction::parse_steps(&operation.invocation.value, false)?;
         if transaction::is_bare_completion(&invoked, &operation.completion.value) {
             return Ok(());
         }
         let mut seen = BTreeMap::new();
-        for step in transaction::steps_in(&operation.completion.value, true)? {
+        for step in transaction::parse_steps(&operation.completion.value, true)? {
             if let Step::Read(name, value) = step {
                 let name = name.to_string();
                 if let Some(value) = &value {

@@ -46,8 +46,8 @@ impl FileModel for Mutex {
     /// Identifies the owner by its original number, which survives indeterminate operations.
     fn op(event: &Event) -> Result<LockOp, ParseError> {
         Ok(match event.f.as_str() {
-            "acquire" => LockOp::Acquire(event.process.0 % Process::LIFE),
-            "release" => LockOp::Release(event.process.0 % Process::LIFE),
+            "acquire" => LockOp::Acquire(event.process.0 % Process::INCARNATION),
+            "release" => LockOp::Release(event.process.0 % Process::INCARNATION),
             _ => return Err(ParseError::unknown_function("acquire and release")),
         })
     }

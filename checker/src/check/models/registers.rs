@@ -15,7 +15,7 @@ impl FileModel for Registers {
         if event.f != "txn" {
             return Err(ParseError::unknown_function("only txn"));
         }
-        let steps = transaction::steps_of(event)?;
+        let steps = transaction::parse_event_steps(event)?;
         let steps = steps.into_iter().map(|step| {
             Ok(match step {
                 Step::Read(name, _) => RegistersOp::Read(number(&name)?),
@@ -36,7 +36,7 @@ impl FileModel for Registers {
         if event.value.is_null() && op.iter().all(is_write) {
             return Ok(Vec::new());
         }
-        let steps = transaction::steps_of(event)?;
+        let steps = transaction::parse_event_steps(event)?;
         let seen = steps.iter().filter_map(|step| match step {
             Step::Read(_, None) => Some(Ok(None)),
             Step::Read(_, Some(seen)) => Some(match seen.len() {

@@ -9,8 +9,8 @@ use crate::history::{Event, Operation, Time};
 use crate::model::{FifoQueue, SequenceOp, SequenceRet, Stack};
 
 /// The error for a drain, which is not atomic and so cannot be linearized as one operation.
-const DRAIN: &str = "this model does not support drain, because it does not record when each element was \
-     removed; record each element as a dequeue, or end the history before the drain";
+const DRAIN: &str = "this model does not support drain, because it does not record when each \
+     element was removed; record each element as a dequeue, or end the history before the drain";
 
 impl FileModel for FifoQueue {
     fn op(event: &Event) -> Result<SequenceOp, ParseError> {

@@ -137,7 +137,7 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         operations.sort_unstable_by_key(|operation| (operation.invoked(), operation.id()));
         let first = (0..).zip(before).map(|(rank, (op, ret))| {
             let (invoked, completion) = (Time(2 * rank), Some((Time(2 * rank + 1), ret)));
-            Operation::new(OperationId(0), Process::FIRST, op, invoked, completion)
+            Operation::new(OperationId(0), Process::INITIAL, op, invoked, completion)
         });
         let recorded = operations.len();
         operations.extend(first);

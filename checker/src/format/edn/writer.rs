@@ -20,7 +20,7 @@ use std::io::Write;
 
 use serde_json::Value;
 
-use crate::format::steps::{are_under_key, canonical_name, is_steps};
+use crate::format::steps::{canonical_name, is_keyed_steps, is_steps};
 use crate::history::{Event, EventKind, Process};
 use crate::indirect::SortIndirectly;
 
@@ -34,7 +34,7 @@ pub fn write_edn<'e>(
     mut output: impl Write,
 ) -> std::io::Result<()> {
     let events: Vec<&Event> = events.into_iter().collect();
-    let mut lines = EdnLines::ahead_of(events.iter().copied());
+    let mut lines = EdnLines::with_lookahead(events.iter().copied());
     for event in events {
         writeln!(output, "{}", lines.line(event))?;
     }
@@ -72,7 +72,7 @@ const UPDATES: [&str; 9] = [
 impl EdnLines {
     /// Creates a converter for a history that starts with the events in `first`. Looking ahead
     /// determines whether a list returned by an early read is a set or a plain value.
-    pub fn ahead_of<'e>(first: impl IntoIterator<Item = &'e Event>) -> Self {
+    pub fn with_lookahead<'e>(first: impl IntoIterator<Item = &'e Event>) -> Self {
         let mut lines = EdnLines::default();
         first.into_iter().for_each(|event| lines.recognize(event));
         lines.has_values = !lines.has_sets;
@@ -90,13 +90,14 @@ impl EdnLines {
     /// Converts the next event to a line of EDN, without a newline. The events of each process must
     /// be passed in order.
     pub fn line(&mut self, event: &Event) -> String {
-        self.line_by(event, None)
+        self.line_with_client(event, None)
     }
 
-    /// Like [`EdnLines::line`], but also records the name of the client. See [`Reading::client`].
+    /// Like [`EdnLines::line`], but also records the name of the client. See
+    /// [`EventReader::client`].
     ///
-    /// [`Reading::client`]: crate::format::Reading::client
-    pub fn line_by(&mut self, event: &Event, client: Option<&str>) -> String {
+    /// [`EventReader::client`]: crate::format::EventReader::client
+    pub fn line_with_client(&mut self, event: &Event, client: Option<&str>) -> String {
         self.recognize(event);
         if event.kind == EventKind::Invoke {
             let argument = (event.key.clone(), event.value.clone());
@@ -157,7 +158,7 @@ fn result_of<'e>(event: &'e Event, key: Option<&Value>, argument: &Value) -> &'e
 /// Formats a value that is not a set.
 fn format_plain(event: &Event, value: &Value) -> String {
     match value.as_array().map(Vec::as_slice) {
-        Some([key, all]) if are_under_key(value) => {
+        Some([key, all]) if is_keyed_steps(value) => {
             format!("[{} {}]", format_value(key), steps(all))
         }
         _ if event.f == "txn" || is_steps(value) => steps(value),

@@ -149,7 +149,7 @@ impl Fields {
     /// Takes the client of the event. A process number that an export assigned to a named client is
     /// replaced by that name.
     pub(super) fn client(&mut self) -> ClientField {
-        let is_assigned = |number: u64| number % Process::LIFE >= Process::NAMED;
+        let is_assigned = |number: u64| number % Process::INCARNATION >= Process::NAMED;
         match (std::mem::take(&mut self.process), self.client.take()) {
             (ClientField::Numbered(number), Some(name)) if is_assigned(number) => {
                 ClientField::Named(name)

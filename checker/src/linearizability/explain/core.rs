@@ -24,7 +24,7 @@ use super::bisection::{Bisection, CHECK_COST};
 use super::budget::ExplanationBudget;
 use super::recheck::{FactPairs, Recheck, check_facts};
 use crate::finding::Validity;
-use crate::history::{OperationId, Recall, Time};
+use crate::history::{OperationId, Relaxation, Time};
 use crate::indirect::SortIndirectly;
 use crate::linearizability::OperationSummary;
 use crate::linearizability::object::{Fact, Object};
@@ -55,9 +55,9 @@ pub(super) struct Core<'o> {
     pub(super) is_minimal: bool,
 }
 
-/// Returns true if `recall` makes an operation part of the contradiction itself.
-pub(super) fn is_needed(recall: Recall) -> bool {
-    !matches!(recall, Recall::Forgotten | Recall::Timed)
+/// Returns true if `relaxation` makes an operation part of the contradiction itself.
+pub(super) fn is_needed(relaxation: Relaxation) -> bool {
+    !matches!(relaxation, Relaxation::Forgotten | Relaxation::Timed)
 }
 
 impl Core<'_> {
@@ -75,18 +75,18 @@ impl Core<'_> {
     }
 
     /// Summarizes an operation, omitting its result if the contradiction does not use it.
-    pub(super) fn summary(&self, (index, recall): Fact) -> OperationSummary {
-        let mut telling = self.object.summary(index);
-        let is_open = telling.returned.is_some_and(|at| at > self.until);
-        if recall == Recall::Forgotten || is_open {
-            telling.what = self.object.describe_op(index);
+    pub(super) fn summary(&self, (index, relaxation): Fact) -> OperationSummary {
+        let mut summary = self.object.summary(index);
+        let is_open = summary.returned.is_some_and(|at| at > self.until);
+        if relaxation == Relaxation::Forgotten || is_open {
+            summary.what = self.object.describe_op(index);
         }
-        telling
+        summary
     }
 
     /// Returns the facts that cannot be forgotten.
     pub(super) fn needed(&self) -> impl Iterator<Item = Fact> + '_ {
-        let needed = |(_, recall): &&Fact| is_needed(*recall);
+        let needed = |(_, relaxation): &&Fact| is_needed(*relaxation);
         self.facts.iter().filter(needed).copied()
     }
 }
@@ -168,7 +168,10 @@ impl<'o> Narrowing<'o> {
     /// Minimizes `core` in isolation, then tests whether the result also holds with all other
     /// operations forgotten. Returns `None` if `core` is not a contradiction by itself.
     fn alone(&mut self, core: &[u32]) -> Option<Core<'o>> {
-        let known: Vec<Fact> = core.iter().map(|index| (*index, Recall::Known)).collect();
+        let known: Vec<Fact> = core
+            .iter()
+            .map(|index| (*index, Relaxation::Known))
+            .collect();
         if self.check_facts(&known) != Validity::Invalid {
             return None;
         }
@@ -179,7 +182,11 @@ impl<'o> Narrowing<'o> {
         let mut others: Vec<u32> = others.collect();
         keep_writes(&narrowed, &mut others);
         let mut facts = narrowed.facts.clone();
-        facts.extend(others.into_iter().map(|index| (index, Recall::Forgotten)));
+        facts.extend(
+            others
+                .into_iter()
+                .map(|index| (index, Relaxation::Forgotten)),
+        );
         facts.sort_indirectly(|(index, _)| *index);
         narrowed.is_whole = self.check_facts(&facts) == Validity::Invalid;
         if narrowed.is_whole {
@@ -204,9 +211,9 @@ impl<'o> Narrowing<'o> {
     fn forget(&mut self, universe: &[u32], is_known: impl Fn(u32) -> bool) -> Option<Core<'o>> {
         let object = self.object;
         let pairs = FactPairs::new(object, universe);
-        let recalled = object.recall(&pairs.facts);
-        let problem = Problem::new(&*recalled);
-        let states = &mut *recalled.states();
+        let relaxed = object.relaxation(&pairs.facts);
+        let problem = Problem::new(&*relaxed);
+        let states = &mut *relaxed.states();
         let mut bisection = Bisection {
             recheck: Recheck::new(object, universe, &pairs, &problem, self.budget, states),
             effort: &mut self.effort,

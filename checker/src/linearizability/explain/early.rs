@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use super::core::Core;
 use super::longest_order::LongestOrder;
 use crate::finding::Validity;
-use crate::history::{OperationId, Recall};
+use crate::history::{OperationId, Relaxation};
 use crate::linearizability::object::{Fact, States};
 
 /// The maximum number of groups to consider.
@@ -83,9 +83,9 @@ fn early_group(core: &Core<'_>, op: u32) -> Option<EarlyGroup> {
 
 /// Returns the operations whose results the contradiction uses.
 fn known(core: &Core<'_>) -> impl Iterator<Item = u32> {
-    core.facts.iter().filter_map(|&(index, recall)| {
+    core.facts.iter().filter_map(|&(index, relaxation)| {
         let has_returned = core.object.returned(index)? <= core.until;
-        (recall == Recall::Known && has_returned).then_some(index)
+        (relaxation == Relaxation::Known && has_returned).then_some(index)
     })
 }
 
@@ -94,7 +94,7 @@ fn known(core: &Core<'_>) -> impl Iterator<Item = u32> {
 fn distinct_ops(core: &Core<'_>) -> Vec<u32> {
     let object = core.object;
     let mut distinct_ops: Vec<u32> = Vec::new();
-    let mut known = known(core).filter(|index| object.counts((*index, Recall::Forgotten)));
+    let mut known = known(core).filter(|index| object.counts((*index, Relaxation::Forgotten)));
     while distinct_ops.len() < GROUPS_MAX
         && let Some(index) = known.next()
     {
@@ -117,13 +117,15 @@ fn without(
     let out: BTreeSet<u32> = group.iter().copied().collect();
     let timed = core.facts.iter().map(|fact| {
         if out.contains(&fact.0) {
-            (fact.0, Recall::Timed)
+            (fact.0, Relaxation::Timed)
         } else {
             *fact
         }
     });
     let timed: Vec<Fact> = timed.collect();
-    let rest = timed.iter().filter(|(_, recall)| *recall != Recall::Timed);
+    let rest = timed
+        .iter()
+        .filter(|(_, relaxation)| *relaxation != Relaxation::Timed);
     let rest: Vec<Fact> = rest.copied().collect();
     let is_invalid = |facts: &[Fact]| core.check_facts(facts) == Validity::Invalid;
     if !is_invalid(&rest) || !is_invalid(&timed) {

@@ -8,7 +8,7 @@ use super::core::{Core, is_needed};
 use super::prefix;
 use super::recheck::relevant;
 use crate::finding::Validity;
-use crate::history::{OperationId, Recall};
+use crate::history::{OperationId, Relaxation};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::CompactFrontier;
 use crate::linearizability::object::{Fact, States};
@@ -36,17 +36,17 @@ impl LongestOrder {
     pub(super) fn of(core: &Core<'_>, states: &mut dyn States, facts: &[Fact]) -> Self {
         let Core { object, budget, .. } = *core;
         let relevant = relevant(object, facts);
-        let recalled = object.recall(&relevant);
-        let problem = Problem::new(&*recalled);
+        let relaxed = object.relaxation(&relevant);
+        let problem = Problem::new(&*relaxed);
         let longest = longest(&problem, budget);
         let is_helper = |index: &u32| !is_needed(relevant[*index as usize].1);
         let order = needed_only(&problem, is_helper, longest, budget);
         let by = order.iter().map(|index| relevant[*index as usize]);
         let (steps, state) = steps(core, states, by);
         let mut prefix = prefix(&problem, &order);
-        let summarize = |telling: &mut OperationSummary| {
-            if let Some(fact) = core.find(telling.operation) {
-                *telling = core.summary(fact);
+        let summarize = |summary: &mut OperationSummary| {
+            if let Some(fact) = core.find(summary.operation) {
+                *summary = core.summary(fact);
             }
         };
         for stuck in &mut prefix.stuck {
@@ -81,7 +81,7 @@ impl LongestOrder {
         };
         let explains = |index: &&u32| {
             let mut facts = core.facts.clone();
-            facts.push((**index, Recall::Early));
+            facts.push((**index, Relaxation::Early));
             core.check_facts(&facts) == Validity::Valid
         };
         let mut late = core.late.iter().filter(leads_on).take(LATE_MAX);

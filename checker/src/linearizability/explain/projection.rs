@@ -231,17 +231,17 @@ impl Model for SetProjection<'_> {
         matches!(op.step, MaskOp::Contains(_))
     }
 
-    fn marks(&self, op: &Self::Op, seen: Option<&ElementMask>, say: &mut dyn FnMut(Mark)) {
+    fn marks(&self, op: &Self::Op, seen: Option<&ElementMask>, emit: &mut dyn FnMut(Mark)) {
         let bits = |bits: u64| {
             let elements = (0_u32..).zip(&self.elements);
             elements.filter(move |(bit, _)| bits >> *bit & 1 == 1)
         };
         match (op.step, seen) {
             (MaskOp::Add(bit), _) => {
-                bits(bit).for_each(|(_, element)| say(Mark::Left(0, *element)));
+                bits(bit).for_each(|(_, element)| emit(Mark::Left(0, *element)));
             }
             (MaskOp::Contains(_), Some(seen)) => {
-                bits(*seen).for_each(|(_, element)| say(Mark::Seen(0, *element)));
+                bits(*seen).for_each(|(_, element)| emit(Mark::Seen(0, *element)));
             }
             _ => {}
         }

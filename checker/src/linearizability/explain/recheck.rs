@@ -15,7 +15,7 @@
 
 use super::budget::ExplanationBudget;
 use crate::finding::Validity;
-use crate::history::{Recall, Time};
+use crate::history::{Relaxation, Time};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::{CompactFrontier, CompactOutcome};
 use crate::linearizability::meter::Meter;
@@ -52,13 +52,13 @@ impl FactPairs {
             of: Vec::with_capacity(2 * universe.len()),
             forgotten: vec![None; universe.len()],
         };
-        for recall in [Recall::Forgotten, Recall::Known] {
+        for relaxation in [Relaxation::Forgotten, Relaxation::Known] {
             for (number, index) in universe.iter().enumerate() {
-                let pair = (*index, recall);
+                let pair = (*index, relaxation);
                 if !object.counts(pair) {
                     continue;
                 }
-                if recall == Recall::Forgotten {
+                if relaxation == Relaxation::Forgotten {
                     let index = u32::try_from(pairs.of.len()).expect("indices are 32 bits");
                     pairs.forgotten[number] = Some(index);
                 }
@@ -80,11 +80,11 @@ pub(super) struct KnownFacts {
 }
 
 impl KnownFacts {
-    fn recall(&self, number: usize, returned: Option<Time>) -> Recall {
+    fn relaxation(&self, number: usize, returned: Option<Time>) -> Relaxation {
         match returned {
-            _ if self.is_forgotten[number] => Recall::Forgotten,
-            Some(returned) if returned <= self.until => Recall::Known,
-            _ => Recall::Begun,
+            _ if self.is_forgotten[number] => Relaxation::Forgotten,
+            Some(returned) if returned <= self.until => Relaxation::Known,
+            _ => Relaxation::Begun,
         }
     }
 
@@ -102,8 +102,8 @@ impl KnownFacts {
         let invoked_ops = universe.iter().enumerate();
         let invoked_ops = invoked_ops.filter(|(_, index)| object.invoked(**index) <= self.until);
         let facts = invoked_ops.map(|(number, index)| {
-            let recall = self.recall(number, object.returned(*index));
-            (*index, recall)
+            let relaxation = self.relaxation(number, object.returned(*index));
+            (*index, relaxation)
         });
         facts.collect()
     }
@@ -199,13 +199,13 @@ impl<'p> Recheck<'p> {
             if invoked > known.until {
                 return None;
             }
-            match known.recall(number, returned) {
-                Recall::Forgotten => is_forgotten_copy.then_some(*event),
+            match known.relaxation(number, returned) {
+                Relaxation::Forgotten => is_forgotten_copy.then_some(*event),
                 _ if is_forgotten_copy => None,
-                Recall::Known | Recall::Timed | Recall::Early => Some(*event),
-                Recall::Begun if event.is_return() => None,
-                Recall::Begun if returned.is_none() => Some(*event),
-                Recall::Begun => pairs.forgotten[number].map(PackedEvent::call),
+                Relaxation::Known | Relaxation::Timed | Relaxation::Early => Some(*event),
+                Relaxation::Begun if event.is_return() => None,
+                Relaxation::Begun if returned.is_none() => Some(*event),
+                Relaxation::Begun => pairs.forgotten[number].map(PackedEvent::call),
             }
         };
         self.events.clear();
@@ -260,7 +260,8 @@ impl<'p> Recheck<'p> {
 /// Returns the facts that can affect the verdict. Those that may take effect at any time come
 /// first.
 pub(super) fn relevant(object: &dyn Object, facts: &[Fact]) -> Vec<Fact> {
-    let is_early = |(_, recall): &&Fact| matches!(recall, Recall::Forgotten | Recall::Early);
+    let is_early =
+        |(_, relaxation): &&Fact| matches!(relaxation, Relaxation::Forgotten | Relaxation::Early);
     let early = facts.iter().filter(is_early);
     let others = facts.iter().filter(|fact| !is_early(fact));
     let mut relevant: Vec<Fact> = early
@@ -269,10 +270,13 @@ pub(super) fn relevant(object: &dyn Object, facts: &[Fact]) -> Vec<Fact> {
         .filter(|fact| object.counts(*fact))
         .collect();
     // An operation whose result is ignored could depend on any other, so keep them all then.
-    if facts.iter().all(|(_, recall)| *recall != Recall::Timed) {
+    if facts
+        .iter()
+        .all(|(_, relaxation)| *relaxation != Relaxation::Timed)
+    {
         let known = facts
             .iter()
-            .filter(|(_, recall)| matches!(recall, Recall::Known | Recall::Early));
+            .filter(|(_, relaxation)| matches!(relaxation, Relaxation::Known | Relaxation::Early));
         let known: Vec<u32> = known.map(|(index, _)| *index).collect();
         let helps = object.helps(&known);
         relevant.retain(|fact| is_known(object, *fact) || helps(fact.0));
@@ -281,14 +285,17 @@ pub(super) fn relevant(object: &dyn Object, facts: &[Fact]) -> Vec<Fact> {
 }
 
 /// Returns true if the fact requires the operation to take effect.
-fn is_known(object: &dyn Object, (index, recall): Fact) -> bool {
-    let is_used = matches!(recall, Recall::Known | Recall::Early | Recall::Timed);
+fn is_known(object: &dyn Object, (index, relaxation): Fact) -> bool {
+    let is_used = matches!(
+        relaxation,
+        Relaxation::Known | Relaxation::Early | Relaxation::Timed
+    );
     is_used && object.returned(index).is_some()
 }
 
 /// Returns true if `object`, with all facts known, is proven not to be linearizable.
 pub(super) fn is_contradiction(object: &dyn Object, budget: &ExplanationBudget) -> bool {
-    let known = (0..object.count()).map(|index| (index, Recall::Known));
+    let known = (0..object.count()).map(|index| (index, Relaxation::Known));
     check_facts(object, &known.collect::<Vec<Fact>>(), budget).0 == Validity::Invalid
 }
 
@@ -306,8 +313,8 @@ pub(super) fn check_facts(
     if !relevant.iter().any(|fact| is_known(object, *fact)) {
         return (Validity::Valid, 0);
     }
-    let recalled = object.recall(&relevant);
-    let problem = Problem::new(&*recalled);
+    let relaxed = object.relaxation(&relevant);
+    let problem = Problem::new(&*relaxed);
     let states_max = match facts.len() {
         ..=SMALL => SMALL_STATES_MAX,
         _ => STATES_MAX,

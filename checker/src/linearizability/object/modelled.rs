@@ -6,7 +6,7 @@ use std::ops::Range;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{ClassNumbers, Fact, Object, Replay, StateTable, States, number};
-use crate::history::{Operation, OperationId, Outcome, Process, Recall, Time};
+use crate::history::{Operation, OperationId, Outcome, Process, Relaxation, Time};
 use crate::linearizability::OperationSummary;
 use crate::model::{CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep};
 
@@ -14,14 +14,14 @@ use crate::model::{CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, S
 pub(crate) struct Modelled<'a, M: Model> {
     pub(super) model: &'a M,
     operations: Cow<'a, [&'a Operation<M::Op, M::Ret>]>,
-    recalled: Option<Recalled<'a, M>>,
+    relaxed: Option<Relaxed<'a, M>>,
     /// A function that merges the states that these operations cannot distinguish.
     folding: Option<Folding<'a, M::State>>,
 }
 
 /// The information that is taken into account for each operation, if some of it is ignored.
-struct Recalled<'a, M: Model> {
-    recalls: Vec<Recall>,
+struct Relaxed<'a, M: Model> {
+    relaxations: Vec<Relaxation>,
     /// Every operation, with its result if that is taken into account.
     all: Vec<(&'a M::Op, Option<&'a M::Ret>)>,
 }
@@ -32,11 +32,11 @@ pub(super) type KnownResult<'a, R> = Option<Option<&'a R>>;
 
 pub(super) fn known_result<O, R>(
     operation: &Operation<O, R>,
-    recall: Recall,
+    relaxation: Relaxation,
 ) -> KnownResult<'_, R> {
-    match (operation.outcome(), recall) {
-        (Outcome::Ok(ret), Recall::Known | Recall::Early) => Some(Some(ret)),
-        (Outcome::Ok(_), Recall::Timed) => Some(None),
+    match (operation.outcome(), relaxation) {
+        (Outcome::Ok(ret), Relaxation::Known | Relaxation::Early) => Some(Some(ret)),
+        (Outcome::Ok(_), Relaxation::Timed) => Some(None),
         _ => None,
     }
 }
@@ -49,7 +49,7 @@ impl<'a, M: Model> Modelled<'a, M> {
         Modelled {
             model,
             operations: Cow::Borrowed(operations),
-            recalled: None,
+            relaxed: None,
             folding: None,
         }
     }
@@ -78,9 +78,11 @@ impl<'a, M: Model> Modelled<'a, M> {
         self.operations[index as usize]
     }
 
-    fn recall_of(&self, index: u32) -> Recall {
-        let recalled = self.recalled.as_ref();
-        recalled.map_or(Recall::Known, |recalled| recalled.recalls[index as usize])
+    fn relaxation_of(&self, index: u32) -> Relaxation {
+        let relaxed = self.relaxed.as_ref();
+        relaxed.map_or(Relaxation::Known, |relaxed| {
+            relaxed.relaxations[index as usize]
+        })
     }
 
     /// Returns the operation and the part of its outcome that is taken into account.
@@ -88,7 +90,7 @@ impl<'a, M: Model> Modelled<'a, M> {
         let operation = self.operation(index);
         (
             operation.op(),
-            known_result(operation, self.recall_of(index)),
+            known_result(operation, self.relaxation_of(index)),
         )
     }
 
@@ -103,9 +105,9 @@ impl<'a, M: Model> Modelled<'a, M> {
     pub(super) fn step(&self, state: &M::State, index: u32) -> Option<M::State> {
         let (op, known_result) = self.op_and_result(index);
         let next = self.model.step(state, op, known_result.flatten())?;
-        Some(match &self.recalled {
+        Some(match &self.relaxed {
             Some(_) if self.folding.is_some() => self.folded(next),
-            Some(recalled) => self.model.fold(next, &recalled.all),
+            Some(relaxed) => self.model.fold(next, &relaxed.all),
             None => next,
         })
     }
@@ -125,15 +127,17 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn invoked(&self, index: u32) -> Time {
-        match self.recall_of(index) {
-            Recall::Forgotten | Recall::Early => Time(0),
-            Recall::Known | Recall::Timed | Recall::Begun => self.operation(index).invoked(),
+        match self.relaxation_of(index) {
+            Relaxation::Forgotten | Relaxation::Early => Time(0),
+            Relaxation::Known | Relaxation::Timed | Relaxation::Begun => {
+                self.operation(index).invoked()
+            }
         }
     }
 
     fn returned(&self, index: u32) -> Option<Time> {
         let operation = self.operation(index);
-        known_result(operation, self.recall_of(index)).and(operation.returned())
+        known_result(operation, self.relaxation_of(index)).and(operation.returned())
     }
 
     fn is_read(&self, index: u32) -> bool {
@@ -263,27 +267,30 @@ impl<M: Model> Object for Modelled<'_, M> {
         self.model.describe_element(element)
     }
 
-    fn recall(&self, facts: &[Fact]) -> Box<dyn Object + '_> {
+    fn relaxation(&self, facts: &[Fact]) -> Box<dyn Object + '_> {
         let operations = facts.iter().map(|(index, _)| self.operation(*index));
-        let all = facts.iter().map(|(index, recall)| {
+        let all = facts.iter().map(|(index, relaxation)| {
             let operation = self.operation(*index);
-            (operation.op(), known_result(operation, *recall).flatten())
+            (
+                operation.op(),
+                known_result(operation, *relaxation).flatten(),
+            )
         });
         let all: Vec<_> = all.collect();
         Box::new(Modelled {
             model: self.model,
             operations: operations.collect(),
             folding: self.model.folding(&mut all.iter().copied()),
-            recalled: Some(Recalled {
+            relaxed: Some(Relaxed {
                 all,
-                recalls: facts.iter().map(|(_, recall)| *recall).collect(),
+                relaxations: facts.iter().map(|(_, relaxation)| *relaxation).collect(),
             }),
         })
     }
 
-    fn counts(&self, (index, recall): Fact) -> bool {
+    fn counts(&self, (index, relaxation): Fact) -> bool {
         let operation = self.operation(index);
-        known_result(operation, recall).is_some() || !self.model.is_read(operation.op(), None)
+        known_result(operation, relaxation).is_some() || !self.model.is_read(operation.op(), None)
     }
 
     fn helps(&self, known: &[u32]) -> Box<dyn Fn(u32) -> bool + '_> {

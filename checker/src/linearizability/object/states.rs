@@ -101,9 +101,9 @@ impl<M: Model> States for StateTable<'_, '_, M> {
         })
     }
 
-    fn step_by(&mut self, state: u32, (index, recall): Fact) -> Option<u32> {
+    fn step_by(&mut self, state: u32, (index, relaxation): Fact) -> Option<u32> {
         let operation = self.object.operation(index);
-        let ret = known_result(operation, recall).flatten();
+        let ret = known_result(operation, relaxation).flatten();
         let state = &self.states[state as usize];
         let next = self.object.model.step(state, operation.op(), ret)?;
         Some(self.intern(next))

@@ -13,7 +13,7 @@ use crate::model::{FifoQueue, SequenceOp, SequenceRet};
 struct SimulatedObject(VecDeque<i64>);
 
 impl SimulatedSystem<FifoQueue> for SimulatedObject {
-    fn ask(&mut self, random: &mut Random, begun: u64) -> SequenceOp {
+    fn invoke(&mut self, random: &mut Random, begun: u64) -> SequenceOp {
         match random.next(2) {
             0 => SequenceOp::Put(i64::try_from(begun).unwrap()),
             _ => SequenceOp::Take,

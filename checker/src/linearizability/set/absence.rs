@@ -132,20 +132,20 @@ fn absences(
     let mut reads: Vec<usize> = (0..set.reads.len()).collect();
     reads.sort_indirectly(|read| early(set.reads[*read].index));
     let mut seen_by = vec![usize::MAX; set.elements.len()];
-    let (mut came, mut present): (usize, Vec<u32>) = (0, Vec::new());
+    let (mut arrived, mut present): (usize, Vec<u32>) = (0, Vec::new());
     for number in reads {
         let read = &set.reads[number];
         for element in &read.elements {
             seen_by[*element as usize] = number;
         }
-        while let Some(element) = coming.get(came)
+        while let Some(element) = coming.get(arrived)
             && early(of(*element).add) <= early(read.index)
         {
             present.push(*element);
-            came += 1;
+            arrived += 1;
         }
         present.retain(|element| late(of(*element).remove) > early(read.index));
-        let soon = coming[came..].iter();
+        let soon = coming[arrived..].iter();
         let soon = soon.take_while(|element| early(of(**element).add) < late(read.index));
         for element in present.iter().chain(soon) {
             if seen_by[*element as usize] != number {

@@ -30,7 +30,7 @@ struct SimulatedObject {
 }
 
 impl SimulatedSystem<Set> for SimulatedObject {
-    fn ask(&mut self, random: &mut Random, begun: u64) -> SetOp {
+    fn invoke(&mut self, random: &mut Random, begun: u64) -> SetOp {
         let kind = random.next(8);
         let [add, remove, contains, _] = self.mix.0;
         let left = self.added.len() - self.removed;
@@ -77,7 +77,7 @@ impl SimulatedSystem<Set> for SimulatedObject {
         }
     }
 
-    fn hear(&mut self, op: &SetOp) {
+    fn observe(&mut self, op: &SetOp) {
         if let SetOp::Add(element) = op {
             self.added.extend(self.is_careful.then_some(*element));
         }

@@ -25,9 +25,9 @@ pub(crate) type RegisterHistory = History<RegisterOp, RegisterRet>;
 
 /// Asserts that `actual` equals the golden file next to `drawing`. `INSTA_UPDATE=always` rewrites
 /// it.
-pub(crate) fn assert_told(drawing: &Path, actual: &str) {
+pub(crate) fn assert_golden(drawing: &Path, actual: &str) {
     let name = drawing.file_name().unwrap().to_string_lossy();
-    let golden = drawing.with_file_name(name.replace(".bad.txt", ".told.txt"));
+    let golden = drawing.with_file_name(name.replace(".bad.txt", ".expected.txt"));
     if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(&golden, actual).unwrap();
     }
@@ -45,15 +45,15 @@ pub(crate) type Reader<O, R> = fn(&str, u64) -> (O, R);
 
 /// Parses a diagram of a register. The labels are `read → 1`, `read → nil`, `write 1`, `cas 1→2`
 /// (swapped) and `cas 1→2 no` (not swapped).
-pub(crate) fn drawn(text: &str) -> RegisterHistory {
-    drawn_as(text, register)
+pub(crate) fn parse_diagram(text: &str) -> RegisterHistory {
+    parse_diagram_with(text, register)
 }
 
 /// Parses a diagram with one line per process and one column per time unit.
 ///
 /// `├── write 1 ──┤` completed, `├── write 1 ─ ─ ▸` is indeterminate, and `├── write 1 failed ──┤`
 /// failed.
-pub(crate) fn drawn_as<O, R>(text: &str, read: Reader<O, R>) -> History<O, R> {
+pub(crate) fn parse_diagram_with<O, R>(text: &str, read: Reader<O, R>) -> History<O, R> {
     let mut history = HistoryBuilder::new();
     for line in text.lines() {
         let line = line.split('#').next().unwrap_or_default();

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     clock::NodeClock,
-    disk::{Ailment, AilmentId, lock},
+    disk::{DiskFaultId, DiskFaultKind, lock},
     sys::{self, Syscall, SyscallReply},
 };
 
@@ -25,7 +25,7 @@ struct DelayedSyscall {
     call: u64,
     due: Instant,
     /// The faults that delay the call. It continues early if they are all healed.
-    causes: Vec<AilmentId>,
+    causes: Vec<DiskFaultId>,
 }
 
 /// The combined effect of the active faults on one call, and the faults responsible.
@@ -34,7 +34,7 @@ struct SyscallVerdict {
     errno: Option<i32>,
     fakes_success: bool,
     delay: Duration,
-    causes: Vec<AilmentId>,
+    causes: Vec<DiskFaultId>,
 }
 
 /// Handles notifications until the last process with this filter has exited. If this thread exits
@@ -49,10 +49,10 @@ pub(super) fn serve(listener: &OwnedFd, filtered: &FilteredDisk, clock: Option<&
             }
         }
         delayed.retain(|one| {
-            let ailments = lock(&filtered.ailments);
-            let is_active = one.causes.iter().any(|id| ailments.contains_key(id));
+            let faults = lock(&filtered.faults);
+            let is_active = one.causes.iter().any(|id| faults.contains_key(id));
             let waits = is_active && one.due > Instant::now();
-            drop(ailments);
+            drop(faults);
             if !waits {
                 // The reply fails only if the caller has exited.
                 let _ = sys::reply_to_syscall(listener, one.call, SyscallReply::Continue);
@@ -93,29 +93,29 @@ fn handle(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
 
 fn decide(filtered: &FilteredDisk, call: &Syscall) -> SyscallVerdict {
     let mut verdict = SyscallVerdict::default();
-    let ailments = lock(&filtered.ailments).clone();
-    for (id, active) in ailments {
-        let (ailment, capacity) = (active.ailment, active.capacity.unwrap_or(0));
-        let mut operations = DiskOperation::affected_by(ailment).iter();
+    let faults = lock(&filtered.faults).clone();
+    for (id, active) in faults {
+        let (kind, capacity) = (active.kind, active.capacity.unwrap_or(0));
+        let mut operations = DiskOperation::affected_by(kind).iter();
         let target = operations.find_map(|operation| operation.target(call));
         let Some(target) = target.filter(|target| is_below(&filtered.path, call, *target)) else {
             continue;
         };
-        match ailment {
+        match kind {
             // sync(2) cannot report an error.
-            Ailment::FsyncError if target == SyscallTarget::Everything => continue,
-            Ailment::ReadError | Ailment::WriteError | Ailment::FsyncError => {
+            DiskFaultKind::FsyncError if target == SyscallTarget::Everything => continue,
+            DiskFaultKind::ReadError | DiskFaultKind::WriteError | DiskFaultKind::FsyncError => {
                 verdict.errno = Some(libc::EIO);
             }
-            Ailment::Full | Ailment::FullAfter(_)
+            DiskFaultKind::Full | DiskFaultKind::FullAfter(_)
                 if exceeds_capacity(filtered, growth(call, target), capacity) =>
             {
                 verdict.errno = verdict.errno.or(Some(libc::ENOSPC));
             }
-            Ailment::Full | Ailment::FullAfter(_) => continue,
-            Ailment::LyingWrite | Ailment::ReadFlip => continue,
-            Ailment::SlowFsync(delay) => verdict.delay += delay,
-            Ailment::LyingFsync => verdict.fakes_success = true,
+            DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => continue,
+            DiskFaultKind::LyingWrite | DiskFaultKind::ReadFlip => continue,
+            DiskFaultKind::SlowFsync(delay) => verdict.delay += delay,
+            DiskFaultKind::LyingFsync => verdict.fakes_success = true,
         }
         verdict.causes.push(id);
     }
@@ -127,11 +127,11 @@ fn exceeds_capacity(filtered: &FilteredDisk, growth: u64, capacity: u64) -> bool
     growth > 0 && operation::length(&filtered.path).saturating_add(growth) > capacity
 }
 
-fn add_hits(filtered: &FilteredDisk, ids: &[AilmentId], by: i64) {
-    let mut ailments = lock(&filtered.ailments);
+fn add_hits(filtered: &FilteredDisk, ids: &[DiskFaultId], by: i64) {
+    let mut faults = lock(&filtered.faults);
     for id in ids {
-        if let Some(one) = ailments.get_mut(id) {
-            one.met = one.met.saturating_add_signed(by);
+        if let Some(one) = faults.get_mut(id) {
+            one.hits = one.hits.saturating_add_signed(by);
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::{fs, path::Path};
 
 use super::syscall_target;
-use crate::{disk::Ailment, sys::Syscall};
+use crate::{disk::DiskFaultKind, sys::Syscall};
 
 /// The kind of disk access that a system call performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,18 +95,20 @@ const SYNCS: [(i64, SyscallTarget); 5] = [
 ];
 
 impl DiskOperation {
-    /// Returns the kinds of operation that `ailment` affects.
-    pub(super) fn affected_by(ailment: Ailment) -> &'static [DiskOperation] {
-        match ailment {
-            Ailment::ReadError => &[Self::Read],
-            Ailment::WriteError => &[Self::Write],
-            Ailment::Full | Ailment::FullAfter(_) => &[Self::Write, Self::Allocate],
-            Ailment::FsyncError | Ailment::SlowFsync(_) => &[Self::Sync, Self::SyncedWrite],
+    /// Returns the kinds of operation that `kind` affects.
+    pub(super) fn affected_by(kind: DiskFaultKind) -> &'static [DiskOperation] {
+        match kind {
+            DiskFaultKind::ReadError => &[Self::Read],
+            DiskFaultKind::WriteError => &[Self::Write],
+            DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => &[Self::Write, Self::Allocate],
+            DiskFaultKind::FsyncError | DiskFaultKind::SlowFsync(_) => {
+                &[Self::Sync, Self::SyncedWrite]
+            }
             // Synchronous writes are excluded, because seccomp cannot run the write and skip the
             // sync.
-            Ailment::LyingFsync => &[Self::Sync],
-            // Seccomp cannot alter the data of a call; see [`Ailment::takes_fuse`].
-            Ailment::LyingWrite | Ailment::ReadFlip => &[],
+            DiskFaultKind::LyingFsync => &[Self::Sync],
+            // Seccomp cannot alter the data of a call; see [`DiskFaultKind::needs_fuse`].
+            DiskFaultKind::LyingWrite | DiskFaultKind::ReadFlip => &[],
         }
     }
 

@@ -6,7 +6,7 @@ use rand::{RngExt, seq::SliceRandom};
 
 use crate::{
     fault::{
-        Addressee, AdminFault, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
+        AdminFault, CommandTarget, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
         generator::{BlastRadius, Draw, Generator},
     },
     node::{NODES_MAX, Node},
@@ -18,17 +18,17 @@ pub(crate) const GROW: Generator = Generator {
         let spares = spares(draw);
         let new = spares.len().min(draw.rng.random_range(1..=SPARES));
         let new = spares.into_iter().take(new).collect();
-        change(MemberChange::Grow(new), Addressee::Leader)
+        change(MemberChange::Grow(new), CommandTarget::Leader)
     })
 };
 
 pub(crate) const SHRINK: Generator = members(BlastRadius::Some, |draw| {
-    change(MemberChange::Shrink(draw.some()), Addressee::Leader)
+    change(MemberChange::Shrink(draw.some()), CommandTarget::Leader)
 })
 .at_least(2);
 
 pub(crate) const SHRINK_LEADER: Generator = members(BlastRadius::AnyNode, |_| {
-    change(MemberChange::Shrink(Targets::Leader), Addressee::Leader)
+    change(MemberChange::Shrink(Targets::Leader), CommandTarget::Leader)
 })
 .at_least(2);
 
@@ -44,7 +44,7 @@ pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::NoNodes, |dra
             Targets::Nodes(draw.split(size).0)
         }
     };
-    change(MemberChange::Shrink(leaving), Addressee::Isolated)
+    change(MemberChange::Shrink(leaving), CommandTarget::Isolated)
 })
 .at_least(2);
 
@@ -61,9 +61,9 @@ pub(crate) const REPLACE_LEADER: Generator = Generator {
     ..members(BlastRadius::AnyNode, |draw| replace(draw, Targets::Leader))
 };
 
-pub(crate) const TRANSFER: Generator = command(|_| transfer(Addressee::Leader)).at_least(2);
+pub(crate) const TRANSFER: Generator = command(|_| transfer(CommandTarget::Leader)).at_least(2);
 pub(crate) const TRANSFER_ISOLATED: Generator =
-    command(|_| transfer(Addressee::Isolated)).at_least(2);
+    command(|_| transfer(CommandTarget::Isolated)).at_least(2);
 pub(crate) const CAMPAIGN: Generator =
     command(|_| Fault::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
 pub(crate) const STEP_DOWN: Generator = command(|_| Fault::Admin(AdminFault::StepDown));
@@ -92,19 +92,25 @@ fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
     all.take(SPARES).collect()
 }
 
-fn change(change: MemberChange, asked: Addressee) -> Fault {
-    Fault::Member(MemberFault { change, asked })
+fn change(change: MemberChange, recipient: CommandTarget) -> Fault {
+    Fault::Member(MemberFault {
+        change,
+        asked: recipient,
+    })
 }
 
 /// Returns a fault that replaces the `old` members with the first spare node.
 fn replace(draw: &Draw<'_>, old: Targets) -> Fault {
     let new = spares(draw).into_iter().take(1).collect();
-    change(MemberChange::Replace { old, new }, Addressee::Leader)
+    change(MemberChange::Replace { old, new }, CommandTarget::Leader)
 }
 
-fn transfer(asked: Addressee) -> Fault {
+fn transfer(recipient: CommandTarget) -> Fault {
     let to = Follower::Any;
-    Fault::Admin(AdminFault::Transfer { to, asked })
+    Fault::Admin(AdminFault::Transfer {
+        to,
+        asked: recipient,
+    })
 }
 
 /// Picks a random nonempty subset of the available nodes, or the leader if none is available. A

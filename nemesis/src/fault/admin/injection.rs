@@ -9,13 +9,13 @@ use std::{collections::BTreeSet, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::IteratorRandom};
 
 use crate::{
+    backend::{Admin, AdminCommand, AdminError, NodeStatus},
     fault::{
-        Addressee, AdminFault, Follower,
+        AdminFault, CommandTarget, Follower,
         injection::{Abort, FaultResult, Injection, each},
     },
-    lever::{Admin, Order, OrderError, Standing},
     node::Node,
-    proof::{Effect, LogKept, Proof},
+    proof::{Effect, LogIndexes, Proof},
     text::{joined, spaced},
 };
 
@@ -33,61 +33,70 @@ impl Injection<'_> {
             AdminFault::Transfer { to, asked } => self.transfer(*to, *asked),
             AdminFault::Campaign(follower) => self.campaign(*follower),
             AdminFault::StepDown => self.step_down(),
-            AdminFault::Snapshot(_) => self.compact_logs(nodes, &[Order::Snapshot]),
-            AdminFault::Compact(_) => self.compact_logs(nodes, &[Order::Snapshot, Order::Compact]),
+            AdminFault::Snapshot(_) => self.compact_logs(nodes, &[AdminCommand::Snapshot]),
+            AdminFault::Compact(_) => {
+                self.compact_logs(nodes, &[AdminCommand::Snapshot, AdminCommand::Compact])
+            }
         }
     }
 
-    fn transfer(&mut self, to: Follower, asked: Addressee) -> FaultResult {
+    fn transfer(&mut self, to: Follower, asked: CommandTarget) -> FaultResult {
         let admin = self.admin()?;
-        if asked == Addressee::Isolated {
+        if asked == CommandTarget::Isolated {
             let (members, seed) = (self.original_members(), self.seed_of(Node(0)));
-            let order = |leader| choose_other(to, leader, &members, seed).map(Order::Transfer);
-            return self.order_isolated_leader(admin, order);
+            let command =
+                |leader| choose_other(to, leader, &members, seed).map(AdminCommand::Transfer);
+            return self.send_to_isolated_leader(admin, command);
         }
-        let (leader, standing) = self.await_leader(admin)?;
+        let (leader, status) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
         // Only a node that responds can become the new leader.
         let responds = |node: &Node| admin.standing(*node).is_ok();
-        let voters = standing.voters.iter().copied().filter(responds).collect();
+        let voters = status.voters.iter().copied().filter(responds).collect();
         let Some(new_leader) = choose_other(to, leader, &voters, seed) else {
             return Err(Abort::skipped(format!("{leader} is already the leader")));
         };
         let action = format!("transfer leadership from {leader} to {new_leader}");
         self.injecting(vec![leader, new_leader], Vec::new(), &action);
-        let order = Order::Transfer(new_leader);
+        let command = AdminCommand::Transfer(new_leader);
         self.force_new_term(
             admin,
             leader,
-            (leader, standing.term),
-            &order,
+            (leader, status.term),
+            &command,
             Some(new_leader),
         )
     }
 
     fn step_down(&mut self) -> FaultResult {
         let admin = self.admin()?;
-        let (leader, standing) = self.await_leader(admin)?;
+        let (leader, status) = self.await_leader(admin)?;
         self.injecting(
             vec![leader],
             Vec::new(),
             &format!("make {leader} step down"),
         );
-        let before = (leader, standing.term);
-        self.force_new_term(admin, leader, before, &Order::StepDown, None)
+        let before = (leader, status.term);
+        self.force_new_term(admin, leader, before, &AdminCommand::StepDown, None)
     }
 
     fn campaign(&mut self, follower: Follower) -> FaultResult {
         let admin = self.admin()?;
-        let (leader, standing) = self.await_leader(admin)?;
+        let (leader, status) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
-        let Some(candidate) = choose_other(follower, leader, &standing.voters, seed) else {
+        let Some(candidate) = choose_other(follower, leader, &status.voters, seed) else {
             return Err(Abort::skipped(format!("{leader} is already the leader")));
         };
         let action = format!("start an election on {candidate}");
         self.injecting(vec![candidate], Vec::new(), &action);
-        let before = (leader, standing.term);
-        self.force_new_term(admin, candidate, before, &Order::Campaign, Some(candidate))
+        let before = (leader, status.term);
+        self.force_new_term(
+            admin,
+            candidate,
+            before,
+            &AdminCommand::Campaign,
+            Some(candidate),
+        )
     }
 
     /// Sends `recipient` a command that should start a higher term, and waits for a leader of that
@@ -101,26 +110,26 @@ impl Injection<'_> {
         admin: &dyn Admin,
         recipient: Node,
         mut before: (Node, u64),
-        order: &Order,
+        command: &AdminCommand,
         new_leader: Option<Node>,
     ) -> FaultResult {
-        let mut reply = admin.order(recipient, order);
+        let mut reply = admin.order(recipient, command);
         // A node that has just restarted rejects commands while it replays its log.
-        while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_overdue() {
+        while reply.as_ref().is_err_and(AdminError::is_refusal) && !self.is_overdue() {
             self.wait_to_poll_after(POLL_INTERVAL);
             // An election that happened in the meantime must not count as confirmation.
-            if let Ok((leader, standing)) = self.leader_status(admin) {
-                before = (leader, standing.term);
+            if let Ok((leader, status)) = self.leader_status(admin) {
+                before = (leader, status.term);
             }
-            reply = admin.order(recipient, order);
+            reply = admin.order(recipient, command);
         }
         self.mark_active();
-        let entered_new_term = |reply: &Result<(), OrderError>, term: u64| {
-            let standing = reply
+        let entered_new_term = |reply: &Result<(), AdminError>, term: u64| {
+            let status = reply
                 .is_ok()
                 .then(|| admin.standing(recipient).ok())
                 .flatten();
-            *order == Order::Campaign && standing.is_some_and(|standing| standing.term > term)
+            *command == AdminCommand::Campaign && status.is_some_and(|status| status.term > term)
         };
         let mut has_campaigned = entered_new_term(&reply, before.1);
         let mut after = match &reply {
@@ -128,12 +137,12 @@ impl Injection<'_> {
             _ => self.await_term_after(admin, before.1, new_leader),
         };
         while let Some((node, term)) = after
-            && *order == Order::Campaign
+            && *command == AdminCommand::Campaign
             && node != recipient
             && !has_campaigned
             && !self.is_overdue()
         {
-            match admin.order(recipient, order) {
+            match admin.order(recipient, command) {
                 // The node has become the leader or is unreachable.
                 Err(error) if error.is_refusal() => drop(self.wait_to_poll_after(POLL_INTERVAL)),
                 response => reply = response,
@@ -168,8 +177,8 @@ impl Injection<'_> {
         let all: Vec<Node> = new_leader.into_iter().chain(others).collect();
         loop {
             let leads = all.iter().find_map(|node| {
-                let standing = admin.standing(*node).ok()?;
-                (standing.leads && standing.term > term).then_some((*node, standing.term))
+                let status = admin.standing(*node).ok()?;
+                (status.leads && status.term > term).then_some((*node, status.term))
             });
             if leads.is_some() || self.is_overdue() {
                 return leads;
@@ -179,7 +188,7 @@ impl Injection<'_> {
     }
 
     /// Waits for a leader whose own status confirms that it is the leader.
-    fn await_leader(&self, admin: &dyn Admin) -> Result<(Node, Standing), Abort> {
+    fn await_leader(&self, admin: &dyn Admin) -> Result<(Node, NodeStatus), Abort> {
         if self.find_leaders().is_empty() {
             return Err(Abort::no_leader());
         }
@@ -196,7 +205,7 @@ impl Injection<'_> {
     }
 
     /// Sends `commands` to each of `nodes` and compares their log indexes before and after.
-    fn compact_logs(&mut self, nodes: &BTreeSet<Node>, commands: &[Order]) -> FaultResult {
+    fn compact_logs(&mut self, nodes: &BTreeSet<Node>, commands: &[AdminCommand]) -> FaultResult {
         let admin = self.admin()?;
         let action = format!("{} on {}", joined(commands, " and "), spaced(nodes));
         self.injecting_at(nodes, &action);
@@ -229,7 +238,7 @@ fn new_term_effect(
     before: (Node, u64),
     after: Option<(Node, u64)>,
     new_leader: Option<Node>,
-    reply: Result<(), OrderError>,
+    reply: Result<(), AdminError>,
 ) -> Effect {
     match (after, reply) {
         (Some(after), Ok(())) if new_leader.is_none_or(|new_leader| new_leader == after.0) => {
@@ -250,29 +259,33 @@ fn new_term_effect(
     }
 }
 
-fn compact_log(admin: &dyn Admin, node: Node, commands: &[Order]) -> Result<LogKept, OrderError> {
+fn compact_log(
+    admin: &dyn Admin,
+    node: Node,
+    commands: &[AdminCommand],
+) -> Result<LogIndexes, AdminError> {
     let before = admin.standing(node)?;
-    for order in commands {
-        admin.order(node, order)?;
+    for command in commands {
+        admin.order(node, command)?;
     }
     let after = admin.standing(node)?;
-    Ok(LogKept {
+    Ok(LogIndexes {
         node,
         first: (before.first, after.first),
         snapshot: (before.snapshot, after.snapshot),
     })
 }
 
-fn log_effect(logs: Vec<LogKept>, errors: &[OrderError]) -> Effect {
+fn log_effect(logs: Vec<LogIndexes>, errors: &[AdminError]) -> Effect {
     let reason = joined(errors, "; ");
-    let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
+    let moved = |log: &LogIndexes| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
     let has_moved = logs.iter().any(moved);
     let proof = Proof::Logs { nodes: logs };
     match (has_moved, errors.is_empty()) {
         (true, true) => Effect::Installed(proof),
         (true, false) => Effect::Indeterminate(format!("{proof}; {reason}")),
         (false, true) => Effect::NoEffect("no snapshot or log index changed".to_owned()),
-        (false, false) if errors.iter().all(OrderError::is_refusal) => Effect::NoEffect(reason),
+        (false, false) if errors.iter().all(AdminError::is_refusal) => Effect::NoEffect(reason),
         (false, false) => Effect::Indeterminate(reason),
     }
 }

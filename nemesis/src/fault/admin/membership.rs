@@ -15,14 +15,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Addressee, MemberFault, strategy::ChangeStrategy};
+use super::{CommandTarget, MemberFault, strategy::ChangeStrategy};
 use crate::{
+    backend::{Admin, AdminCommand, NodeStatus},
     fault::{
         injection::{Abort, FaultResult, Injection},
         partition::injection::{heal, nodes},
     },
     grudge::Grudge,
-    lever::{Admin, Order, Standing},
     network::NetworkError,
     node::Node,
     proof::{Effect, Members, Proof},
@@ -49,11 +49,11 @@ impl Injection<'_> {
         if wanted == original {
             return Err(Abort::skipped("the membership would not change"));
         }
-        if asked == Addressee::Isolated {
-            return self.order_isolated_leader(admin, |leader| {
+        if asked == CommandTarget::Isolated {
+            return self.send_to_isolated_leader(admin, |leader| {
                 // The isolated leader receives the command, so it always stays a member.
                 let voters = &wanted | &BTreeSet::from([leader]);
-                (voters != original).then_some(Order::Change(voters))
+                (voters != original).then_some(AdminCommand::Change(voters))
             });
         }
         let action = format!(
@@ -90,36 +90,36 @@ impl Injection<'_> {
         Ok((effect, healed))
     }
 
-    /// Partitions the leader from all other nodes and sends it the command that `order` returns for
-    /// it. Healing removes the partition and, after a membership change, restores the original
+    /// Partitions the leader from all other nodes and sends it the command that `command` returns
+    /// for it. Healing removes the partition and, after a membership change, restores the original
     /// members. The fault is confirmed if the leader accepted the command and the partition dropped
     /// packets.
-    pub(super) fn order_isolated_leader(
+    pub(super) fn send_to_isolated_leader(
         &mut self,
         admin: &dyn Admin,
-        order: impl FnOnce(Node) -> Option<Order>,
+        command: impl FnOnce(Node) -> Option<AdminCommand>,
     ) -> FaultResult {
         let network = self.network()?;
         let leader = *self.find_leaders().first().ok_or_else(Abort::no_leader)?;
-        let Some(order) = order(leader) else {
+        let Some(command) = command(leader) else {
             let reason = format!("the command would change nothing while {leader} is the leader");
             return Err(Abort::skipped(reason));
         };
         let grudge = Grudge::isolate(leader, self.node_count());
-        let action = format!("isolate {leader} and send it `{order}`");
+        let action = format!("isolate {leader} and send it `{command}`");
         self.injecting(nodes(grudge.edges()), grudge.edges().collect(), &action);
         let cut = network.cut(&grudge).map_err(|error| Abort {
             healed: !matches!(error, NetworkError::Half { .. }),
             ..Abort::failed(format!("failed to install the partition: {error}"))
         })?;
         self.mark_active();
-        let reply = admin.order(leader, &order);
-        let is_change = matches!(order, Order::Change(_));
+        let reply = admin.order(leader, &command);
+        let is_change = matches!(command, AdminCommand::Change(_));
         if is_change && reply.is_ok() {
             // Act like an operator who sees a change hang, and try to revert it. A correct leader
             // rejects this, but the response says nothing about the fault, and healing requests the
             // same membership.
-            drop(admin.order(leader, &Order::Change(self.original_members())));
+            drop(admin.order(leader, &AdminCommand::Change(self.original_members())));
         }
         self.await_healing();
         let dropped = heal(network, cut, &grudge);
@@ -133,7 +133,7 @@ impl Injection<'_> {
         let effect = match reply {
             Ok(()) if dropped.total() > 0 => Effect::Installed(Proof::AskedAlone {
                 node: leader,
-                order: order.to_string(),
+                order: command.to_string(),
                 dropped,
                 after,
             }),
@@ -152,7 +152,7 @@ impl Injection<'_> {
     /// Returns true if there is a leader and its voters differ from the original members.
     pub(crate) fn has_other_voters(&self, admin: &dyn Admin) -> bool {
         self.leader_status(admin)
-            .is_ok_and(|(_, standing)| standing.voters != self.original_members())
+            .is_ok_and(|(_, status)| status.voters != self.original_members())
     }
 
     /// Restores the original members through the current leader. The timeout is longer than a
@@ -168,8 +168,8 @@ impl Injection<'_> {
         let mut reason = Abort::no_leader();
         loop {
             match self.leader_status(admin) {
-                Ok((leader, standing)) if standing.is_settled => {
-                    return Ok(members_of(leader, &standing));
+                Ok((leader, status)) if status.is_settled => {
+                    return Ok(members_of(leader, &status));
                 }
                 Ok((leader, _)) => {
                     reason = Abort::skipped(format!(
@@ -198,20 +198,20 @@ impl Injection<'_> {
         let mut reason = "no leader was found".to_owned();
         loop {
             match self.leader_status(admin) {
-                Ok((leader, standing)) if standing.is_settled => {
-                    let Some(order) = strategy.next(&standing, wanted, admin) else {
-                        return Ok(members_of(leader, &standing));
+                Ok((leader, status)) if status.is_settled => {
+                    let Some(command) = strategy.next(&status, wanted, admin) else {
+                        return Ok(members_of(leader, &status));
                     };
-                    match admin.order(leader, &order) {
+                    match admin.order(leader, &command) {
                         Ok(()) => {
                             may_have_begun = true;
                             reason = format!(
-                                "{leader} accepted `{order}` but did not commit it in time"
+                                "{leader} accepted `{command}` but did not commit it in time"
                             );
                         }
                         Err(error) => {
                             may_have_begun |= !error.is_refusal();
-                            strategy.refused(&order, &error);
+                            strategy.refused(&command, &error);
                             reason = error.to_string();
                         }
                     }
@@ -234,10 +234,10 @@ impl Injection<'_> {
     pub(super) fn leader_status(
         &self,
         admin: &dyn Admin,
-    ) -> Result<(Node, Standing), Option<Abort>> {
+    ) -> Result<(Node, NodeStatus), Option<Abort>> {
         let leader = self.injector.observer.leader().ok_or(None)?;
         match admin.standing(leader) {
-            Ok(standing) if standing.leads => Ok((leader, standing)),
+            Ok(status) if status.leads => Ok((leader, status)),
             Ok(_) => {
                 let reason = format!("{leader} is no longer the leader");
                 Err(Some(Abort::skipped(reason)))
@@ -247,11 +247,11 @@ impl Injection<'_> {
     }
 }
 
-fn members_of(leader: Node, standing: &Standing) -> Members {
+fn members_of(leader: Node, status: &NodeStatus) -> Members {
     Members {
-        voters: standing.voters.clone(),
+        voters: status.voters.clone(),
         leader,
-        term: standing.term,
-        index: standing.members_index,
+        term: status.term,
+        index: status.members_index,
     }
 }

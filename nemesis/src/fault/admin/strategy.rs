@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    lever::{Admin, Order, OrderError, Standing},
+    backend::{Admin, AdminCommand, AdminError, NodeStatus},
     node::Node,
 };
 
@@ -19,38 +19,38 @@ impl ChangeStrategy {
     /// Returns the next command, or `None` if the membership already matches `wanted`.
     pub(super) fn next(
         &self,
-        standing: &Standing,
+        status: &NodeStatus,
         wanted: &BTreeSet<Node>,
         admin: &dyn Admin,
-    ) -> Option<Order> {
-        let Standing {
+    ) -> Option<AdminCommand> {
+        let NodeStatus {
             voters, learners, ..
-        } = standing;
+        } = status;
         let (joining, leaving) = (wanted - voters, voters - wanted);
         if let Some(node) = joining.difference(learners).next() {
-            return Some(Order::AddLearner(*node));
+            return Some(AdminCommand::AddLearner(*node));
         }
         let change_count = joining.len() + leaving.len();
         let is_caught_up = |node: &Node| {
             let last = admin.standing(*node).map_or(0, |learner| learner.last);
-            last.saturating_mul(10) >= standing.last.saturating_mul(9)
+            last.saturating_mul(10) >= status.last.saturating_mul(9)
         };
         if change_count > 1 && !self.is_one_by_one && joining.iter().all(is_caught_up) {
-            return Some(Order::Change(wanted.clone()));
+            return Some(AdminCommand::Change(wanted.clone()));
         }
         // The leader rejects the promotion of a lagging learner, so it is retried until the learner
         // has caught up.
-        let next = joining.first().map(|node| Order::Promote(*node));
-        let next = next.or_else(|| leaving.first().map(|node| Order::Remove(*node)));
+        let next = joining.first().map(|node| AdminCommand::Promote(*node));
+        let next = next.or_else(|| leaving.first().map(|node| AdminCommand::Remove(*node)));
         next.or_else(|| {
             learners
                 .difference(wanted)
                 .next()
-                .map(|node| Order::Remove(*node))
+                .map(|node| AdminCommand::Remove(*node))
         })
     }
 
-    pub(super) fn refused(&mut self, order: &Order, error: &OrderError) {
-        self.is_one_by_one |= matches!(order, Order::Change(_)) && error.is_refusal();
+    pub(super) fn refused(&mut self, command: &AdminCommand, error: &AdminError) {
+        self.is_one_by_one |= matches!(command, AdminCommand::Change(_)) && error.is_refusal();
     }
 }

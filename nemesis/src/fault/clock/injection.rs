@@ -164,7 +164,9 @@ fn contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<St
 /// Returns an explanation if some nodes report their time but none reported a skewed one.
 fn unconfirmed(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
     let mut node_reports = readings.iter().map(|clock| &reports[&clock.node].1);
-    let has_reports = node_reports.clone().any(|node_reports| node_reports.tells);
+    let has_reports = node_reports
+        .clone()
+        .any(|node_reports| node_reports.has_reported);
     if !has_reports || node_reports.any(|node_reports| node_reports.skewed_ns.is_some()) {
         return None;
     }

@@ -7,7 +7,7 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use crate::{
     clock::{Clocks, VdsoClocks, now_ns},
     fault::Skew,
-    probe::{N1, Probe, ProbeError, ProbeResult, ProbeRig, command},
+    probe::{N1, Probe, ProbeContext, ProbeError, ProbeResult, command},
     process::{Lifecycle, Processes, SpawnOptions, State},
 };
 
@@ -20,7 +20,7 @@ pub(crate) const CLOCK: Probe = Probe {
 const HOUR_S: i64 = 3600;
 
 /// Runs `date` with its clock an hour ahead, then with the clock reset, and checks both outputs.
-fn check_skew(rig: &ProbeRig<'_>) -> ProbeResult {
+fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
     // An anonymous in-memory file cannot collide with any other file.
     let log = memfd_create(c"date", MFdFlags::MFD_CLOEXEC);
     let log = log.map_err(|errno| {
@@ -35,7 +35,7 @@ fn check_skew(rig: &ProbeRig<'_>) -> ProbeResult {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
-    let processes = Processes::fitted(rig.switch, commands, |_| {}, &options);
+    let processes = Processes::with_options(context.switch, commands, |_| {}, &options);
     let hour = Skew::Offset {
         ns: HOUR_S * 1_000_000_000,
     };
@@ -46,7 +46,7 @@ fn check_skew(rig: &ProbeRig<'_>) -> ProbeResult {
         processes.start(N1)?;
         // `date` exits on its own, which the supervisor records as an unplanned exit.
         let has_exited = || matches!(processes.state(N1), State::Died(_));
-        rig.budget.until("`date` did not exit", has_exited)?;
+        context.budget.until("`date` did not exit", has_exited)?;
         let mut output = String::new();
         log.read_to_string(&mut output)?;
         let printed_s = output.trim().parse::<i64>();

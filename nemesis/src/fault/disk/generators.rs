@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::fault::{
-    Ailment, Damage, DamageFault, DiskFault, Fault, FaultClass, Keep, PowerLoss, Targets,
+    Damage, DamageFault, DiskFault, DiskFaultKind, Fault, FaultClass, Keep, PowerLoss, Targets,
     generator::{BlastRadius, Draw, DurationRule, Generator, StrengthStream},
 };
 
@@ -24,22 +24,23 @@ pub(crate) const BLACKOUT: Generator = blackout(|_| {
 });
 
 pub(crate) const READ_ERROR: Generator = failing(BlastRadius::Some, |draw| {
-    disk(draw.some(), Ailment::ReadError)
+    disk(draw.some(), DiskFaultKind::ReadError)
 });
 pub(crate) const WRITE_ERROR: Generator = failing(BlastRadius::Some, |draw| {
-    disk(draw.some(), Ailment::WriteError)
+    disk(draw.some(), DiskFaultKind::WriteError)
 });
 pub(crate) const FSYNC_ERROR: Generator = failing(BlastRadius::Unsyncable, |draw| {
     let targets = draw.some_of(draw.view.among(&draw.view.unsyncable));
-    disk(targets, Ailment::FsyncError)
+    disk(targets, DiskFaultKind::FsyncError)
 });
-pub(crate) const FULL: Generator =
-    failing(BlastRadius::Some, |draw| disk(draw.some(), Ailment::Full));
+pub(crate) const FULL: Generator = failing(BlastRadius::Some, |draw| {
+    disk(draw.some(), DiskFaultKind::Full)
+});
 pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::NoNodes, |draw| {
     let delay_ms = draw.strength(StrengthStream(5), &[5, 20, 100]);
     disk(
         draw.any_nodes(),
-        Ailment::SlowFsync(Duration::from_millis(delay_ms)),
+        DiskFaultKind::SlowFsync(Duration::from_millis(delay_ms)),
     )
 });
 
@@ -48,7 +49,7 @@ pub(crate) const LYING_FSYNC: Generator = Generator {
     duration: DurationRule::Throughout,
     is_damage_safe: true,
     ..failing(BlastRadius::NoNodes, |_| {
-        disk(Targets::All, Ailment::LyingFsync)
+        disk(Targets::All, DiskFaultKind::LyingFsync)
     })
 };
 
@@ -81,7 +82,7 @@ fn power_loss(draw: &mut Draw<'_>, targets: Targets) -> Fault {
     Fault::PowerLoss(PowerLoss { targets, keep })
 }
 
-fn disk(targets: Targets, ailment: Ailment) -> Fault {
+fn disk(targets: Targets, ailment: DiskFaultKind) -> Fault {
     Fault::Disk(DiskFault { targets, ailment })
 }
 

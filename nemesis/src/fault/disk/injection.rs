@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 
 use super::DiskFault;
 use crate::{
-    disk::{AilmentId, Disks},
+    backend::AdminCommand,
+    disk::{DiskFaultId, Disks},
     fault::{
-        Ailment,
+        DiskFaultKind,
         injection::{Abort, Failures, FaultResult, Injection, Stimulus, each},
     },
-    lever::Order,
     node::Node,
-    process::{Death, State},
-    proof::{DiskMet, Proof},
+    process::{State, UnexpectedExit},
+    proof::{DiskHits, Proof},
     text::spaced,
 };
 
@@ -29,7 +29,7 @@ impl Injection<'_> {
         let action = format!("inject {kind} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &action);
         let (mut installed, errors) = each(nodes, |node| {
-            let no_hits = DiskMet {
+            let no_hits = DiskHits {
                 node,
                 requests: 0,
                 successor: None,
@@ -56,7 +56,7 @@ impl Injection<'_> {
             }
             failures.note_healed(!disks.ailments().contains(&id));
         }
-        if kind.is_noticed() {
+        if kind.is_detectable() {
             self.restart_exited(&mut met, &restarted, &mut failures);
         }
         let was_hit = met.iter().any(|disk| disk.requests > 0);
@@ -72,8 +72,8 @@ impl Injection<'_> {
     fn watch_requests(
         &mut self,
         disks: &dyn Disks,
-        installed: &mut [(AilmentId, DiskMet)],
-        kind: Ailment,
+        installed: &mut [(DiskFaultId, DiskHits)],
+        kind: DiskFaultKind,
     ) -> BTreeSet<Node> {
         let mut restarted = BTreeSet::new();
         let nodes: BTreeSet<Node> = installed.iter().map(|(_, disk)| disk.node).collect();
@@ -101,12 +101,13 @@ impl Injection<'_> {
 
     /// Updates the number of requests that hit the fault. If it grew, attributes the hit to the
     /// node's current or most recent process.
-    fn update_hits(&mut self, disk: &mut DiskMet, requests: u64) {
+    fn update_hits(&mut self, disk: &mut DiskHits, requests: u64) {
         let before = std::mem::replace(&mut disk.requests, requests);
         if let Some(processes) = self.injector.levers.processes.as_deref()
             && requests > before
-            && let State::Running { pid } | State::Paused { pid } | State::Died(Death { pid, .. }) =
-                processes.state(disk.node)
+            && let State::Running { pid }
+            | State::Paused { pid }
+            | State::Died(UnexpectedExit { pid, .. }) = processes.state(disk.node)
         {
             self.record_hit(disk.node, pid);
         }
@@ -116,7 +117,7 @@ impl Injection<'_> {
     /// stimulus `restarted` to serve.
     fn restart_exited(
         &self,
-        met: &mut [DiskMet],
+        met: &mut [DiskHits],
         restarted: &BTreeSet<Node>,
         failures: &mut Failures,
     ) {
@@ -144,20 +145,20 @@ impl Injection<'_> {
     fn force_disk_use(
         &mut self,
         nodes: &BTreeSet<Node>,
-        kind: Ailment,
+        kind: DiskFaultKind,
         round: usize,
     ) -> BTreeSet<Node> {
-        let reads = matches!(kind, Ailment::ReadError | Ailment::ReadFlip);
+        let reads = matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip);
         match self.injector.levers.admin.as_deref() {
             Some(admin) if !reads && round < 2 => {
                 self.record_stimulus(Stimulus::Snapshot(nodes.clone()));
                 for node in nodes {
                     // A node that cannot write the snapshot may exit instead of responding.
-                    let _ = admin.order(*node, &Order::Snapshot);
+                    let _ = admin.order(*node, &AdminCommand::Snapshot);
                 }
                 BTreeSet::new()
             }
-            _ if kind.is_noticed() && round < 3 => self.force_restart(nodes),
+            _ if kind.is_detectable() && round < 3 => self.force_restart(nodes),
             _ => BTreeSet::new(),
         }
     }

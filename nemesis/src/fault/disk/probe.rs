@@ -9,9 +9,9 @@ use std::{
 
 use crate::{
     disk::{Directories, Disks, FuseDisks},
-    fault::{Ailment, Damage, Keep},
+    fault::{Damage, DiskFaultKind, Keep},
     network::Network,
-    probe::{N1, Probe, ProbeError, ProbeResult, ProbeRig, cannot},
+    probe::{N1, Probe, ProbeContext, ProbeError, ProbeResult, probe_failure},
     sandbox::Sandbox,
 };
 
@@ -51,50 +51,50 @@ fn disk(sandbox: &Sandbox) -> Result<(FuseDisks, PathBuf), ProbeError> {
     Ok((disks, mount_point.join("probe")))
 }
 
-fn power_loss(rig: &ProbeRig<'_>) -> ProbeResult {
-    let (disks, path) = disk(rig.sandbox)?;
+fn power_loss(context: &ProbeContext<'_>) -> ProbeResult {
+    let (disks, path) = disk(context.sandbox)?;
     let mut file = File::create(&path)?;
     file.write_all(b"synced")?;
     file.sync_all()?;
     file.write_all(b" unsynced")?;
     drop(file);
     let lost = disks.lose_power(N1, Keep::Nothing, 0)?;
-    rig.switch.renew(N1)?;
+    context.switch.renew(N1)?;
     match fs::read_to_string(&path)?.as_str() {
         "synced" => Ok(format!("lost {lost}")),
-        other => cannot(format!(
+        other => probe_failure(format!(
             "expected only the synced data after the power loss, found `{other}`"
         )),
     }
 }
 
-fn disk_errors(rig: &ProbeRig<'_>) -> ProbeResult {
-    let (disks, path) = disk(rig.sandbox)?;
+fn disk_errors(context: &ProbeContext<'_>) -> ProbeResult {
+    let (disks, path) = disk(context.sandbox)?;
     let mut file = File::create(&path)?;
     file.write_all(b"bytes")?;
-    let id = disks.install(N1, Ailment::FsyncError)?;
+    let id = disks.install(N1, DiskFaultKind::FsyncError)?;
     let during = file.sync_all();
     disks.heal(id)?;
     file.write_all(b"bytes")?;
     file.sync_all()?;
-    let id = disks.install(N1, Ailment::FullAfter(1))?;
+    let id = disks.install(N1, DiskFaultKind::FullAfter(1))?;
     let fits = file.write_all(&[0; 1024]);
     let beyond = file.write_all(&[0]);
     disks.heal(id)?;
     fits?;
     if !beyond.is_err_and(|error| error.raw_os_error() == Some(libc::ENOSPC)) {
-        return cannot("a write beyond the 1024-byte limit did not fail with ENOSPC");
+        return probe_failure("a write beyond the 1024-byte limit did not fail with ENOSPC");
     }
     match during {
         Err(error) if error.raw_os_error() == Some(libc::EIO) => {
             Ok("EIO until healed, then ENOSPC after 1024 bytes".to_owned())
         }
-        other => cannot(format!("expected fsync to fail with EIO, got {other:?}")),
+        other => probe_failure(format!("expected fsync to fail with EIO, got {other:?}")),
     }
 }
 
-fn damage(rig: &ProbeRig<'_>) -> ProbeResult {
-    let (disks, path) = disk(rig.sandbox)?;
+fn damage(context: &ProbeContext<'_>) -> ProbeResult {
+    let (disks, path) = disk(context.sandbox)?;
     fs::write(&path, [0; 64])?;
     let _ = disks.damage(N1, Damage::BitFlip(1), 0)?;
     let flipped: u32 = fs::read(&path)?.iter().map(|byte| byte.count_ones()).sum();
@@ -102,7 +102,7 @@ fn damage(rig: &ProbeRig<'_>) -> ProbeResult {
     let left: u32 = fs::read(&path)?.iter().map(|byte| byte.count_ones()).sum();
     match (flipped, left) {
         (1, 0) => Ok("one bit flipped and repaired".to_owned()),
-        _ => cannot(format!(
+        _ => probe_failure(format!(
             "expected 1 flipped bit and 0 after the repair, found {flipped} and {left}"
         )),
     }

@@ -5,14 +5,14 @@
 //! cause.
 
 use super::{FaultRecord, Injection};
-use crate::{fault::Fault, node::Node, process::Death};
+use crate::{fault::Fault, node::Node, process::UnexpectedExit};
 
 impl FaultRecord {
-    /// Returns true if this fault explains `death`: the process hit the fault and exited on its
+    /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
     /// own. For a memory limit, its output must also mention memory exhaustion. The time of the
     /// exit is not considered.
-    pub fn explains(&self, death: &Death) -> bool {
-        self.met_by.contains(&(death.node, death.pid)) && can_cause(&self.planned.fault, death)
+    pub fn explains(&self, exit: &UnexpectedExit) -> bool {
+        self.met_by.contains(&(exit.node, exit.pid)) && can_cause(&self.planned.fault, exit)
     }
 }
 
@@ -24,18 +24,18 @@ impl Injection<'_> {
         }
     }
 
-    /// Returns true if this fault explains `death`. See [`FaultRecord::explains`].
-    pub(crate) fn explains(&self, death: &Death) -> bool {
-        self.met_by.contains(&(death.node, death.pid)) && can_cause(&self.planned.fault, death)
+    /// Returns true if this fault explains `exit`. See [`FaultRecord::explains`].
+    pub(crate) fn explains(&self, exit: &UnexpectedExit) -> bool {
+        self.met_by.contains(&(exit.node, exit.pid)) && can_cause(&self.planned.fault, exit)
     }
 }
 
 /// Returns true if a fault of this kind can cause this kind of exit.
-fn can_cause(fault: &Fault, death: &Death) -> bool {
+fn can_cause(fault: &Fault, exit: &UnexpectedExit) -> bool {
     match fault {
-        Fault::Memory(_) => death.is_by_itself() && death.tells_of_memory(),
-        Fault::Disk(fault) => fault.ailment.is_noticed() && death.is_by_itself(),
-        Fault::Damage(_) => death.is_by_itself(),
+        Fault::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
+        Fault::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
+        Fault::Damage(_) => exit.is_self_terminated(),
         _ => false,
     }
 }
@@ -61,8 +61,8 @@ mod tests {
         }
     }
 
-    fn death(status: &str, message: &str) -> Death {
-        Death {
+    fn exit(status: &str, message: &str) -> UnexpectedExit {
+        UnexpectedExit {
             node: Node(1),
             pid: 7,
             status: status.into(),
@@ -74,16 +74,16 @@ mod tests {
     #[test]
     fn explains_only_plausible_exits_of_affected_processes() {
         let hits = [(Node(1), 7)];
-        let eio = death("exit status: 1", "wal: Input/output error (os error 5)");
-        let abort = death(
+        let eio = exit("exit status: 1", "wal: Input/output error (os error 5)");
+        let abort = exit(
             "signal: 6 (SIGABRT) (core dumped)",
             "memory allocation of 64 bytes failed",
         );
-        let crash = death(
+        let crash = exit(
             "signal: 11 (SIGSEGV)",
             "memory allocation of 64 bytes failed",
         );
-        let killed = death("signal: 9 (SIGKILL)", "serving");
+        let killed = exit("signal: 9 (SIGKILL)", "serving");
         for failure in [
             "disk n1: read-error",
             "disk n1: full after 64kb",

@@ -78,8 +78,8 @@ impl Injection<'_> {
                     serving_after_ms,
                 });
             }
-            if let State::Died(death) = state {
-                let last = death.last_words().map(|line| format!(": {line}"));
+            if let State::Died(exit) = state {
+                let last = exit.exit_message().map(|line| format!(": {line}"));
                 let last = last.unwrap_or_default();
                 return Err(format!("{node} (pid {pid}) exited after its restart{last}"));
             }
@@ -125,7 +125,7 @@ impl Injection<'_> {
         let mut successor = None;
         for _ in 0..STARTS_MAX {
             match processes.state(node) {
-                State::Died(death) if self.explains(&death) => {
+                State::Died(exit) if self.explains(&exit) => {
                     successor = Some(self.start_one(processes, node)?);
                 }
                 State::Ended { .. } if restarted => {

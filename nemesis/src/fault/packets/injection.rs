@@ -9,7 +9,7 @@ use crate::{
         injection::{Abort, FaultResult, Injection, Stimulus},
         partition::injection::{failed_heal, nodes, senders},
     },
-    network::{Network, PacketSeed, ShapingId},
+    network::{Network, PacketFaultId, PacketSeed},
     node::{Edge, Node},
     proof::{Effect, Proof, Shaped},
     text::{counted, joined},
@@ -34,7 +34,7 @@ impl Injection<'_> {
             &action,
         );
 
-        let heal = |id| network.unshape(ShapingId(id)).map(drop);
+        let heal = |id| network.unshape(PacketFaultId(id)).map(drop);
         let id = network.shape(edges, shaping, self.packet_seed());
         let id = id.map_err(|error| self.failed_install("packet fault", &error, heal))?;
         self.mark_active();
@@ -52,7 +52,7 @@ impl Injection<'_> {
 
     /// Polls the packet counts and reports the fault as confirmed once every effect has hit a
     /// packet.
-    fn await_effects(&mut self, network: &dyn Network, id: ShapingId, edges: &BTreeSet<Edge>) {
+    fn await_effects(&mut self, network: &dyn Network, id: PacketFaultId, edges: &BTreeSet<Edge>) {
         let senders = senders(edges);
         while !self.is_due_unhit(&senders) {
             let shaped = network.shaped(id);

@@ -13,7 +13,7 @@ use std::{
 use crate::{
     fault::{PacketEffect, partition::probe::SWITCH},
     network::{CLIENT_ADDRESS, Network, PacketSeed, address},
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, cannot},
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, probe_failure},
     text::joined,
 };
 
@@ -22,7 +22,13 @@ use crate::{
 pub(crate) const PACKETS: Probe = Probe {
     mechanism: SWITCH,
     description: "each effect",
-    attempt: |rig| attempt(rig.switch, rig.effects.iter().copied(), rig.budget),
+    attempt: |context| {
+        attempt(
+            context.switch,
+            context.effects.iter().copied(),
+            context.budget,
+        )
+    },
 };
 
 type Attempt = fn(&ProbeSockets<'_>) -> ProbeResult;
@@ -63,10 +69,10 @@ pub(crate) fn attempt(
         sockets.expect(b"before", 1)?;
         let (_, attempt) = probe(effect);
         let result = attempt(&sockets);
-        results.push(result.map_err(|reason| reason.of(&effect.to_string()))?);
+        results.push(result.map_err(|reason| reason.in_step(&effect.to_string()))?);
         sockets
             .expect(b"after", 1)
-            .map_err(|reason| reason.of(&format!("{effect}, after healing")))?;
+            .map_err(|reason| reason.in_step(&format!("{effect}, after healing")))?;
     }
     Ok(results.join("; "))
 }
@@ -87,7 +93,7 @@ fn with_shaping<T>(
     let done = result?;
     match shaped.missing().first() {
         None => Ok(done),
-        Some(effect) => cannot(format!("no packet was counted for {effect}")),
+        Some(effect) => probe_failure(format!("no packet was counted for {effect}")),
     }
 }
 
@@ -98,7 +104,7 @@ fn delay(sockets: &ProbeSockets) -> ProbeResult {
         Ok(began.elapsed())
     })?;
     if took < Duration::from_millis(20) {
-        return cannot(format!("expected a delay of 20 ms, measured {took:?}"));
+        return probe_failure(format!("expected a delay of 20 ms, measured {took:?}"));
     }
     Ok(format!("delayed by {:.1} ms", took.as_secs_f64() * 1000.0))
 }
@@ -147,7 +153,7 @@ fn reorder(sockets: &ProbeSockets) -> ProbeResult {
     // The datagrams stay in order by chance about once in 50,000 runs: if all of them, or only the
     // last ones, are held back.
     if order.is_sorted() {
-        cannot("none of 20 datagrams was reordered".to_owned())
+        probe_failure("none of 20 datagrams was reordered".to_owned())
     } else {
         Ok("reordered".to_owned())
     }
@@ -168,7 +174,7 @@ fn corrupt(sockets: &ProbeSockets) -> ProbeResult {
     if arrived < SENT / 2 {
         Ok(format!("{arrived} of {SENT} corrupted datagrams accepted"))
     } else {
-        cannot(format!(
+        probe_failure(format!(
             "the receiver accepted {arrived} of {SENT} corrupted datagrams"
         ))
     }
@@ -187,7 +193,7 @@ fn corrupt_deliver(sockets: &ProbeSockets) -> ProbeResult {
         .sum();
     match (got.len() == sent.len(), flipped) {
         (true, 1) => Ok("one bit flipped".to_owned()),
-        _ => cannot(format!("expected 1 flipped bit, found {flipped}")),
+        _ => probe_failure(format!("expected 1 flipped bit, found {flipped}")),
     }
 }
 
@@ -210,7 +216,7 @@ fn reset(sockets: &ProbeSockets) -> ProbeResult {
     let (_listener, to) = listen(sockets.network)?;
     let from = format!("failed to connect from {CLIENT_ADDRESS}");
     let stream = dial(to, sockets.budget);
-    let mut stream = stream.map_err(|error| sockets.budget.over(&from, &error))?;
+    let mut stream = stream.map_err(|error| sockets.budget.socket_error(&from, &error))?;
     let set = stream.set_read_timeout(Some(sockets.budget.wait));
     set.map_err(|error| ProbeError::Failed(format!("failed to set a read timeout: {error}")))?;
     let failure = "the connection was not reset";
@@ -218,8 +224,8 @@ fn reset(sockets: &ProbeSockets) -> ProbeResult {
         let _ = stream.write_all(b"reset");
         match stream.read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::ConnectionReset => Ok(()),
-            Err(error) => Err(sockets.budget.over(failure, &error)),
-            Ok(_) => cannot(failure.to_owned()),
+            Err(error) => Err(sockets.budget.socket_error(failure, &error)),
+            Ok(_) => probe_failure(failure.to_owned()),
         }
     })?;
     Ok("reset".to_owned())
@@ -230,12 +236,12 @@ fn refuse(sockets: &ProbeSockets) -> ProbeResult {
     let failure = "the connection was not refused";
     with_shaping(sockets, "refuse 100%", || match dial(to, sockets.budget) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
-        Err(error) => Err(sockets.budget.over(failure, &error)),
-        Ok(_) => cannot(failure.to_owned()),
+        Err(error) => Err(sockets.budget.socket_error(failure, &error)),
+        Ok(_) => probe_failure(failure.to_owned()),
     })?;
     let after = format!("failed to connect from {CLIENT_ADDRESS} after healing");
     let dialed = dial(to, sockets.budget);
-    drop(dialed.map_err(|error| sockets.budget.over(&after, &error))?);
+    drop(dialed.map_err(|error| sockets.budget.socket_error(&after, &error))?);
     Ok("refused".to_owned())
 }
 
@@ -266,7 +272,7 @@ fn rate(sockets: &ProbeSockets) -> ProbeResult {
     }
     let reason = format!("expected {PACED} datagrams to take 200 ms, measured {shortest:?}");
     if shortest < PACED_MIN {
-        return cannot(reason);
+        return probe_failure(reason);
     }
     if shortest > PACED_MAX {
         return Err(ProbeError::TimedOut(reason));

@@ -4,10 +4,10 @@ use std::{collections::BTreeSet, time::Instant};
 
 use super::Shape;
 use crate::{
+    backend::AdminCommand,
     fault::injection::{Abort, FaultResult, Injection, Stimulus},
     grudge::Grudge,
-    lever::Order,
-    network::{CutId, Network, NetworkError, last_attempt},
+    network::{Network, NetworkError, PartitionId, last_attempt},
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Effect, Proof},
     sync::millis,
@@ -20,7 +20,7 @@ use crate::{
 /// function reads the backoff from the kernel and does not wait for it.
 pub(crate) fn heal(
     network: &dyn Network,
-    cut: CutId,
+    cut: PartitionId,
     grudge: &Grudge,
 ) -> Result<(Dropped, bool), Abort> {
     let healing = Instant::now();
@@ -83,8 +83,8 @@ impl Injection<'_> {
         &mut self,
         network: &dyn Network,
         grudge: &Grudge,
-    ) -> Result<CutId, Abort> {
-        let heal = |id| network.heal(CutId(id)).map(drop);
+    ) -> Result<PartitionId, Abort> {
+        let heal = |id| network.heal(PartitionId(id)).map(drop);
         let cut = network.cut(grudge);
         cut.map_err(|error| self.failed_install("partition", &error, heal))
     }
@@ -113,7 +113,7 @@ impl Injection<'_> {
     }
 
     /// Polls the drop counts and reports the partition as confirmed at the first dropped packet.
-    fn await_first_drop(&mut self, network: &dyn Network, cut: CutId, grudge: &Grudge) {
+    fn await_first_drop(&mut self, network: &dyn Network, cut: PartitionId, grudge: &Grudge) {
         let edges: BTreeSet<Edge> = grudge.edges().collect();
         let senders = senders(&edges);
         while !self.is_due_unhit(&senders) {
@@ -148,7 +148,7 @@ impl Injection<'_> {
         let candidate = followers[round % followers.len()];
         self.record_stimulus(Stimulus::Election(candidate));
         // If this node rejects the command, the next round tries the next follower.
-        let _ = admin.order(candidate, &Order::Campaign);
+        let _ = admin.order(candidate, &AdminCommand::Campaign);
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) const SWITCH: &str = "userspace switch, over TUN or packet sockets";
 pub(crate) const PARTITION: Probe = Probe {
     mechanism: SWITCH,
     description: "block clients -> n1, check that a datagram is dropped, heal",
-    attempt: |rig| cut(rig.switch, rig.budget),
+    attempt: |context| cut(context.switch, context.budget),
 };
 
 /// Runs the partition probe on any network backend.

@@ -12,7 +12,7 @@ use crate::{
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, cannot},
+    probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError, State},
     proof::{CrashLooped, Proof},
     sync::in_parallel,
@@ -112,8 +112,8 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL through a pidfd",
     description: "kill and restart a process three times",
-    attempt: |rig| {
-        let processes = rig.sleeper()?;
+    attempt: |context| {
+        let processes = context.sleeper()?;
         let mut pids = vec![processes.kill(N1)?.pid];
         for _ in 0..2 {
             processes.start(N1)?;
@@ -122,7 +122,7 @@ pub(crate) const PROBE: Probe = Probe {
         pids.dedup();
         match pids.len() {
             3 => Ok("three successive processes reaped".to_owned()),
-            _ => cannot(format!("expected three distinct pids, got {pids:?}")),
+            _ => probe_failure(format!("expected three distinct pids, got {pids:?}")),
         }
     },
 };

@@ -40,8 +40,8 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL through a pidfd",
     description: "kill a process and start a replacement",
-    attempt: |rig| {
-        let processes = rig.sleeper()?;
+    attempt: |context| {
+        let processes = context.sleeper()?;
         let killed = processes.kill(N1)?;
         processes.start(N1)?;
         let _ = processes.kill(N1)?;

@@ -14,7 +14,7 @@ use crate::{
     fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, cannot},
+    probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError},
     proof::{Proof, StartKilled},
     sync::micros,
@@ -118,13 +118,13 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP, a check for listening sockets, SIGKILL",
     description: "start a process and kill it before it listens",
-    attempt: |rig| {
-        let processes = rig.sleeper()?;
+    attempt: |context| {
+        let processes = context.sleeper()?;
         let _ = processes.pause(N1)?;
         let listens = processes.listens(N1)?;
         let killed = processes.kill(N1)?;
         if listens {
-            return cannot("`sleep` was wrongly reported to have a listening socket");
+            return probe_failure("`sleep` was wrongly reported to have a listening socket");
         }
         Ok(format!(
             "reaped after {} µs, before listening",

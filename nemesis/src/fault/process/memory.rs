@@ -8,7 +8,7 @@ use crate::{
     fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, cannot},
+    probe::{N1, Probe, probe_failure},
     process::{Lifecycle, State},
     proof::{Effect, Proof, Starved},
     text::spaced,
@@ -63,7 +63,7 @@ impl Injection<'_> {
             for process in &mut limited {
                 self.sample(processes, process);
             }
-            if !self.is_installed && limited.iter().any(Starved::met) {
+            if !self.is_installed && limited.iter().any(Starved::reached_limit) {
                 self.installed(&Proof::Starved {
                     processes: limited.clone(),
                 });
@@ -81,7 +81,7 @@ impl Injection<'_> {
         }
         let down = limited.iter_mut().filter(|process| process.ended.is_some());
         self.restart_all(processes, down, &mut failures);
-        let was_hit = limited.iter().any(Starved::met);
+        let was_hit = limited.iter().any(Starved::reached_limit);
         let proof = Proof::Starved { processes: limited };
         if was_hit {
             self.installed(&proof);
@@ -126,10 +126,10 @@ impl Injection<'_> {
     }
 
     fn sample_exit(&self, processes: &dyn Lifecycle, process: &mut Starved) {
-        if let State::Died(death) = processes.state(process.node)
-            && self.explains(&death)
+        if let State::Died(exit) = processes.state(process.node)
+            && self.explains(&exit)
         {
-            process.ended = Some(death.status);
+            process.ended = Some(exit.status);
         }
     }
 
@@ -171,19 +171,20 @@ const GROWING_SCRIPT: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "RLIMIT_DATA, set with prlimit",
     description: "limit a growing process and check that an allocation fails",
-    attempt: |rig| {
-        let processes = rig.start("sh", &["-c", GROWING_SCRIPT])?;
+    attempt: |context| {
+        let processes = context.start("sh", &["-c", GROWING_SCRIPT])?;
         let _ = processes.pause(N1)?;
         let limited = processes.limit_memory(N1, 8 << 20)?;
         processes.resume(N1)?;
         let usage = || processes.memory(N1).unwrap_or_default();
         let died = || matches!(processes.state(N1), State::Died(_)) || usage() > limited.limit;
-        rig.budget
+        context
+            .budget
             .until("the process did not reach its memory limit", died)?;
         let kib = limited.limit >> 10;
         match processes.state(N1) {
             State::Died(_) => Ok(format!("exited at the {kib} KiB data limit")),
-            _ => cannot(format!("the process exceeded its {kib} KiB data limit")),
+            _ => probe_failure(format!("the process exceeded its {kib} KiB data limit")),
         }
     },
 };

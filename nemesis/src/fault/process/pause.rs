@@ -58,8 +58,8 @@ fn is_rejection(error: &ProcessError, which: Node) -> bool {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP through a pidfd",
     description: "pause a process and check that all its threads are in state T",
-    attempt: |rig| {
-        let processes = rig.sleeper()?;
+    attempt: |context| {
+        let processes = context.sleeper()?;
         let paused = processes.pause(N1)?;
         processes.resume(N1)?;
         let _ = processes.kill(N1)?;

@@ -77,11 +77,11 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "alternating SIGSTOP and SIGCONT",
     description: "throttle a busy process to 20% CPU",
-    attempt: |rig| {
-        let processes = rig.start("sh", &["-c", "while :; do :; done"])?;
+    attempt: |context| {
+        let processes = context.start("sh", &["-c", "while :; do :; done"])?;
         processes.slow(N1, 20)?;
         let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
-        let seen = rig
+        let seen = context
             .budget
             .until("the process was not observed to stop and resume", seen);
         let slowed = processes.hasten(N1)?;

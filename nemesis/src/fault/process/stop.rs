@@ -64,11 +64,13 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGTERM through a pidfd",
     description: "terminate a process and check its exit status",
-    attempt: |rig| {
-        let processes = rig.sleeper()?;
-        let stopped = processes.terminate(N1, rig.budget.wait)?;
+    attempt: |context| {
+        let processes = context.sleeper()?;
+        let stopped = processes.terminate(N1, context.budget.wait)?;
         if !stopped.in_order {
-            return Err(rig.budget.timed_out("`sleep` did not exit after SIGTERM"));
+            return Err(context
+                .budget
+                .timed_out("`sleep` did not exit after SIGTERM"));
         }
         Ok(format!(
             "{} after {} µs",

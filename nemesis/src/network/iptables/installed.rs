@@ -8,7 +8,7 @@ use super::{
     rules::{self, CountedPackets, KernelMechanism, RuleCount, kernel_mechanism},
 };
 use crate::{
-    network::{CutId, NetworkError, ShapingId},
+    network::{NetworkError, PacketFaultId, PartitionId},
     node::{Edge, Endpoint},
     proof::{Dropped, Shaped},
     shaping::Shaping,
@@ -55,12 +55,12 @@ impl IptablesFaults {
         self.installed.values().filter(|it| it.shaping.is_some())
     }
 
-    pub(super) fn cut(&self, id: CutId) -> Result<&InstalledFault, NetworkError> {
+    pub(super) fn cut(&self, id: PartitionId) -> Result<&InstalledFault, NetworkError> {
         let found = self.cuts().find(|cut| cut.id == id.0);
         found.ok_or(NetworkError::NoSuchCut(id))
     }
 
-    pub(super) fn shaping(&self, id: ShapingId) -> Result<&InstalledFault, NetworkError> {
+    pub(super) fn shaping(&self, id: PacketFaultId) -> Result<&InstalledFault, NetworkError> {
         let found = self.shapings().find(|shaping| shaping.id == id.0);
         found.ok_or(NetworkError::NoSuchShaping(id))
     }

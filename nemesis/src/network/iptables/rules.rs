@@ -18,7 +18,7 @@ use super::queues::{CORRUPTED, Egress, HELD, QUEUED};
 use crate::{
     network::{address_of, veth::INTERFACE},
     node::{Edge, Endpoint},
-    shaping::{PacketEffect, Shaping, WHOLE},
+    shaping::{PPM_MAX, PacketEffect, Shaping},
 };
 
 /// The comment label of a rule that counts all packets on an edge.
@@ -262,10 +262,10 @@ pub(super) fn counting(rules: &str) -> usize {
 
 /// Returns the match arguments that select `share` packets per million at random.
 fn chance(share: u32) -> String {
-    if share == WHOLE {
+    if share == PPM_MAX {
         return String::new();
     }
-    let (whole, millionths) = (share / WHOLE, share % WHOLE);
+    let (whole, millionths) = (share / PPM_MAX, share % PPM_MAX);
     format!("-m statistic --mode random --probability {whole}.{millionths:06}")
 }
 
@@ -410,7 +410,7 @@ mod tests {
 
     #[test]
     fn share_is_formatted_as_a_probability() {
-        assert_eq!(chance(WHOLE), "");
+        assert_eq!(chance(PPM_MAX), "");
         assert!(chance(100_000).ends_with("0.100000"));
         assert!(chance(1).ends_with("0.000001"));
     }

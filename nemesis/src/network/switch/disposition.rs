@@ -3,7 +3,7 @@
 
 use rand::{RngExt, rngs::ChaCha8Rng};
 
-use crate::shaping::{PacketEffect, Shaping, WHOLE};
+use crate::shaping::{PPM_MAX, PacketEffect, Shaping};
 
 /// The effects chosen for one packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl PacketDisposition {
     /// Samples a disposition. Every packet consumes the same number of random values, so the n-th
     /// disposition depends only on the seed and n.
     pub(super) fn sample(shaping: &Shaping, rng: &mut ChaCha8Rng) -> Self {
-        let mut is_hit = |effect| rng.random_range(0..WHOLE) < shaping.share(effect);
+        let mut is_hit = |effect| rng.random_range(0..PPM_MAX) < shaping.share(effect);
         Self {
             lost: is_hit(PacketEffect::Loss),
             duplicated: is_hit(PacketEffect::Duplicate),

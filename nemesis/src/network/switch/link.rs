@@ -156,7 +156,7 @@ impl ShapedLink {
     /// Returns the time at which a packet of `bytes` bytes has been transmitted under the rate
     /// limit, or `None` if the buffer is full.
     fn transmitted(&mut self, sent: Instant, bytes: usize) -> Option<Instant> {
-        let Some(takes) = self.shaping.time_on_line(bytes) else {
+        let Some(takes) = self.shaping.transmission_time(bytes) else {
             return Some(sent);
         };
         self.count(PacketEffect::Rate);

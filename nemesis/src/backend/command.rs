@@ -13,7 +13,7 @@ use crate::{
 /// `change n1 n2 n6`, `transfer n3` or `compact`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub enum Order {
+pub enum AdminCommand {
     /// Adds a node as a learner, which receives the log but does not vote.
     AddLearner(Node),
     /// Promotes a learner to a voter.
@@ -37,39 +37,39 @@ pub enum Order {
 named_enum! {
     /// A category of admin commands that a target can declare support for.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum OrderKind {
+    pub enum AdminCommandKind {
         /// Commands that add, promote or remove members.
         Membership = "membership",
-        /// Leadership transfers ([`Order::Transfer`]).
+        /// Leadership transfers ([`AdminCommand::Transfer`]).
         Transfer = "transfer",
-        /// Forced elections ([`Order::Campaign`]).
+        /// Forced elections ([`AdminCommand::Campaign`]).
         Campaign = "campaign",
-        /// Requests for the leader to step down ([`Order::StepDown`]).
+        /// Requests for the leader to step down ([`AdminCommand::StepDown`]).
         StepDown = "step-down",
-        /// Snapshot requests ([`Order::Snapshot`]).
+        /// Snapshot requests ([`AdminCommand::Snapshot`]).
         Snapshot = "snapshot",
-        /// Log compactions ([`Order::Compact`]).
+        /// Log compactions ([`AdminCommand::Compact`]).
         Compact = "compact",
     }
 }
 
-impl Order {
+impl AdminCommand {
     /// Returns the category of this command.
-    pub fn kind(&self) -> OrderKind {
+    pub fn kind(&self) -> AdminCommandKind {
         match self {
             Self::AddLearner(_) | Self::Promote(_) | Self::Remove(_) | Self::Change(_) => {
-                OrderKind::Membership
+                AdminCommandKind::Membership
             }
-            Self::Transfer(_) => OrderKind::Transfer,
-            Self::Campaign => OrderKind::Campaign,
-            Self::StepDown => OrderKind::StepDown,
-            Self::Snapshot => OrderKind::Snapshot,
-            Self::Compact => OrderKind::Compact,
+            Self::Transfer(_) => AdminCommandKind::Transfer,
+            Self::Campaign => AdminCommandKind::Campaign,
+            Self::StepDown => AdminCommandKind::StepDown,
+            Self::Snapshot => AdminCommandKind::Snapshot,
+            Self::Compact => AdminCommandKind::Compact,
         }
     }
 }
 
-impl fmt::Display for Order {
+impl fmt::Display for AdminCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AddLearner(node) => write!(f, "add-learner {node}"),
@@ -94,13 +94,13 @@ impl fmt::Display for Order {
     "invalid admin command `{0}`; expected a form like `add-learner n6`, `promote n6`, `remove \
      n2`, `change n1 n2 n6`, `transfer n3`, `campaign`, `step-down`, `snapshot` or `compact`"
 )]
-pub struct OrderTextError(String);
+pub struct ParseAdminCommandError(String);
 
-impl FromStr for Order {
-    type Err = OrderTextError;
+impl FromStr for AdminCommand {
+    type Err = ParseAdminCommandError;
 
-    fn from_str(text: &str) -> Result<Self, OrderTextError> {
-        let error = || OrderTextError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, ParseAdminCommandError> {
+        let error = || ParseAdminCommandError(text.to_owned());
         let mut words = text.split_whitespace();
         let verb = words.next().ok_or_else(error)?;
         let nodes = words.map(str::parse).collect::<Result<Vec<Node>, _>>();
@@ -120,7 +120,7 @@ impl FromStr for Order {
     }
 }
 
-stored_as_text!(Order);
+stored_as_text!(AdminCommand);
 
 #[cfg(test)]
 mod tests {
@@ -139,7 +139,7 @@ mod tests {
             "snapshot",
             "compact",
         ] {
-            assert_eq!(text.parse::<Order>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<AdminCommand>().unwrap().to_string(), text);
         }
         for text in [
             "",
@@ -149,7 +149,7 @@ mod tests {
             "change",
             "transfer x",
         ] {
-            assert!(text.parse::<Order>().is_err(), "{text}");
+            assert!(text.parse::<AdminCommand>().is_err(), "{text}");
         }
     }
 }

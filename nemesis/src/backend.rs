@@ -7,17 +7,15 @@ mod command;
 use std::{sync::Arc, time::Instant};
 
 pub use self::{
-    admin::{Admin, OrderError, Standing},
-    command::{Order, OrderKind, OrderTextError},
+    admin::{Admin, AdminError, NodeStatus},
+    command::{AdminCommand, AdminCommandKind, ParseAdminCommandError},
 };
 pub use crate::clock::ClockReport;
-#[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::ClockTold;
 use crate::{clock::Clocks, disk::Disks, network::Network, node::Node, process::Lifecycle};
 
 /// The backends through which the injector applies faults to one cluster.
 #[derive(Clone, Default)]
-pub struct Levers {
+pub struct FaultBackends {
     /// The backend that starts, kills, pauses and limits processes.
     pub processes: Option<Arc<dyn Lifecycle>>,
     /// The backend for partitions and packet faults.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::Order;
+use super::AdminCommand;
 use crate::node::Node;
 
 /// A backend that sends admin commands to individual nodes and queries their status.
@@ -20,19 +20,19 @@ pub trait Admin: Send + Sync {
     /// # Errors
     ///
     /// Fails if the node rejects the command, or if it is unknown whether the node accepted it.
-    fn order(&self, at: Node, order: &Order) -> Result<(), OrderError>;
+    fn order(&self, at: Node, command: &AdminCommand) -> Result<(), AdminError>;
 
     /// Returns the status that `node` reports about itself.
     ///
     /// # Errors
     ///
     /// Fails if the node does not respond.
-    fn standing(&self, node: Node) -> Result<Standing, OrderError>;
+    fn standing(&self, node: Node) -> Result<NodeStatus, AdminError>;
 }
 
 /// An admin command that was rejected or whose outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum OrderError {
+pub enum AdminError {
     /// The node rejected the command, so it had no effect.
     #[error("{node} rejected `{order}`: {why}")]
     Refused {
@@ -55,7 +55,7 @@ pub enum OrderError {
     },
 }
 
-impl OrderError {
+impl AdminError {
     /// Returns true if the command was rejected and therefore had no effect.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused { .. })
@@ -64,7 +64,7 @@ impl OrderError {
 
 /// A node's replication status, as reported by the node itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct NodeStatus {
     /// Whether the node considers itself the leader.
     pub leads: bool,
     /// The node's current term.

@@ -2,9 +2,9 @@
 //! injector, in plan notation.
 //!
 //! ```rust,ignore
-//! let rig = Rig::start(network, None);
-//! let mut probe = rig.dial(N1);
-//! let proof = rig.during("pause n1", || assert!(probe.request("pid").is_err()));
+//! let fixture = Fixture::start(network, None);
+//! let mut probe = fixture.dial(N1);
+//! let proof = fixture.during("pause n1", || assert!(probe.request("pid").is_err()));
 //! probe.receive().unwrap(); // the fault has been healed
 //! ```
 
@@ -21,10 +21,10 @@ use std::{
 
 use ordeal_nemesis::{
     Effect, Node, Proof, Schedule,
+    backend::{FaultBackends, Observer},
     clock::{Clocks, VdsoClocks},
     disk::{Directories, Disks, FuseDisks},
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
-    lever::{Levers, Observer},
     network::Network,
     process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
     sandbox::Sandbox,
@@ -39,7 +39,7 @@ pub(crate) const N2: Node = Node(2);
 const NODES: u16 = 2;
 
 /// A cluster of two probe processes.
-pub(crate) struct Rig {
+pub(crate) struct Fixture {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) disks: Option<Arc<FuseDisks>>,
     pub(crate) clocks: Option<Arc<VdsoClocks>>,
@@ -47,7 +47,7 @@ pub(crate) struct Rig {
     _directory: TempDir,
 }
 
-impl Rig {
+impl Fixture {
     /// Starts probes on the switch, with ordinary directories.
     pub(crate) fn plain(sandbox: &Sandbox) -> Self {
         let network = network::<crate::backend::Auto>(sandbox, NODES);
@@ -116,14 +116,14 @@ impl Rig {
             log: directory.path().join(format!("{node}.log")),
         };
         let commands: BTreeMap<_, _> = Node::first(NODES).map(|n| (n, command(n))).collect();
-        let on_death = |death| panic!("unexpected exit: {death:?}");
+        let on_exit = |exit| panic!("unexpected exit: {exit:?}");
         let options = SpawnOptions {
             prepare: None,
             clocks: clocks.clone(),
         };
-        let processes = Processes::fitted(&*network, commands, on_death, &options);
+        let processes = Processes::with_options(&*network, commands, on_exit, &options);
         let processes = Arc::new(processes);
-        let rig = Self {
+        let fixture = Self {
             network,
             disks,
             clocks,
@@ -131,10 +131,10 @@ impl Rig {
             _directory: directory,
         };
         for node in Node::first(NODES) {
-            let pid = rig.processes.start(node).unwrap();
-            support::eventually("the node serves", || rig.serving(node, pid));
+            let pid = fixture.processes.start(node).unwrap();
+            support::eventually("the node serves", || fixture.serving(node, pid));
         }
-        rig
+        fixture
     }
 
     /// Connects to `node` from the clients' namespace.
@@ -166,8 +166,8 @@ impl Rig {
         self.during_after(fault, &|| {}, body)
     }
 
-    /// Injects `fault` like [`Rig::during`], and runs `first` after the injector has started but
-    /// before the fault is installed.
+    /// Injects `fault` like [`Fixture::during`], and runs `first` after the injector has started
+    /// but before the fault is installed.
     pub(crate) fn during_after(
         &self,
         fault: &str,
@@ -228,18 +228,18 @@ impl Rig {
         stop: &Stop,
         sink: &(dyn Fn(FaultEvent) + Sync),
     ) -> Vec<FaultRecord> {
-        let levers = Levers {
+        let backends = FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.network.clone()),
             disks: self.disks.clone().map(|disks| disks as Arc<dyn Disks>),
             clocks: self.clocks.clone().map(|clocks| clocks as Arc<dyn Clocks>),
-            ..Levers::default()
+            ..FaultBackends::default()
         };
         let began = Instant::now();
         Injector {
             nodes: NODES,
             spares: 0,
-            levers: &levers,
+            levers: &backends,
             observer: self,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
             sink,
@@ -251,7 +251,7 @@ impl Rig {
     }
 }
 
-impl Observer for Rig {
+impl Observer for Fixture {
     /// Returns n1 if it is running, and otherwise n2.
     fn leader(&self) -> Option<Node> {
         match self.processes.state(N1) {

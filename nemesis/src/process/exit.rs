@@ -7,7 +7,7 @@ use crate::node::Node;
 
 /// An unexpected exit of a node's process, reported as a finding about the target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Death {
+pub struct UnexpectedExit {
     /// The node that exited.
     pub node: Node,
     /// The pid of the node's root process.
@@ -27,7 +27,7 @@ pub struct Death {
 /// Prefers the last line that mentions an error, because some programs print their version after
 /// the error. Otherwise returns the last line that is not blank, a `--help` hint or part of a stack
 /// trace.
-pub fn telling<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn most_relevant_line<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     const ERROR_KEYWORDS: [&str; 8] = [
         "error",
         "exception",
@@ -53,17 +53,17 @@ pub fn telling<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     messages.find(is_error).or(last)
 }
 
-impl Death {
+impl UnexpectedExit {
     /// Returns the crash message or, if there is none, the line of the log tail that best explains
     /// the exit.
-    pub fn last_words(&self) -> Option<&str> {
+    pub fn exit_message(&self) -> Option<&str> {
         let tail = self.log_tail.iter().map(String::as_str);
-        self.panic.as_deref().or_else(|| telling(tail))
+        self.panic.as_deref().or_else(|| most_relevant_line(tail))
     }
 
     /// Returns true if the process terminated itself: it exited, or raised one of the signals that
     /// programs use to abort. Other signals come from outside or indicate a bug.
-    pub fn is_by_itself(&self) -> bool {
+    pub fn is_self_terminated(&self) -> bool {
         const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
         self.signal()
             .is_none_or(|signal| ABORT_SIGNALS.contains(&signal))
@@ -85,7 +85,7 @@ impl Death {
     }
 
     /// Returns true if the crash message or the log tail reports a failed memory allocation.
-    pub fn tells_of_memory(&self) -> bool {
+    pub fn mentions_out_of_memory(&self) -> bool {
         let lines = self.log_tail.iter().map(String::as_str);
         let mut lines = self.panic.as_deref().into_iter().chain(lines);
         lines.any(crash_message::is_out_of_memory)
@@ -103,12 +103,12 @@ mod tests {
     #[test]
     fn most_relevant_line_is_not_a_stack_frame() {
         let output = "disk is broken\n\tat Node.onError(Node.java:8)\ntry --help\n";
-        assert_eq!(telling(output.lines()), Some("disk is broken"));
+        assert_eq!(most_relevant_line(output.lines()), Some("disk is broken"));
     }
 
     #[test]
     fn wrapper_exit_code_identifies_the_signal() {
-        let death = |status: &str| Death {
+        let exit = |status: &str| UnexpectedExit {
             node: Node(1),
             pid: 7,
             status: status.to_owned(),
@@ -121,7 +121,7 @@ mod tests {
             "exit status: 134",
             "signal: 6 (SIGABRT)",
         ] {
-            assert!(death(status).is_by_itself(), "{status}");
+            assert!(exit(status).is_self_terminated(), "{status}");
         }
         for status in [
             "exit status: 137",
@@ -129,7 +129,7 @@ mod tests {
             "signal: 9 (SIGKILL)",
             "signal: ?",
         ] {
-            assert!(!death(status).is_by_itself(), "{status}");
+            assert!(!exit(status).is_self_terminated(), "{status}");
         }
     }
 }
