@@ -1,5 +1,5 @@
-//! Primary and backups without I/O: one node orders all writes, the others copy its log, and
-//! somebody outside says which node that is.
+//! Primary-backup replication without I/O. The primary orders all writes, the backups copy its log,
+//! and an operator chooses the primary.
 //!
 //! ```text
 //!  client ── write ──▶ primary ── append, once it is on its own disk ──▶ every backup
@@ -7,37 +7,40 @@
 //!                         └──────────── accepted, once on its disk ─────────┘
 //! ```
 //!
-//! Three modes differ in one number, how many backups must have a write before it is acknowledged
-//! ([`Acknowledge`]), and so in what they promise:
+//! The three modes differ only in the number of backups that must persist a write before it is
+//! acknowledged ([`Acknowledge`]):
 //!
-//! | mode | acknowledged when it is on the disk of | one backup away | a promotion may lose |
+//! | mode | a write must be durable on | if one backup is down | a promotion can lose |
 //! |---|---|---|---|
-//! | `sync` | the primary and all backups | no write at all | nothing |
-//! | `semisync` | the primary and one backup, or alone | goes on | see below |
-//! | `async` | the primary | goes on | what was not yet sent |
+//! | `sync` | the primary and all backups | writes block | nothing |
+//! | `semisync` | the primary and one backup | writes continue | see below |
+//! | `async` | the primary | writes continue | unreplicated writes |
 //!
-//! `semisync` goes on alone where no backup answers in time; a promotion then loses all of that,
-//! and else what the backup that answered has and the promoted one has not.
+//! `semisync` falls back to asynchronous replication if no backup responds in time. A promotion can
+//! lose the writes acknowledged during the fallback, and those that reached only a backup other
+//! than the promoted one.
 //!
-//! Nobody votes. An operator *promotes* a node with an **epoch** higher than any before; the epoch
-//! travels with every message, and who hears of a later one follows its primary. That is all the
-//! fencing there is: a primary that has not heard of its successor goes on, and what it
-//! acknowledges then is kept only where the mode needs a backup that knows better.
+//! There are no elections. An operator *promotes* a node with an **epoch** higher than all earlier
+//! ones. Every message carries its sender's epoch, and a node that sees a higher epoch follows that
+//! epoch's primary. This is the only fencing. A replaced primary keeps running until it sees the
+//! new epoch, and the writes that it acknowledges in the meantime can be lost, unless the mode
+//! requires a response from a backup that has already seen the new epoch.
 //!
-//! What always holds, and where it is enforced:
+//! Invariants, and the code that enforces them:
 //!
 //! ```text
-//! an epoch can have one primary only                                Config::owner, promote
-//! what a primary sends is on its own disk                           primary::next_append
-//! acknowledged => committed by the mode's rule => on these disks    primary::advance_commit
-//! within an epoch the primary's log only grows                      propose
-//! a backup's log up to `verified` equals the primary's              backup
+//! an epoch has at most one primary                                  Config::owner, promote
+//! a primary sends only entries that it has persisted                primary::next_append
+//! an acknowledged entry is on all disks that the mode requires      primary::advance_commit
+//! within an epoch, the primary's log is append-only                 propose
+//! a backup's log matches the primary's up to `verified`             backup
 //! ```
 //!
-//! An entry that was acknowledged may still be lost in the two weaker modes: a promoted node's log
-//! replaces all others, and the state of a node that had applied more is built again from what is
-//! left. Terms are those of the Raft core, whose log and disk this core shares: a term is an
-//! epoch, and the vote in it names its primary.
+//! In `semisync` and `async`, an acknowledged entry can be lost: the promoted node's log replaces
+//! all others, and a node that had applied more rebuilds its state from the remaining entries.
+//!
+//! This core shares the log and the storage format of the Raft core. The Raft term holds the epoch,
+//! and the vote holds the epoch's primary.
 
 mod backup;
 mod config;
@@ -63,56 +66,57 @@ use crate::raft::{
 };
 use primary::Primary;
 
-/// One node's part in the replication.
+/// The replication state of one primary-backup node.
 #[derive(Debug)]
 pub struct PrimaryBackup {
     config: Config,
-    /// The epoch, and its primary in the place of a vote.
+    /// The current epoch (stored as the term) and its primary (stored as the vote).
     hard_state: HardState,
-    /// What a primary keeps; none in a backup.
+    /// State that only a primary has. `None` on a backup.
     primary: Option<Primary>,
     log: Log,
     partial_snapshot: PartialSnapshot,
-    /// A backup: up to here its log is known to equal the log of this epoch's primary.
+    /// On a backup, the highest index known to match the log of the current primary.
     verified: Index,
-    /// A backup: ticks since it last heard its primary.
+    /// On a backup, the number of ticks since the last message from the primary.
     silent_ticks: u64,
     reads: LocalReads,
     output: Output<Message>,
 }
 
-/// Why a node is not promoted.
+/// The reason why a promotion was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum EpochRefused {
-    /// The epoch would not be a new one.
-    #[error("epoch {asked} is not above {current}, which this node has heard of")]
+    /// The requested epoch is not higher than the node's current epoch.
+    #[error("epoch {asked} must be higher than this node's current epoch {current}")]
     Stale {
-        /// What was asked for.
+        /// The requested epoch.
         asked: Term,
-        /// What the node knows.
+        /// The node's current epoch.
         current: Term,
     },
-    /// The epoch can only be another node's.
-    #[error("epoch {asked} is node {owner}'s; the next that can be this node's is {next}")]
+    /// The requested epoch is reserved for another node.
+    #[error("epoch {asked} is reserved for node {owner}; this node's next epoch is {next}")]
     NotOurs {
-        /// What was asked for.
+        /// The requested epoch.
         asked: Term,
-        /// Whose it is.
+        /// The node for which the epoch is reserved.
         owner: NodeId,
-        /// What to ask for.
+        /// The lowest epoch in which this node can be promoted.
         next: Term,
     },
 }
 
 impl PrimaryBackup {
-    /// A node with what it remembers from before. In a cluster without a past, the node with the
-    /// lowest number is the primary of epoch 1.
+    /// Creates a node from its recovered state. In a new cluster, the node with the lowest ID is
+    /// the primary of epoch 1.
     ///
     /// # Errors
-    /// Where the configuration makes no sense.
+    /// Returns an error if `config` is invalid.
     ///
     /// # Panics
-    /// Where the recovered log has gaps, or none at its snapshot: recovery has checked that.
+    /// Panics if the recovered log has gaps or does not connect to its snapshot. Storage recovery
+    /// rejects such logs.
     pub fn new(config: Config, recovered: Recovered) -> Result<Self, ConfigError> {
         config.validate()?;
         let hard_state = recovered.hard_state;
@@ -134,34 +138,34 @@ impl PrimaryBackup {
             config,
         };
         if core.leader() == Some(core.config.id) {
-            core.begin_to_lead();
+            core.become_primary();
         }
         Ok(core)
     }
 
-    /// One unit of time has passed.
+    /// Advances the node's logical clock by one tick.
     pub fn tick(&mut self) {
         self.silent_ticks += 1;
         self.tick_primary();
         self.tick_reads();
     }
 
-    /// A message has come. What does not concern this node is dropped.
+    /// Handles a message from a peer. Misaddressed and malformed messages are dropped.
     pub fn step(&mut self, message: Message) {
         let is_from_peer =
             message.from != self.config.id && self.config.members.contains(&message.from);
         let is_owned = self.config.owner(message.epoch) == message.primary;
-        let is_sound = is_from_peer && is_owned && message.is_well_formed();
-        if message.to != self.config.id || !is_sound {
+        let is_valid = is_from_peer && is_owned && message.is_well_formed();
+        if message.to != self.config.id || !is_valid {
             return;
         }
         if message.epoch > self.term() {
             self.follow(message.epoch, message.primary);
         }
         if message.epoch < self.term() {
-            // Whoever speaks for an epoch that is over is told so; answers are not answered.
+            // Notify the sender that its epoch is stale. Stale responses get no reply.
             if message.body.is_request() {
-                self.say(message.from, Body::Fenced);
+                self.send(message.from, Body::Fenced);
             }
             return;
         }
@@ -190,18 +194,17 @@ impl PrimaryBackup {
             | Body::Rejected { .. }
             | Body::Diverged
             | Body::Received { .. }
-            | Body::HeartbeatAnswer { .. } => self.handle_answer(from, &message.body),
+            | Body::HeartbeatAnswer { .. } => self.handle_response(from, &message.body),
             Body::ReadIndex { read } => self.handle_read_index(from, read),
             Body::ReadIndexAnswer { read, index } => self.reads.answered(read, index),
             Body::Fenced => {}
         }
     }
 
-    /// A command to be replicated. It stands in the primary's log afterwards, under the returned
-    /// name.
+    /// Appends `command` to the primary's log for replication and returns the ID of the new entry.
     ///
     /// # Errors
-    /// Where this node is not the primary; nothing was appended then.
+    /// Returns an error, and appends nothing, if this node is not the primary.
     pub fn propose(&mut self, command: Opaque) -> Result<LogId, ProposeError> {
         match self.primary {
             Some(_) => Ok(self.push(Payload::Command(command))),
@@ -211,22 +214,23 @@ impl PrimaryBackup {
         }
     }
 
-    /// Somebody outside says that this node is the primary from now on, in a new epoch: the given
-    /// one, or the next that can be its own.
+    /// Makes this node the primary of a new epoch and returns that epoch. If `epoch` is `None`, the
+    /// next epoch reserved for this node is used.
     ///
-    /// Epochs are dealt out to the nodes in turn, so that two nodes can never be promoted with the
-    /// same one, whatever the operator does: their entries would have the same names.
+    /// Epochs are assigned to nodes round-robin, so an operator cannot promote two nodes in the
+    /// same epoch, which would give different entries the same ID.
     ///
-    /// Its log is what the others will have. Whether that holds all that was acknowledged is the
-    /// operator's business: `sync` has it in every log.
+    /// This node's log replaces the logs of all other nodes. The operator is responsible for
+    /// choosing a node that has all acknowledged writes. In `sync` mode, every node has them.
     ///
     /// # Errors
-    /// Where the epoch is not new, or is another node's; nothing changed then.
+    /// Returns an error, and changes nothing, if `epoch` is not higher than the current epoch or is
+    /// reserved for another node.
     pub fn promote(&mut self, epoch: Option<Term>) -> Result<Term, EpochRefused> {
         let (current, id) = (self.term(), self.config.id);
         let next = (current + 1..)
             .find(|&epoch| self.config.owner(epoch) == id)
-            .expect("epochs are dealt out to all members in turn");
+            .expect("every member owns an epoch in each round");
         let asked = epoch.unwrap_or(next);
         if asked <= current {
             return Err(EpochRefused::Stale { asked, current });
@@ -238,13 +242,15 @@ impl PrimaryBackup {
         self.enter(asked, self.config.id);
         let last = self.log.last();
         self.record(Event::BecameLeader { term: asked, last });
-        // The first entry of the epoch: a snapshot that holds it is newer than any of before.
+        // Start the epoch with a no-op, so that a snapshot that includes it is newer than every
+        // snapshot from an earlier epoch.
         self.push(Payload::Noop);
-        self.begin_to_lead();
+        self.become_primary();
         Ok(asked)
     }
 
-    /// Takes the state right after the last entry handed out for applying as a snapshot.
+    /// Stores `state` as a snapshot and compacts the log. `state` must be the state machine's state
+    /// after the last entry that was output for applying.
     pub fn compact(&mut self, state: Opaque) {
         let applied = self.log.applied;
         let last = LogId::new(self.log.term_at(applied).unwrap_or(0), applied);
@@ -257,18 +263,18 @@ impl PrimaryBackup {
         self.log.compact(last, Members::default(), state, kept);
     }
 
-    /// Drops the entries that the newest snapshot stands for, but for the last `kept` of them.
+    /// Discards the log entries covered by the latest snapshot, except for the last `kept`.
     pub fn drop_entries(&mut self, kept: u64) {
         self.log.drop_entries(kept);
     }
 
-    /// All batches up to this one are durable.
+    /// Records that all batches up to and including `batch` are durable.
     pub fn persisted(&mut self, batch: BatchId) {
         self.log.durability.persisted(batch);
         self.advance_commit();
     }
 
-    /// Everything that the inputs since the last call have led to.
+    /// Returns the output produced since the previous call.
     pub fn take_output(&mut self) -> Output<Message> {
         self.advance_commit();
         self.flush_reads();
@@ -279,8 +285,9 @@ impl PrimaryBackup {
         mem::take(&mut self.output)
     }
 
-    /// Up to where the state may be shown as this epoch's: what a backup has applied of another
-    /// epoch's log is not, until it knows that the primary has it too.
+    /// Returns the highest index at which reads can be served. A backup may have applied entries
+    /// from an earlier epoch, and must not expose them until it knows that the current primary has
+    /// them too.
     fn readable(&self) -> Index {
         match self.primary {
             Some(_) => self.log.applied,
@@ -288,14 +295,14 @@ impl PrimaryBackup {
         }
     }
 
-    /// Someone speaks for a later epoch.
+    /// Becomes a backup of `primary` in the higher epoch `epoch`.
     fn follow(&mut self, epoch: Term, primary: NodeId) {
         self.enter(epoch, primary);
         self.record(Event::Follows {
             term: epoch,
             leader: primary,
         });
-        self.ask_reads();
+        self.resend_reads();
     }
 
     fn enter(&mut self, epoch: Term, primary: NodeId) {
@@ -317,7 +324,7 @@ impl PrimaryBackup {
         id
     }
 
-    fn say(&mut self, to: NodeId, body: Body) {
+    fn send(&mut self, to: NodeId, body: Body) {
         let queue = if body.is_promise() {
             &mut self.output.send_durable
         } else {

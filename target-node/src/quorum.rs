@@ -1,42 +1,42 @@
-//! Leaderless quorums without I/O: every key is a register of its own, and whoever is asked asks
-//! enough of its replicas.
+//! Leaderless quorum replication without I/O. Each key is an independent register, and the node
+//! that receives a request coordinates it with a quorum of the key's replicas.
 //!
 //! ```text
 //!  client        coordinator: any node                 N replicas
 //!    │── put ───────▶│── query ──────────────────────────▶│
-//!    │               │◀─ value and its stamp ─────────────│  R answers
+//!    │               │◀─ value and stamp ─────────────────│  R responses
 //!    │               │   stamp := highest counter + 1
 //!    │               │── store ──────────────────────────▶│
-//!    │◀─ done ───────│◀─ stored, on the disk ─────────────│  W answers
+//!    │◀─ done ───────│◀─ stored durably ──────────────────│  W responses
 //!    │── get ───────▶│── query ──────────────────────────▶│
-//!    │◀─ value ──────│◀─ value and its stamp ─────────────│  R answers: the newest stamp wins
+//!    │◀─ value ──────│◀─ value and stamp ─────────────────│  R responses: highest stamp wins
 //! ```
 //!
-//! There is no log that all agree on, no leader and no term; a replica keeps what has the highest
-//! [`Stamp`]. What a read does with replicas that are behind is the mode's one switch:
+//! There is no shared log, leader or term. A replica keeps the value with the highest [`Stamp`].
+//! The read repair policy determines how a read treats stale replicas:
 //!
-//! | [`Repair`] | a read that found replicas behind | with R + W > N a register is |
+//! | [`Repair`] | a read that finds stale replicas | consistency if R + W > N |
 //! |---|---|---|
-//! | `none` | leaves them so | regular at best |
-//! | `async` | tells them, and does not wait | the same, for a shorter time |
-//! | `abd` | answers once W of them have the value | linearizable |
+//! | `none` | leaves them stale | regular at best |
+//! | `async` | updates them in the background | regular at best, with shorter anomalies |
+//! | `abd` | returns once W replicas have the value | linearizable |
 //!
-//! Regular: of two reads one after the other the first may see a new value and the second the old
-//! one. `abd` is the algorithm of Attiya, Bar-Noy and Dolev ("Sharing Memory Robustly in
-//! Message-Passing Systems", 1995), for many writers as in Lynch and Shvartsman, 1997.
+//! A regular register allows a read to return a new value and a later read to return the old one.
+//! `abd` is the algorithm of Attiya, Bar-Noy and Dolev ("Sharing Memory Robustly in Message-Passing
+//! Systems", 1995), extended to multiple writers as in Lynch and Shvartsman, 1997.
 //!
-//! With R + W <= N a read may meet none of the replicas that a write reached, and promises nothing.
+//! If R + W <= N, a read can miss every replica that a write reached, so there is no guarantee.
 //!
-//! What an operation that depends on the present value would need is one order of all operations
-//! on the key, and that is what this mode has not: between a query and its store, others may
-//! store. Whether such operations are refused or done all the same is the driver's choice.
+//! Read-modify-write operations are not atomic in this mode, because another coordinator can store
+//! a value between the query and the store. The driver decides whether to reject such operations or
+//! to run them anyway.
 //!
-//! What always holds, and where it is enforced:
+//! Invariants, and the code that enforces them:
 //!
 //! ```text
-//! a stamp is given to one value only                   Stamp: counter, node, and its life
-//! a replica's stamp never falls, across crashes        replica::store, the log on its disk
-//! what a replica answers is on its disk                Body::is_promise
+//! a stamp identifies at most one value                       Stamp: counter, node, incarnation
+//! a replica's stamp never decreases, even after a crash      replica::keep, the on-disk log
+//! a replica responds only with durable state                 Body::is_promise
 //! ```
 
 mod config;
@@ -58,36 +58,38 @@ use crate::raft::durability::Durability;
 use crate::raft::{BatchId, Entry, Index, NodeId, Recovered};
 use coordinator::Operation;
 
-/// One node: a replica of registers, and a coordinator of what its clients ask.
+/// The state of one quorum node, which is both a replica and the coordinator of its clients'
+/// requests.
 #[derive(Debug)]
 pub struct Quorum {
     config: Config,
     registers: BTreeMap<String, Register>,
     operations: BTreeMap<u64, Operation>,
     next_operation: u64,
-    /// The highest counter that this node has seen or given.
+    /// The highest stamp counter that this node has seen or assigned.
     counter: u64,
-    /// Where the log on this node's disk ends, once all that was handed out is there.
+    /// The last index of the local log, including entries that are not durable yet.
     last: Index,
-    /// The last entry in the newest snapshot that was handed out.
+    /// The last index covered by the latest snapshot that was output for persisting.
     snapshot_index: Index,
-    /// A snapshot is to be taken however little has changed since the last one.
+    /// Whether a snapshot was requested before `snapshot_entries` updates have accumulated.
     wants_snapshot: bool,
     appended: Vec<Entry>,
     durability: Durability,
-    /// Promises of this node to itself, each with the batch that must be durable first.
+    /// Responses from this node to itself, each with the batch that must be durable before it is
+    /// delivered.
     own_promises: VecDeque<(BatchId, Message)>,
     output: Output,
 }
 
-/// This mode has no terms; its log says so by having only one.
+/// The term of every log entry. The log format requires one, but this mode has no terms.
 const TERM: u64 = 1;
 
 impl Quorum {
-    /// A node with the registers that its disk holds.
+    /// Creates a node with the registers stored in `recovered`.
     ///
     /// # Errors
-    /// Where the configuration makes no sense, or the disk holds what this version cannot read.
+    /// Returns an error if `config` is invalid or the recovered state cannot be decoded.
     pub fn new(config: Config, recovered: &Recovered) -> Result<Self, ConfigError> {
         config.validate()?;
         let registers = replica::recover(recovered).ok_or(ConfigError::State)?;
@@ -109,7 +111,8 @@ impl Quorum {
         })
     }
 
-    /// A message has come. What does not concern this node is dropped.
+    /// Handles a message from a peer. Misaddressed messages and messages from non-members are
+    /// dropped.
     pub fn step(&mut self, message: Message) {
         let is_from_peer =
             message.from != self.config.id && self.config.members.contains(&message.from);
@@ -128,7 +131,7 @@ impl Quorum {
         }
     }
 
-    /// All batches up to this one are durable.
+    /// Records that all batches up to and including `batch` are durable.
     pub fn persisted(&mut self, batch: BatchId) {
         self.durability.persisted(batch);
         let is_due = |(barrier, _): &mut (BatchId, Message)| *barrier <= batch;
@@ -137,21 +140,22 @@ impl Quorum {
         }
     }
 
-    /// Takes a snapshot of what this replica holds, where that has changed since the last one.
+    /// Requests a snapshot of the registers. None is taken if they have not changed since the last
+    /// snapshot.
     pub fn compact(&mut self) {
         self.wants_snapshot = true;
     }
 
-    /// Everything that the inputs since the last call have led to.
+    /// Returns the output produced since the previous call.
     pub fn take_output(&mut self) -> Output {
         self.output.batch = self.take_batch();
         self.output.barrier = self.durability.last_batch();
         mem::take(&mut self.output)
     }
 
-    /// Says something to a replica or a coordinator, which may be this node itself: then it takes
-    /// the same way, and a promise waits for the disk like any other.
-    fn say(&mut self, to: NodeId, operation: u64, body: Body) {
+    /// Sends a message to node `to`. A message to this node itself is delivered directly, but a
+    /// replica's response still waits until its state is durable.
+    fn send(&mut self, to: NodeId, operation: u64, body: Body) {
         let message = Message {
             from: self.config.id,
             to,
@@ -174,25 +178,25 @@ impl Quorum {
         }
     }
 
-    /// This node.
+    /// Returns the ID of this node.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.config.id
     }
 
-    /// What this node itself holds for a key.
+    /// Returns the local replica's register for `key`.
     #[must_use]
     pub fn register(&self, key: &str) -> Option<&Register> {
         self.registers.get(key)
     }
 
-    /// How many changes of registers its log has seen.
+    /// Returns the last index of the local log, which is the number of register updates so far.
     #[must_use]
     pub fn last(&self) -> Index {
         self.last
     }
 
-    /// The last of them in its newest snapshot.
+    /// Returns the last index covered by the latest snapshot.
     #[must_use]
     pub fn snapshot_index(&self) -> Index {
         self.snapshot_index

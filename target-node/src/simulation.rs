@@ -1,13 +1,14 @@
-//! A whole cluster in one thread and in virtual time: the same core, on a network and disks that
-//! do their worst, with the invariants checked after every step.
+//! Deterministic simulation of a Raft cluster. The production core runs on one thread in virtual
+//! time, with a faulty network and faulty disks, and invariants are checked after every step.
 //!
-//! A seed decides everything: the size of the cluster, how bad the network and the disks are,
-//! what fails when, what clients ask. So a failing seed is a complete bug report.
+//! The seed determines the cluster size, the fault rates, the fault schedule and the client
+//! requests, so a seed and a plan are enough to reproduce a failure.
 //!
 //! ```text
-//!   faults until `Plan::ticks`         then all is healed                verdict
-//!   │ loss, delay, doubles, cuts,      │ everyone runs, nothing is lost: │ converged; every write
-//!   │ crashes that lose unsynced data  │ one leader, equal logs          │ acknowledged is there
+//!   fault phase (`Plan::ticks`)       healed phase                 final check
+//!   │ message loss, delay and         │ all nodes run, and no      │ one leader, equal logs,
+//!   │ duplication, partitions,        │ messages are lost          │ no acknowledged write lost
+//!   │ crashes that lose unsynced data │                            │
 //! ```
 
 mod client;
@@ -31,30 +32,30 @@ pub use summary::{Count, Summary};
 use crate::defect::Defects;
 use world::World;
 
-/// What to simulate.
+/// The parameters of a simulation that do not depend on the seed.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// How long faults happen in the middle; in one world in three half as long, in one in three
-    /// twice.
+    /// The median length of the fault phase, in ticks. Each seed chooses half, once or twice this
+    /// length with equal probability.
     pub ticks: u64,
-    /// What is deliberately wrong in every node.
+    /// The seeded defects that are enabled on every node.
     pub defects: Defects,
-    /// Whether the client that sends again what it got no answer to says so, in a session.
+    /// Whether the retrying client uses a session, which lets nodes deduplicate its requests.
     pub sessions: bool,
-    /// Clocks differ by more than a lease allows for.
+    /// Whether clock rates differ by more than leases tolerate.
     pub clocks_drift: bool,
-    /// What nodes keep their logs on.
+    /// The implementation of the nodes' disks.
     pub disks: Disks,
 }
 
-/// What nodes keep their logs on.
+/// The implementation of a simulated node's disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Disks {
-    /// A model of a disk: by far the fastest, and what crashes leave is worse than real.
+    /// An abstract disk model. It is much faster, and its crashes are harsher than real ones.
     #[default]
     Model,
-    /// The storage of the node itself, on a file system in memory that loses and tears whatever
-    /// was not synced.
+    /// The production storage layer on an in-memory file system that loses and tears unsynced
+    /// writes.
     Files,
 }
 
@@ -70,24 +71,24 @@ impl Default for Plan {
     }
 }
 
-/// A broken invariant: with the same plan, the seed shows it again.
+/// An invariant violation found by a simulation. The same seed and plan reproduce it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("seed {seed}, time {time}: {broken}")]
 pub struct Violation {
-    /// The seed.
+    /// The seed of the simulation.
     pub seed: u64,
-    /// When, in tenths of a tick.
+    /// The virtual time of the violation, in tenths of a tick.
     pub time: u64,
-    /// Which invariant, and how.
+    /// The violated invariant and the details.
     pub broken: Broken,
 }
 
-/// Which invariant was broken, and how.
+/// A violated invariant with a description of the violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// The invariant.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// What was seen.
+    /// A human-readable description of the violation.
     pub detail: String,
 }
 
@@ -97,73 +98,76 @@ impl fmt::Display for Broken {
     }
 }
 
-/// What must always hold (Raft paper, figure 3), and what clients are promised.
+/// The invariants that the simulation checks: Raft's safety properties (Raft paper, figure 3) and
+/// the guarantees to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
-    /// At most one leader in a term.
+    /// Each term has at most one leader.
     ElectionSafety,
-    /// A node votes for one candidate in a term, across crashes.
+    /// A node votes for at most one candidate per term, even across crashes.
     OneVote,
-    /// A leader never drops or replaces an entry of its own log.
+    /// A leader never removes or overwrites entries in its own log.
     LeaderAppendOnly,
-    /// Two logs that have the same entry are equal up to it.
+    /// If two logs contain the same entry, they are identical up to that entry.
     LogMatching,
-    /// A node that only asks whether it would win makes no new term, and gives no vote.
+    /// A pre-candidate neither starts a new term nor casts a vote.
     PreVoteIsFree,
-    /// With the check of the quorum, who leads has lately been heard by a majority.
+    /// With check-quorum enabled, a leader has recently received messages from a majority.
     LeaderInContact,
-    /// What was committed in a term is in the log of every leader of a later one.
+    /// An entry committed in a term is in the logs of the leaders of all later terms.
     LeaderCompleteness,
-    /// All nodes apply the same entries in the same order, and have the same state after each.
+    /// All nodes apply the same entries in the same order and have the same state after each one.
     StateMachineSafety,
-    /// A snapshot is the state that applying every entry up to it leads to.
+    /// A snapshot equals the state produced by applying all entries that it covers.
     SnapshotEquality,
-    /// What a leader commits is on the disks of a majority, and ends with an entry of its term.
+    /// A leader commits only up to an entry of its own term that a majority has persisted.
     CommitOnQuorum,
-    /// `base <= snapshot <= applied <= commit <= last`, `applied <= durable <= last`, and in a life
-    /// neither commit nor what is applied falls.
+    /// `base <= snapshot <= applied <= commit <= last` and `applied <= durable <= last`. The commit
+    /// and applied indexes never decrease while a process runs.
     Order,
-    /// Neither a node's term nor its vote in it is ever taken back, on its disk or in a life.
+    /// A node's term never decreases and its vote never changes within a term, on disk or in
+    /// memory.
     MonotonicTerm,
-    /// A vote or an acknowledgement leaves only when the disk has what it says.
+    /// A node sends a vote or an acknowledgement only after it has persisted the state involved.
     PersistBeforeSend,
-    /// What a leader counts on a node is in its own log, and on that node's disk.
+    /// The entry at a follower's match index is in the leader's log and on the follower's disk.
     MatchOnDisk,
-    /// What is acknowledged is what was asked, in its own entry.
+    /// The entry acknowledged to a client contains that client's command.
     OwnEntry,
-    /// After a crash a node's log is what it had synced, and perhaps a beginning of what it had
-    /// not.
+    /// After a crash, a node's log consists of all synced records and a prefix of the unsynced
+    /// ones.
     Recovery,
-    /// A read sees every write that was acknowledged before it began.
+    /// A read observes every write that was acknowledged before the read started.
     FreshReads,
-    /// What is sent again in a session is applied once, and each time answered with what it came
-    /// to.
+    /// A request that is retried in a session is applied once, and every attempt gets the same
+    /// result.
     ExactlyOnce,
-    /// An acknowledged write is in every log in the end.
+    /// At the end of the simulation, every acknowledged write is in every member's log.
     Durability,
-    /// After all is healed: one leader, equal logs, and it serves.
+    /// After all faults are healed, the cluster has one leader and equal logs, and serves requests.
     Convergence,
 }
 
-/// Simulates one seed.
+/// Runs the simulation for `seed` and returns its event counts.
 ///
 /// # Errors
-/// The first broken invariant.
+/// Returns the first invariant violation.
 pub fn run(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
     let mut world = World::new(seed, *plan, false);
-    let end = world.live();
+    let result = world.simulate();
     let (summary, time) = (world.summary, world.now());
-    end.map(|()| summary)
+    result
+        .map(|()| summary)
         .map_err(|broken| Violation { seed, time, broken })
 }
 
-/// Simulates one seed with a monitor in each node, as traced nodes have one: the first rule that a
-/// node broke alone, by its name in a trace and in words.
+/// Runs the simulation for `seed` with the per-node monitor that traced nodes use. Returns the
+/// trace name and the description of the first violation that a monitor detects.
 #[must_use]
 pub fn first_lapse(seed: u64, plan: &Plan) -> Option<(&'static str, String)> {
     let mut world = World::new(seed, *plan, true);
-    // What the cluster as a whole breaks is told by `run`.
-    let _ = world.live();
+    // Ignore cluster-wide violations, which `run` reports.
+    let _ = world.simulate();
     let lapse = *world.lapses?.first()?;
     Some((lapse.kind.name(), lapse.to_string()))
 }

@@ -1,13 +1,13 @@
-//! What a node does, line by line, for whoever judges it from inside.
+//! The node's internal event trace, which [`audit`] checks against Raft's invariants.
 //!
-//! A trace is NDJSON: one [`Record`] a line, in the order in which things happened on the node.
-//! Its lines come from the driver, which looks at the core from outside after every input, and
-//! from the thread that writes the log; never from the rules that could be wrong. Each line is one
-//! write to a file that is opened for appending, so a killed process leaves whole lines.
+//! A trace is NDJSON with one [`Record`] per line, in the order in which the events occurred on the
+//! node. Records are emitted by the driver, which inspects the core after every input, and by the
+//! log writer thread, so they do not depend on the logic under test. Each line is a single write to
+//! a file opened for appending, so a killed process leaves only complete lines.
 //!
-//! Without a trace, each place where a line could be written costs one load of a flag.
+//! If tracing is disabled, each trace point costs one atomic load.
 
-#![allow(clippy::disallowed_types, reason = "a trace is a file")]
+#![allow(clippy::disallowed_types, reason = "traces are written to files")]
 
 pub mod audit;
 mod event;
@@ -25,10 +25,10 @@ pub use event::{Event, HardStateView, Record, SnapshotSource, TracedEntry};
 
 use crate::raft::NodeId;
 
-/// How many lines are kept in memory.
+/// The maximum number of recent records kept in memory.
 const RECENT_MAX: usize = 10_000;
 
-/// Writes a node's trace; whoever has a clone writes to the same one.
+/// A handle for writing a node's trace. Clones write to the same trace.
 #[derive(Clone, Debug)]
 pub(crate) struct Tracer {
     node: NodeId,
@@ -45,7 +45,7 @@ struct Sink {
 }
 
 impl Tracer {
-    /// A trace of this life of a node, which is off.
+    /// Creates a disabled tracer for incarnation `boot` of `node`.
     pub(crate) fn new(node: NodeId, boot: u64) -> Self {
         Self {
             node,
@@ -55,7 +55,7 @@ impl Tracer {
         }
     }
 
-    /// Begins to write: to memory, and at the end of a file if one is named.
+    /// Enables tracing. Records are kept in memory and, if `path` is given, appended to that file.
     pub(crate) fn start(&self, path: Option<&Path>) -> io::Result<()> {
         let open = |path| OpenOptions::new().create(true).append(true).open(path);
         let file = path.map(open).transpose()?;
@@ -64,7 +64,7 @@ impl Tracer {
         Ok(())
     }
 
-    /// Writes no more.
+    /// Disables tracing and closes the file.
     pub(crate) fn stop(&self) {
         self.is_on.store(false, Ordering::Release);
         self.sink().file = None;
@@ -74,7 +74,7 @@ impl Tracer {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Writes a line, if there is a trace.
+    /// Records the result of `event`, which is called only if tracing is enabled.
     pub(crate) fn emit(&self, event: impl FnOnce() -> Event) {
         if self.is_on() {
             self.write(event());
@@ -86,19 +86,22 @@ impl Tracer {
         sink.seq += 1;
         let record = Record {
             seq: sink.seq,
-            // Read under the lock: the order of the lines is that of their times.
+            // Read the clock under the lock, so that records are written in timestamp order.
             time_ns: monotonic_ns(),
             node: self.node,
             boot: self.boot,
             event,
         };
-        let mut line = serde_json::to_string(&record).expect("records can be written as JSON");
+        let mut line = serde_json::to_string(&record).expect("records are serializable");
         line.push('\n');
         if let Some(file) = &mut sink.file
             && let Err(error) = file.write_all(line.as_bytes())
         {
-            // A trace with a hole proves nothing; the node goes on without one.
-            let _ = writeln!(io::stderr(), "the trace ends here: {error}");
+            // A trace with a gap cannot be audited, so continue without tracing.
+            let _ = writeln!(
+                io::stderr(),
+                "tracing disabled after a failed write: {error}"
+            );
             self.is_on.store(false, Ordering::Release);
         }
         if sink.recent.len() == RECENT_MAX {
@@ -107,7 +110,7 @@ impl Tracer {
         sink.recent.push_back((record.seq, line));
     }
 
-    /// The lines after number `since` that are still in memory, as NDJSON.
+    /// Returns the in-memory records with a sequence number greater than `since`, as NDJSON.
     pub(crate) fn since(&self, since: u64) -> String {
         let sink = self.sink();
         let lines = sink.recent.iter().filter(|(seq, _)| *seq > since);
@@ -115,13 +118,13 @@ impl Tracer {
     }
 
     fn sink(&self) -> MutexGuard<'_, Sink> {
-        self.sink.lock().expect("no holder of this lock panics")
+        self.sink.lock().expect("the trace lock is not poisoned")
     }
 }
 
-/// Nanoseconds on the clock that all processes of a machine share.
+/// Returns the time in nanoseconds on `CLOCK_MONOTONIC`, which all processes on a machine share.
 fn monotonic_ns() -> u64 {
-    let now = clock_gettime(ClockId::CLOCK_MONOTONIC).expect("every Linux has this clock");
+    let now = clock_gettime(ClockId::CLOCK_MONOTONIC).expect("Linux supports CLOCK_MONOTONIC");
     let seconds = u64::try_from(now.tv_sec()).unwrap_or(0);
     seconds * 1_000_000_000 + u64::try_from(now.tv_nsec()).unwrap_or(0)
 }

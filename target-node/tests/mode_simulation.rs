@@ -1,18 +1,20 @@
-//! The modes beside Raft in virtual time, and what each declares to guarantee, judged from what
-//! clients saw by the checker of linearizability, and from the inside by invariants.
+//! Simulates the primary-backup and quorum modes in virtual time. The linearizability checker
+//! checks the client histories, and assertions check internal invariants.
 //!
-//! | mode | without a promotion | with promotions at the worst of times |
+//! | mode | without promotions | with promotions at arbitrary times |
 //! |---|---|---|
-//! | sync | linearizable, loses nothing | the same |
-//! | semisync, async | linearizable, loses nothing | loses what the promoted node had not |
+//! | sync | linearizable, no lost writes | linearizable, no lost writes |
+//! | semisync, async | linearizable, no lost writes | loses writes that the promoted node lacks |
 //! | quorum, `abd`, R + W > N | linearizable | – |
-//! | quorum otherwise | not linearizable | – |
+//! | other quorum settings | not linearizable | – |
 //!
-//! What an old primary acknowledges after its successor was promoted may be lost, too.
-//! A weakness that a mode declares has to show, or the simulation would prove nothing: each of
-//! them is looked for over the same seeds. `ORDEAL_SEEDS=A..B` for other seeds.
+//! Writes that an old primary acknowledges after its successor's promotion can also be lost.
+//!
+//! A guarantee must hold for every seed. Each documented weakness must appear for at least one of
+//! the same seeds, which shows that the simulation can detect it. Set `ORDEAL_SEEDS=FROM..TO` to
+//! run other seeds.
 
-#![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 #[path = "mode_simulation/counterexample.rs"]
 mod counterexample;
@@ -22,6 +24,8 @@ mod inputs;
 mod primary_backup;
 #[path = "mode_simulation/quorum.rs"]
 mod quorum;
+#[path = "support/seeds.rs"]
+mod seeds;
 #[path = "mode_simulation/world.rs"]
 mod world;
 
@@ -35,22 +39,19 @@ use target_node::primary_backup::Acknowledge;
 use target_node::quorum::Repair;
 use world::{ClientHistory, Environment, World};
 
+/// Returns the seeds to simulate. The default is already the full set of 150.
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("ORDEAL_SEEDS") else {
-        return 0..150;
-    };
-    let (first, end) = text.split_once("..").unwrap();
-    first.parse().unwrap()..end.parse().unwrap()
+    seeds::select(150, 150)
 }
 
-fn judge(history: &ClientHistory) -> (Validity, String) {
+fn check_history(history: &ClientHistory) -> (Validity, String) {
     let model = PerKey::<u8, _>::new(CasRegister);
-    let judged = check(&model, history, &Budget::default());
-    (judged.validity(), judged.explain().unwrap_or_default())
+    let result = check(&model, history, &Budget::default());
+    (result.validity(), result.explain().unwrap_or_default())
 }
 
-/// So many operations of a run were answered: a world in which nothing happens proves nothing.
-fn answered(history: &ClientHistory) -> usize {
+/// Returns the number of successful operations. A history without any is trivially linearizable.
+fn successful(history: &ClientHistory) -> usize {
     let operations = history.operations().iter();
     operations
         .filter(|operation| operation.outcome().ok().is_some())
@@ -59,20 +60,20 @@ fn answered(history: &ClientHistory) -> usize {
 
 const SEMISYNC: Acknowledge = Acknowledge::One { patience_ticks: 20 };
 
-/// What the runs of one setting came to.
+/// The totals over all seeds of one configuration.
 #[derive(Debug, Default)]
-struct Sum {
-    answered: usize,
+struct Totals {
+    successful: usize,
     invalid: usize,
     lost: usize,
-    alone: u64,
+    fallbacks: u64,
     rebuilt: u64,
     installed: u64,
 }
 
-/// Runs all seeds of a mode with a primary; what must hold of every one is checked here.
-fn trials(acknowledge: Acknowledge, promotions: bool) -> Sum {
-    let mut sum = Sum::default();
+/// Simulates a primary-backup mode for all seeds and asserts the properties that must always hold.
+fn simulate_primary_backup(acknowledge: Acknowledge, promotions: bool) -> Totals {
+    let mut totals = Totals::default();
     for seed in seeds() {
         let setting = primary_backup::Setting {
             acknowledge,
@@ -82,49 +83,49 @@ fn trials(acknowledge: Acknowledge, promotions: bool) -> Sum {
             nodes: 3,
             ticks: 400,
             promotions,
-            rough: false,
+            lossy: false,
         };
         let (history, world) = World::<primary_backup::Host>::run(seed, setting, environment);
         let lost = primary_backup::lost(world.nodes(), &world.log);
         let unprotected = &world.log.unprotected;
         assert!(
             lost.is_subset(unprotected),
-            "seed {seed}: {lost:?} was lost, and was protected"
+            "seed {seed}: lost {lost:?}, including writes that should have survived"
         );
-        let (validity, why) = judge(&history);
+        let (validity, explanation) = check_history(&history);
         let must_hold = !promotions || acknowledge == Acknowledge::All;
         if must_hold {
             assert!(
                 lost.is_empty(),
-                "seed {seed}: {lost:?} was acknowledged and is lost"
+                "seed {seed}: lost the acknowledged writes {lost:?}"
             );
-            assert_eq!(validity, Validity::Valid, "seed {seed}:\n{why}");
+            assert_eq!(validity, Validity::Valid, "seed {seed}:\n{explanation}");
         }
-        sum.answered += answered(&history);
-        sum.invalid += usize::from(validity == Validity::Invalid);
-        sum.lost += lost.len();
-        sum.alone += world.log.went_alone;
-        sum.rebuilt += world.log.rebuilt;
-        sum.installed += world.log.installed;
+        totals.successful += successful(&history);
+        totals.invalid += usize::from(validity == Validity::Invalid);
+        totals.lost += lost.len();
+        totals.fallbacks += world.log.went_alone;
+        totals.rebuilt += world.log.rebuilt;
+        totals.installed += world.log.installed;
         assert_converged(seed, &world);
     }
-    eprintln!("{acknowledge:?}, promotions {promotions}: {sum:?}");
-    sum
+    eprintln!("{acknowledge:?}, promotions {promotions}: {totals:?}");
+    totals
 }
 
-/// A healed world: all logs equal, everything applied.
+/// Asserts that all nodes of a healed cluster are in the same epoch and have nearly caught up.
 fn assert_converged(seed: u64, world: &World<primary_backup::Host>) {
     let cores: Vec<_> = world.nodes().map(|host| &host.core).collect();
-    let place = |core: &&target_node::primary_backup::PrimaryBackup| {
+    let progress = |core: &&target_node::primary_backup::PrimaryBackup| {
         (core.term(), core.leader(), core.applied())
     };
-    let newest = cores.iter().map(place).max().unwrap();
-    let slowest = cores.iter().map(place).min().unwrap();
+    let newest = cores.iter().map(progress).max().unwrap();
+    let slowest = cores.iter().map(progress).min().unwrap();
     assert_eq!(
         newest.0, slowest.0,
-        "seed {seed}: nodes of different epochs"
+        "seed {seed}: nodes are in different epochs"
     );
-    // Clients go on to the end, so the last few entries may be under way.
+    // Clients write until the end, so the last few entries may still be in flight.
     assert!(
         newest.2 - slowest.2 < 20,
         "seed {seed}: {newest:?} and {slowest:?}"
@@ -132,54 +133,61 @@ fn assert_converged(seed: u64, world: &World<primary_backup::Host>) {
 }
 
 #[test]
-fn without_a_promotion_all_three_modes_lose_nothing_and_are_linearizable() {
+fn primary_backup_is_linearizable_without_promotions() {
     for acknowledge in [Acknowledge::All, SEMISYNC, Acknowledge::Own] {
-        let sum = trials(acknowledge, false);
-        assert!(sum.answered > 10_000 * seeds().count() / 150, "{sum:?}");
-    }
-}
-
-#[test]
-fn sync_loses_nothing_whoever_is_promoted_when() {
-    let sum = trials(Acknowledge::All, true);
-    assert!(sum.answered > 5_000 * seeds().count() / 150, "{sum:?}");
-    assert_eq!((sum.invalid, sum.lost), (0, 0));
-}
-
-#[test]
-fn semisync_and_async_lose_what_the_promoted_node_did_not_have_and_nothing_else() {
-    for acknowledge in [SEMISYNC, Acknowledge::Own] {
-        let sum = trials(acknowledge, true);
+        let totals = simulate_primary_backup(acknowledge, false);
         assert!(
-            sum.lost > 0 && sum.invalid > 0,
-            "a weakness that does not show: {sum:?}"
+            totals.successful > 10_000 * seeds().count() / 150,
+            "{totals:?}"
         );
-        assert!(sum.rebuilt > 0 && sum.installed > 0, "{sum:?}");
-        assert_eq!(sum.alone > 0, acknowledge == SEMISYNC, "{sum:?}");
     }
 }
 
-/// How many seeds of a quorum are not linearizable.
-fn violations(setting: quorum::Setting, nodes: u64) -> (usize, usize) {
+#[test]
+fn sync_loses_no_writes_under_promotions() {
+    let totals = simulate_primary_backup(Acknowledge::All, true);
+    assert!(
+        totals.successful > 5_000 * seeds().count() / 150,
+        "{totals:?}"
+    );
+    assert_eq!((totals.invalid, totals.lost), (0, 0));
+}
+
+#[test]
+fn semisync_and_async_lose_only_unreplicated_writes() {
+    for acknowledge in [SEMISYNC, Acknowledge::Own] {
+        let totals = simulate_primary_backup(acknowledge, true);
+        assert!(
+            totals.lost > 0 && totals.invalid > 0,
+            "expected lost writes and non-linearizable histories: {totals:?}"
+        );
+        assert!(totals.rebuilt > 0 && totals.installed > 0, "{totals:?}");
+        assert_eq!(totals.fallbacks > 0, acknowledge == SEMISYNC, "{totals:?}");
+    }
+}
+
+/// Simulates a quorum configuration for all seeds. Returns the number of non-linearizable histories
+/// and the total number of successful operations.
+fn simulate_quorum(setting: quorum::Setting, nodes: u64) -> (usize, usize) {
     let (mut invalid, mut all) = (0, 0);
     for seed in seeds() {
         let environment = Environment {
             nodes,
             ticks: 400,
             promotions: false,
-            rough: seed % 2 == 0,
+            lossy: seed % 2 == 0,
         };
         let (history, _) = World::<quorum::Host>::run(seed, setting, environment);
-        let (validity, why) = judge(&history);
+        let (validity, explanation) = check_history(&history);
         assert_ne!(validity, Validity::Unknown, "seed {seed}");
         if setting.repair == Repair::Abd && setting.reads + setting.writes > setting.replicas {
-            assert_eq!(validity, Validity::Valid, "seed {seed}:\n{why}");
+            assert_eq!(validity, Validity::Valid, "seed {seed}:\n{explanation}");
         }
         invalid += usize::from(validity == Validity::Invalid);
-        all += answered(&history);
+        all += successful(&history);
     }
     eprintln!(
-        "{setting:?}: {invalid} of {} not linearizable, {all} answers",
+        "{setting:?}: {invalid} of {} histories not linearizable, {all} successful operations",
         seeds().count()
     );
     (invalid, all)
@@ -195,46 +203,50 @@ fn setting(replicas: usize, writes: usize, reads: usize, repair: Repair) -> quor
 }
 
 #[test]
-fn abd_makes_registers_linearizable_wherever_quorums_overlap() {
+fn abd_with_overlapping_quorums_is_linearizable() {
     for (nodes, n, w, r) in [(3, 3, 2, 2), (3, 3, 3, 1), (5, 3, 2, 2), (5, 5, 2, 4)] {
-        let (invalid, all) = violations(setting(n, w, r, Repair::Abd), nodes);
+        let (invalid, all) = simulate_quorum(setting(n, w, r, Repair::Abd), nodes);
         assert_eq!(invalid, 0);
         assert!(all > 10_000 * seeds().count() / 150, "{all}");
     }
 }
 
 #[test]
-fn overlap_alone_does_not_and_no_overlap_even_less() {
+fn linearizability_requires_both_abd_and_overlap() {
     for repair in [Repair::None, Repair::Async] {
-        let (invalid, _) = violations(setting(3, 2, 2, repair), 3);
-        assert!(invalid > 0, "{repair:?} found linearizable on every seed");
+        let (invalid, _) = simulate_quorum(setting(3, 2, 2, repair), 3);
+        assert!(invalid > 0, "{repair:?} was linearizable for every seed");
     }
-    let (invalid, _) = violations(setting(3, 1, 2, Repair::Abd), 3);
-    assert!(invalid > 0, "R + W <= N found linearizable on every seed");
+    let (invalid, _) = simulate_quorum(setting(3, 1, 2, Repair::Abd), 3);
+    assert!(invalid > 0, "R + W <= N was linearizable for every seed");
 }
 
 #[test]
-fn the_textbook_case_is_rejected_without_repair_and_passes_with_abd() {
+fn read_repair_prevents_new_old_inversion() {
     for repair in [Repair::None, Repair::Async, Repair::Abd] {
-        let (values, history) = counterexample::play(repair);
-        let (validity, why) = judge(&history);
+        let (values, history) = counterexample::run(repair);
+        let (validity, explanation) = check_history(&history);
         let (expected, seen) = match repair {
-            // The second reader goes back in time, and the third forward again.
+            // The second read returns the old value, and the third returns the new one again.
             Repair::None => (Validity::Invalid, [Some(2), Some(1), Some(2)]),
             Repair::Async | Repair::Abd => (Validity::Valid, [Some(2); 3]),
         };
-        assert_eq!((validity, values), (expected, seen), "{repair:?}\n{why}");
+        assert_eq!(
+            (validity, values),
+            (expected, seen),
+            "{repair:?}\n{explanation}"
+        );
     }
 }
 
 #[test]
-fn a_seed_is_the_same_run_again() {
+fn simulation_is_deterministic() {
     let run = || {
         let environment = Environment {
             nodes: 3,
             ticks: 200,
             promotions: false,
-            rough: true,
+            lossy: true,
         };
         let quorum = setting(3, 2, 2, Repair::Async);
         let (history, _) = World::<quorum::Host>::run(7, quorum, environment);

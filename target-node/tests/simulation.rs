@@ -1,11 +1,14 @@
-//! Seeded schedules of a whole cluster: the clean node passes all of them, and each defect that
-//! an invariant can see is seen.
+//! Runs seeded simulations of a Raft cluster. The correct node must pass every schedule, and the
+//! invariants must detect the seeded defects.
 
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "it tells how long it took; nothing depends on that"
+    reason = "the elapsed time is only printed and does not affect the result"
 )]
+
+#[path = "support/seeds.rs"]
+mod seeds;
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
@@ -19,27 +22,23 @@ use target_node::simulation::{
     Count, Disks, Invariant, Plan, Summary, Violation, first_lapse, run,
 };
 
-/// Runs a seed; a panic of the core names its seed.
+/// Runs the simulation for `seed`. If the core panics, adds the seed to the panic message.
 fn simulate(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
     panic::catch_unwind(AssertUnwindSafe(|| run(seed, plan)))
-        .unwrap_or_else(|cause| panic!("seed {seed} made the core panic: {cause:?}"))
+        .unwrap_or_else(|cause| panic!("the core panicked with seed {seed}: {cause:?}"))
 }
 
-/// How many schedules to run: `ORDEAL_SEEDS=A..B` runs others than so many.
-fn seeds(usual: u64) -> std::ops::Range<u64> {
-    let Ok(range) = std::env::var("ORDEAL_SEEDS") else {
-        return 0..usual;
-    };
-    let (first, last) = range.split_once("..").expect("ORDEAL_SEEDS is A..B");
-    let number = |text: &str| text.parse().expect("ORDEAL_SEEDS is A..B");
-    number(first)..number(last)
+/// Returns the seeds to simulate: the first `default` unless `ORDEAL_SEEDS` is set, and the first
+/// 8,000 if it is `all`.
+fn seeds(default: u64) -> std::ops::Range<u64> {
+    seeds::select(default, 8_000)
 }
 
 fn workers() -> usize {
     thread::available_parallelism().map_or(1, NonZero::get)
 }
 
-/// Simulates every seed of a range, on all processors; the violation with the lowest seed, if any.
+/// Simulates `seeds` on all cores. Returns the total counts, or the violation with the lowest seed.
 fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Result<Summary, Violation> {
     let next = AtomicU64::new(seeds.start);
     let work = || -> Result<Summary, Violation> {
@@ -78,39 +77,39 @@ fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Result<Summary, Vio
 }
 
 #[test]
-fn the_clean_node_keeps_every_invariant_in_every_schedule() {
+fn invariants_hold_with_the_disk_model() {
     let seeds = seeds(1500);
     let (begin, workers) = (Instant::now(), workers());
     let total = simulate_all(seeds.clone(), &Plan::default()).unwrap_or_else(|violation| {
         let seed = violation.seed;
-        panic!("{violation}; again: ORDEAL_SEEDS={seed}..{}", seed + 1)
+        panic!(
+            "{violation}; reproduce with ORDEAL_SEEDS={seed}..{}",
+            seed + 1
+        )
     });
     let seconds = begin.elapsed().as_secs_f64();
     let count = total.of(Count::Schedules);
     println!(
-        "seeds {seeds:?}: {count} schedules in {seconds:.1} s on {workers} threads, {:.0} a \
-         second; {} steps and {} ticks of virtual time each\n{total}",
+        "seeds {seeds:?}: {count} schedules in {seconds:.1} s on {workers} threads ({:.0} per \
+         second); {} steps and {} ticks per schedule\n{total}",
         count as f64 / seconds,
         total.of(Count::Steps) / count,
         total.of(Count::Ticks) / count,
     );
     let torn = total.of(Count::UnsyncedTorn);
-    assert!(
-        proves_something(&total) && (torn > 0 || count < 500),
-        "{total}"
-    );
+    assert!(has_coverage(&total) && (torn > 0 || count < 500), "{total}");
 }
 
-/// On a tenth of the seeds: a monitor takes more time than its node.
+/// Uses every tenth seed, because the monitor takes more time than the node that it checks.
 #[test]
-fn the_monitor_finds_nothing_in_the_clean_node() {
+fn monitor_reports_nothing_without_defects() {
     for seed in seeds(3000).step_by(10) {
         assert_eq!(first_lapse(seed, &Plan::default()), None, "seed {seed}");
     }
 }
 
 #[test]
-fn the_monitor_names_the_rule_that_a_defect_breaks() {
+fn monitor_identifies_each_defect() {
     for (defect, rule) in [
         ("no_log_check_in_vote", "vote_undeserved"),
         ("log_check_each_part", "vote_refused"),
@@ -146,10 +145,11 @@ fn the_monitor_names_the_rule_that_a_defect_breaks() {
     }
 }
 
-/// A run that proves nothing must not pass: everything has happened, and what matters often.
-fn proves_something(total: &Summary) -> bool {
+/// Returns true if every kind of event occurred and the important ones occurred often enough. Runs
+/// of fewer than 500 schedules are exempt.
+fn has_coverage(total: &Summary) -> bool {
     let schedules = total.of(Count::Schedules);
-    let often = [
+    let minimum_rates = [
         (Count::Leaders, 1.0),
         (Count::Writes, 5.0),
         (Count::Reads, 5.0),
@@ -165,36 +165,39 @@ fn proves_something(total: &Summary) -> bool {
         (Count::UnsyncedLost, 0.05),
         (Count::UnsyncedKept, 0.05),
     ];
-    // The model tears between records, and files within them; and hardly any cluster stays away,
-    // also where Raft does not promise that it comes back.
+    // Only the disk model tears batches between records, and only files tear within a record.
+    // Failures to converge are rare even without a liveness guarantee.
     let optional = [Count::TornTails, Count::UnsyncedTorn, Count::Unpromised];
     let happened = |count: &Count| optional.contains(count) || total.of(*count) > 0;
-    let is_often = |&(count, times): &(Count, f64)| {
+    let meets_rate = |&(count, rate): &(Count, f64)| {
         let found = total.of(count) as f64;
-        found >= times * schedules as f64
+        found >= rate * schedules as f64
     };
     let all_happened = Count::ALL.iter().all(happened) && total.kills > 0 && total.disk_errors > 0;
-    schedules < 500 || all_happened && often.iter().all(is_often)
+    schedules < 500 || all_happened && minimum_rates.iter().all(meets_rate)
 }
 
 #[test]
-fn the_storage_itself_keeps_every_invariant_on_a_disk_that_loses_what_was_not_synced() {
+fn invariants_hold_with_the_real_storage_layer() {
     let plan = Plan {
         disks: Disks::Files,
         ..Plan::default()
     };
     let total = simulate_all(seeds(500), &plan).unwrap_or_else(|violation| {
         let seed = violation.seed;
-        panic!("{violation}; again: ORDEAL_SEEDS={seed}..{}", seed + 1)
+        panic!(
+            "{violation}; reproduce with ORDEAL_SEEDS={seed}..{}",
+            seed + 1
+        )
     });
     println!("{total}");
-    assert!(proves_something(&total), "{total}");
+    assert!(has_coverage(&total), "{total}");
     let torn = total.of(Count::TornTails);
     assert!(torn > 0 || total.of(Count::Schedules) < 500, "{total}");
 }
 
 #[test]
-fn a_seed_gives_the_same_run_twice() {
+fn simulation_is_deterministic() {
     for disks in [Disks::Model, Disks::Files] {
         let plan = Plan {
             disks,
@@ -206,7 +209,7 @@ fn a_seed_gives_the_same_run_twice() {
     }
 }
 
-/// Which invariants a defect breaks within some seeds.
+/// Returns the invariants that `defect` violates in the first `seeds` seeds.
 fn broken_by(defect: Defect, seeds: u64) -> BTreeSet<Invariant> {
     let defects: Defects = [defect].into_iter().collect();
     let plan = Plan {
@@ -220,7 +223,7 @@ fn broken_by(defect: Defect, seeds: u64) -> BTreeSet<Invariant> {
 }
 
 #[test]
-fn a_vote_without_a_look_at_the_log_loses_what_was_committed() {
+fn vote_without_log_check_violates_leader_completeness() {
     if Defects::COMPILED_IN {
         let broken = broken_by(Defect::NoLogCheckInVote, 100);
         assert!(
@@ -231,7 +234,7 @@ fn a_vote_without_a_look_at_the_log_loses_what_was_committed() {
 }
 
 #[test]
-fn an_acknowledgement_before_the_commit_is_not_kept() {
+fn acknowledging_before_commit_violates_durability() {
     if Defects::COMPILED_IN {
         let broken = broken_by(Defect::AckOnAppend, 400);
         assert!(broken.contains(&Invariant::Durability), "{broken:?}");
@@ -239,7 +242,7 @@ fn an_acknowledgement_before_the_commit_is_not_kept() {
 }
 
 #[test]
-fn a_read_that_asks_nobody_is_stale() {
+fn local_leader_reads_can_be_stale() {
     if Defects::COMPILED_IN {
         let broken = broken_by(Defect::ReadLeaderLocal, 200);
         assert_eq!(broken, BTreeSet::from([Invariant::FreshReads]));
@@ -247,7 +250,7 @@ fn a_read_that_asks_nobody_is_stale() {
 }
 
 #[test]
-fn what_is_sent_again_without_a_session_is_applied_twice() {
+fn retries_without_a_session_are_applied_twice() {
     let plan = Plan {
         sessions: false,
         ..Plan::default()
@@ -259,25 +262,25 @@ fn what_is_sent_again_without_a_session_is_applied_twice() {
     assert_eq!(broken, BTreeSet::from([Invariant::ExactlyOnce]));
 }
 
-/// The bound on clocks is not there for nothing.
+/// Shows that leases depend on the clock drift bound.
 #[test]
-fn a_lease_on_clocks_that_drift_beyond_the_bound_gives_stale_reads() {
+fn excessive_clock_drift_causes_stale_lease_reads() {
     let plan = Plan {
         ticks: 300,
         clocks_drift: true,
         ..Plan::default()
     };
-    // Clocks that differ so much may also keep the cluster from settling; that is not the point.
+    // This much drift can also prevent convergence, which is irrelevant here.
     let is_stale = |seed| {
         let end = simulate(seed, &plan);
         end.is_err_and(|violation| violation.broken.invariant == Invariant::FreshReads)
     };
-    // One in some thousands does: the first is soon found from here.
+    // About one seed in a few thousand has a stale read. This range starts shortly before one.
     assert!((2_200..8_200).any(is_stale));
 }
 
 #[test]
-fn a_leader_that_counts_for_older_terms_is_caught() {
+fn committing_prior_term_violates_commit_on_quorum() {
     if Defects::COMPILED_IN {
         let broken = broken_by(Defect::CommitPriorTerm, 400);
         assert!(broken.contains(&Invariant::CommitOnQuorum), "{broken:?}");

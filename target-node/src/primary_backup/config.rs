@@ -1,4 +1,4 @@
-//! What a core is told once, at its start.
+//! Configuration of a primary-backup node.
 
 use std::collections::BTreeSet;
 
@@ -6,65 +6,66 @@ use thiserror::Error;
 
 use crate::raft::{NodeId, Term};
 
-/// Whose disks must hold a write before it is acknowledged.
+/// The nodes that must persist a write before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acknowledge {
-    /// The primary's and every backup's (`sync`): one backup away, and no write is acknowledged.
+    /// The primary and all backups (`sync`). Writes block while any backup is unreachable.
     All,
-    /// The primary's and any one backup's (`semisync`). Where none answers in so many ticks the
-    /// primary goes on alone, as under [`Acknowledge::Own`], until a backup has caught up.
+    /// The primary and at least one backup (`semisync`). If no backup responds in time, the primary
+    /// falls back to [`Acknowledge::Own`] until a backup has caught up.
     One {
-        /// How long a write waits.
+        /// The number of ticks that the primary waits for a backup before it falls back.
         patience_ticks: u32,
     },
-    /// The primary's (`async`).
+    /// Only the primary (`async`).
     Own,
 }
 
-/// What a core is told once, at its start.
+/// The startup configuration of a primary-backup node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// The ID of this node.
     pub id: NodeId,
-    /// All nodes, this one among them.
+    /// The IDs of all nodes in the cluster, including this one.
     pub members: BTreeSet<NodeId>,
-    /// When a write is acknowledged.
+    /// The nodes that must persist a write before it is acknowledged.
     pub acknowledge: Acknowledge,
-    /// A primary speaks at least every so many ticks.
+    /// The interval between the primary's heartbeats, in ticks.
     pub heartbeat_ticks: u32,
-    /// What got no answer in so many ticks is sent again.
+    /// The number of ticks after which a request without a response is retransmitted.
     pub resend_ticks: u32,
-    /// How much payload one append carries at most, unless a single entry has more.
+    /// The maximum payload of an append message, in bytes. A single entry may exceed it.
     pub append_bytes_max: usize,
-    /// How many bytes of a snapshot one message carries.
+    /// The maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes_max: usize,
-    /// How many entries are kept below a snapshot.
+    /// The number of entries that stay in the log although a snapshot covers them.
     pub trailing_entries: u64,
-    /// The first name for a read: above every name used in an earlier life of this node.
+    /// The first read ID. It must be higher than all read IDs that this node used before it
+    /// restarted.
     pub first_read: u64,
 }
 
-/// Why a configuration makes no sense.
+/// An invalid primary-backup configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// The node is not in its own cluster.
-    #[error("node {id} is not among the members {members:?}: name it in the list of peers")]
+    /// The node is not a member of the cluster.
+    #[error("node {id} is not one of the members {members:?}; add it to the list of peers")]
     NotAMember {
-        /// The node.
+        /// The ID of the node.
         id: NodeId,
-        /// The cluster.
+        /// The configured members.
         members: BTreeSet<NodeId>,
     },
-    /// Nothing would ever be sent, or everything all the time.
-    #[error("intervals and sizes must be at least 1")]
+    /// The heartbeat interval, the retransmission interval or the chunk size is 0.
+    #[error("heartbeat_ticks, resend_ticks and chunk_bytes_max must be at least 1")]
     Zero,
-    /// A write that waits for one backup would wait for ever.
-    #[error("semisync needs a backup: name at least two nodes")]
+    /// `semisync` was selected for a single-node cluster, which has no backup to wait for.
+    #[error("semisync requires a backup; configure at least two nodes")]
     NoBackup,
 }
 
 impl Config {
-    /// A configuration with the limits that suit most clusters.
+    /// Creates a configuration with default intervals and limits.
     #[must_use]
     pub fn new(id: NodeId, members: BTreeSet<NodeId>, acknowledge: Acknowledge) -> Self {
         Self {
@@ -80,23 +81,23 @@ impl Config {
         }
     }
 
-    /// The only node that can be the primary of an epoch: they are dealt out in turn, the first to
-    /// the node with the lowest number.
+    /// Returns the only node that can be the primary of `epoch`. Epochs are assigned round-robin,
+    /// starting with the lowest node ID at epoch 1.
     ///
     /// # Panics
-    /// Where there are no members, which [`Config::validate`] refuses.
+    /// Panics if there are no members, which [`Config::validate`] rejects.
     #[must_use]
     pub fn owner(&self, epoch: Term) -> NodeId {
-        let turn = epoch.saturating_sub(1) % self.members.len() as u64;
-        let turn = usize::try_from(turn).unwrap_or(0);
-        let owner = self.members.iter().nth(turn);
-        *owner.expect("a remainder is below the number of members")
+        let position = epoch.saturating_sub(1) % self.members.len() as u64;
+        let position = usize::try_from(position).unwrap_or(0);
+        let owner = self.members.iter().nth(position);
+        *owner.expect("the remainder is less than the member count")
     }
 
-    /// Refuses what makes no sense.
+    /// Checks that the configuration is valid.
     ///
     /// # Errors
-    /// [`ConfigError`], in words.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if !self.members.contains(&self.id) {
             return Err(ConfigError::NotAMember {

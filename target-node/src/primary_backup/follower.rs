@@ -1,24 +1,24 @@
-//! What a primary knows of one backup: how far it is, and what is in flight to it.
+//! The primary's record of each backup's replication progress.
 //!
-//! One message at a time is in flight to each backup, with everything that it lacks: what comes in
-//! meanwhile travels together in the next.
+//! At most one message is in flight to each backup. Entries that are appended in the meantime are
+//! batched into the next message.
 
 use super::message::Body;
 use crate::raft::chunks::SnapshotSender;
 use crate::raft::{Index, LogId, Snapshot};
 
-/// A primary's view of one backup.
+/// The replication progress of one backup, as tracked by the primary.
 #[derive(Debug)]
 pub(super) struct Follower {
-    /// Up to here its log is known to equal the primary's, durably.
+    /// The highest index that the backup has persisted and that matches the primary's log.
     pub(super) match_index: Index,
-    /// The next entry to send.
+    /// The index of the next entry to send.
     pub(super) next_index: Index,
-    /// The commit index that it was sent last.
+    /// The commit index in the last append that was sent.
     commit_sent: Index,
-    /// Ticks since the message in flight was sent, where one has no answer yet.
+    /// The age of the unacknowledged message in ticks, or `None` if no message is in flight.
     in_flight: Option<u32>,
-    /// It needs the whole state, in a snapshot of this epoch.
+    /// Whether the backup's log has diverged, so that it needs a snapshot from the current epoch.
     pub(super) is_diverged: bool,
     sending: Option<SnapshotSender>,
 }
@@ -35,7 +35,7 @@ impl Follower {
         }
     }
 
-    /// What has no answer for too long is forgotten, and so sent again.
+    /// Ages the in-flight message. After `resend_ticks` it is considered lost and can be resent.
     pub(super) fn tick(&mut self, resend_ticks: u32) {
         if let Some(ticks) = &mut self.in_flight {
             *ticks += 1;
@@ -48,8 +48,8 @@ impl Follower {
         }
     }
 
-    /// Whether an append is to be sent: there are entries, or news of what is committed, or it is
-    /// not yet known where the two logs are equal.
+    /// Returns true if an append should be sent: none is in flight, and there are new entries, the
+    /// commit index has advanced, or the point at which the logs match is still unknown.
     pub(super) fn is_due(&self, last: Index, commit: Index) -> bool {
         let has_news = self.next_index <= last || self.commit_sent < commit.min(self.match_index);
         let is_unknown = self.match_index + 1 != self.next_index;
@@ -70,8 +70,8 @@ impl Follower {
         self.next_index = self.match_index + 1;
     }
 
-    /// The backup has no entry at `at`; its log could match up to `hint`. A refusal of what was
-    /// sent long ago says nothing.
+    /// Handles a rejected append: the backup lacks the entry at `at`, and its log may match up to
+    /// `hint`. Rejections of earlier appends are ignored.
     pub(super) fn rejected(&mut self, at: Index, hint: Index) {
         if at + 1 == self.next_index && hint < self.next_index {
             self.in_flight = None;
@@ -87,14 +87,14 @@ impl Follower {
         self.is_diverged = true;
     }
 
-    /// Begins with a snapshot, unless one is on its way.
+    /// Starts sending `snapshot`, unless a snapshot transfer is already in progress.
     pub(super) fn begin_snapshot(&mut self, snapshot: &Snapshot) {
         self.sending
             .get_or_insert_with(|| SnapshotSender::new(snapshot.clone()));
     }
 
-    /// The next part of the snapshot on its way, where there is one and no part waits for its
-    /// answer.
+    /// Returns the next snapshot chunk to send, or `None` if no transfer is in progress or a
+    /// message is still in flight.
     pub(super) fn chunk(&mut self, bytes_max: usize) -> Option<Body> {
         if self.in_flight.is_some() {
             return None;
@@ -125,7 +125,7 @@ mod tests {
     use crate::raft::{Members, Opaque};
 
     #[test]
-    fn an_answer_that_comes_twice_brings_no_second_chunk() {
+    fn duplicate_response_does_not_trigger_another_chunk() {
         let last = LogId::new(1, 9);
         let mut follower = Follower::new(9);
         follower.begin_snapshot(&Snapshot {
@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(send(&mut follower), Some(2));
         follower.received(last, 2);
         assert_eq!(send(&mut follower), None);
-        // A backup that has begun anew gets the first chunk once the time is up.
+        // If the backup restarts the transfer, the first chunk is resent after the timeout.
         follower.received(last, 0);
         assert_eq!(send(&mut follower), None);
         follower.tick(1);

@@ -1,4 +1,4 @@
-//! What primary and backups say to each other.
+//! Messages between the primary and its backups.
 
 use std::fmt;
 
@@ -6,95 +6,98 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::{Entry, Index, LogId, NodeId, Opaque, Term};
 
-/// One message. Any of them may be lost, late, doubled or out of order; none is ever changed.
+/// A primary-backup message. The network may drop, delay, duplicate or reorder messages, but does
+/// not corrupt them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// Who says it.
+    /// The sender.
     pub from: NodeId,
-    /// To whom.
+    /// The recipient.
     pub to: NodeId,
-    /// The sender's epoch when it said it.
+    /// The sender's epoch at the time of sending.
     pub epoch: Term,
-    /// The primary of that epoch.
+    /// The primary of `epoch`.
     pub primary: NodeId,
-    /// What it says.
+    /// The type and contents of the message.
     pub body: Body,
 }
 
-/// What a message says.
+/// The type and contents of a primary-backup message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// Put these entries behind `prev`, if your log has `prev`.
+    /// A request to append `entries` after `prev`, provided that the backup's log contains `prev`.
     Append {
-        /// The entry right before `entries`.
+        /// The entry that immediately precedes `entries`.
         prev: LogId,
-        /// Entries, contiguous from `prev.index + 1`; may be none.
+        /// Consecutive entries starting at `prev.index + 1`. May be empty.
         entries: Vec<Entry>,
         /// The primary's commit index.
         commit: Index,
     },
-    /// The backup's log equals the primary's up to `matched`, durably.
+    /// A response confirming that the backup has persisted the primary's log up to `matched`.
     Accepted {
-        /// The last entry that is known to be equal.
+        /// The index of the last entry known to match.
         matched: Index,
     },
-    /// The backup has no such `prev`.
+    /// A response to an append whose `prev` is not in the backup's log.
     Rejected {
-        /// The index of the `prev` that was refused; tells a late refusal from a fresh one.
+        /// The index of the rejected `prev`. The primary uses it to detect stale rejections.
         at: Index,
-        /// The backup's last entry that could possibly match: see `Log::last_possible_match`.
+        /// The backup's last entry that could match. See `Log::last_possible_match`.
         hint: LogId,
     },
-    /// The backup's snapshot holds what this epoch's log does not: it needs the whole state.
+    /// A request for a full snapshot, because the backup's own snapshot covers entries that cannot
+    /// be matched with the primary's log.
     Diverged,
-    /// I am the primary of this epoch.
+    /// A heartbeat from the primary.
     Heartbeat {
-        /// The primary's commit index, but never beyond what it knows the backup to hold.
+        /// The primary's commit index, capped at the backup's match index.
         commit: Index,
-        /// The latest read round; answering confirms it and all earlier ones.
+        /// The latest read round. A response confirms this round and all earlier ones.
         round: u64,
     },
-    /// The answer to [`Body::Heartbeat`].
+    /// The response to [`Body::Heartbeat`].
     HeartbeatAnswer {
-        /// The round of the heartbeat.
+        /// The read round of the heartbeat.
         round: u64,
     },
-    /// A part of the state that stands for all entries up to `last`.
+    /// A chunk of a snapshot that covers all entries up to `last`.
     Snapshot {
-        /// The last entry in the snapshot.
+        /// The last entry covered by the snapshot.
         last: LogId,
-        /// How many bytes the whole has.
+        /// The size of the complete snapshot, in bytes.
         total: u64,
-        /// Where this part begins.
+        /// The byte offset of this chunk in the snapshot.
         offset: u64,
-        /// The part.
+        /// The contents of the chunk.
         chunk: Opaque,
     },
-    /// The answer to a part; a whole snapshot is answered with [`Body::Accepted`].
+    /// The response to a snapshot chunk. A completed snapshot gets [`Body::Accepted`] instead.
     Received {
-        /// The last entry in the snapshot.
+        /// The last entry covered by the snapshot.
         last: LogId,
-        /// How many bytes have come without a gap.
+        /// The number of contiguous bytes received so far.
         received: u64,
     },
-    /// From which index may I serve a read that came to me?
+    /// A request for the index that a backup must apply before it serves a read.
     ReadIndex {
-        /// The asker's name for the read, unique over all its lives.
+        /// The requester's ID for the read, unique across its restarts.
         read: u64,
     },
-    /// The answer to [`Body::ReadIndex`].
+    /// The response to [`Body::ReadIndex`].
     ReadIndexAnswer {
-        /// The asker's name for the read.
+        /// The read ID from the request.
         read: u64,
-        /// Everything acknowledged before the question came is at or below this index.
+        /// An index that covers every write acknowledged before the request arrived.
         index: Index,
     },
-    /// Your epoch is over; this message tells the present one and its primary.
+    /// The response to a request from a stale epoch. The enclosing [`Message`] carries the current
+    /// epoch and its primary.
     Fenced,
 }
 
 impl Body {
-    /// What the message is called.
+    /// Returns the name of the message type, such as `append`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -112,8 +115,8 @@ impl Body {
         }
     }
 
-    /// True where the message must not leave before everything handed out for persisting so far
-    /// is durable: what it says of a backup's log, and of the epoch that the backup then keeps to.
+    /// Returns true if the message must be held until all pending writes are durable, because it
+    /// reports on the backup's log and commits the backup to an epoch.
     #[must_use]
     pub const fn is_promise(&self) -> bool {
         matches!(
@@ -122,7 +125,8 @@ impl Body {
         )
     }
 
-    /// True where the sender acts on its epoch, and has to hear when that is over.
+    /// Returns true if the message is a request. A request from a stale epoch gets [`Body::Fenced`]
+    /// in response.
     #[must_use]
     pub const fn is_request(&self) -> bool {
         matches!(
@@ -134,7 +138,7 @@ impl Body {
         )
     }
 
-    /// True where only the primary of the message's epoch says it.
+    /// Returns true if only the primary of the message's epoch may send this type of message.
     const fn is_from_primary(&self) -> bool {
         matches!(
             self,
@@ -147,7 +151,8 @@ impl Body {
 }
 
 impl Message {
-    /// False where no correct node could have sent it: such a message is dropped, not trusted.
+    /// Returns false if no correct node could have sent this message. The recipient drops such
+    /// messages.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         if self.body.is_from_primary() && self.from != self.primary {
@@ -161,8 +166,8 @@ impl Message {
                 chunk,
             } => {
                 let end = offset.checked_add(chunk.as_bytes().len() as u64);
-                let is_whole = end.is_some_and(|end| end <= *total);
-                is_whole && last.term <= self.epoch && last.index > 0
+                let is_in_bounds = end.is_some_and(|end| end <= *total);
+                is_in_bounds && last.term <= self.epoch && last.index > 0
             }
             Body::Append { prev, entries, .. } => Entry::are_behind(entries, *prev, self.epoch),
             _ => true,

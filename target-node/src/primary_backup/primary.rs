@@ -1,4 +1,4 @@
-//! The primary's side: when a write is acknowledged, and how backups get the log.
+//! Primary logic: commits writes and replicates the log to the backups.
 
 use std::collections::BTreeMap;
 
@@ -9,54 +9,58 @@ use super::message::Body;
 use crate::raft::read_round::ReadRounds;
 use crate::raft::{Event, Index, LogId, NodeId};
 
-/// What a primary keeps.
+/// State that only a primary has.
 #[derive(Debug)]
 pub(super) struct Primary {
     pub(super) backups: BTreeMap<NodeId, Follower>,
-    /// Where its log ended when it began: before all that is committed, it does not know what
-    /// was acknowledged.
-    begun_at: Index,
+    /// The last log index when this node became primary. Until that index is committed, the primary
+    /// does not know which writes were acknowledged earlier.
+    start_index: Index,
     heartbeat_elapsed: u32,
-    /// Ticks in which something waited for a backup and nothing came.
-    waited: u32,
-    /// Semi-synchronous, and gone on alone: what was on its disk a heartbeat ago.
-    alone: Option<Index>,
+    /// The number of ticks for which durable entries have waited without the commit index
+    /// advancing.
+    waited_ticks: u32,
+    /// While `semisync` has fallen back to asynchronous replication, the primary's durable index at
+    /// the last heartbeat. `None` otherwise.
+    fallback_index: Option<Index>,
     pub(super) rounds: ReadRounds,
 }
 
 impl PrimaryBackup {
-    pub(super) fn begin_to_lead(&mut self) {
+    pub(super) fn become_primary(&mut self) {
         let last = self.log.last().index;
         let backups = self.peers().into_iter();
         self.primary = Some(Primary {
             backups: backups.map(|peer| (peer, Follower::new(last))).collect(),
-            begun_at: last,
+            start_index: last,
             heartbeat_elapsed: 0,
-            waited: 0,
-            alone: None,
+            waited_ticks: 0,
+            fallback_index: None,
             rounds: ReadRounds::default(),
         });
         self.adopt_reads();
     }
 
-    /// True once the epoch, and what the log held at its beginning, is on this node's disk. Before
-    /// that a crash could make the node forget that it was promoted, so it says nothing.
+    /// Returns true once the epoch and the log that the primary started with are durable. Until
+    /// then a crash could undo the promotion, so the primary sends no appends or heartbeats.
     fn is_established(&self, primary: &Primary) -> bool {
-        self.log.durability.durable() >= primary.begun_at
+        self.log.durability.durable() >= primary.start_index
     }
 
-    /// True where this primary knows of everything that was ever acknowledged in its log.
+    /// Returns true if this node is the primary and its commit index covers every entry in its log
+    /// that may have been acknowledged.
     pub(super) fn is_commit_current(&self) -> bool {
         let primary = self.primary.as_ref();
-        primary.is_some_and(|primary| self.log.commit >= primary.begun_at)
+        primary.is_some_and(|primary| self.log.commit >= primary.start_index)
     }
 
-    /// True where a semi-synchronous primary has given up waiting for its backups.
+    /// Returns true if this node is a `semisync` primary that has timed out waiting for its backups
+    /// and fallen back to asynchronous replication.
     #[must_use]
     pub fn is_alone(&self) -> bool {
         self.primary
             .as_ref()
-            .is_some_and(|primary| primary.alone.is_some())
+            .is_some_and(|primary| primary.fallback_index.is_some())
     }
 
     pub(super) fn tick_primary(&mut self) {
@@ -71,16 +75,17 @@ impl PrimaryBackup {
         primary.heartbeat_elapsed += 1;
         if primary.heartbeat_elapsed >= self.config.heartbeat_ticks {
             primary.heartbeat_elapsed = 0;
-            if let Some(mark) = &mut primary.alone {
+            if let Some(mark) = &mut primary.fallback_index {
                 *mark = own;
             }
             self.broadcast_heartbeat();
         }
-        self.tick_patience();
+        self.tick_semisync_timeout();
     }
 
-    /// Semi-synchronous: after so long without a backup the primary goes on alone.
-    fn tick_patience(&mut self) {
+    /// In `semisync` mode, falls back to asynchronous replication if no backup has acknowledged the
+    /// pending entries within the timeout.
+    fn tick_semisync_timeout(&mut self) {
         let Acknowledge::One { patience_ticks } = self.config.acknowledge else {
             return;
         };
@@ -88,20 +93,21 @@ impl PrimaryBackup {
         let Some(primary) = &mut self.primary else {
             return;
         };
-        if primary.alone.is_some() || self.log.commit >= own {
-            primary.waited = 0;
+        if primary.fallback_index.is_some() || self.log.commit >= own {
+            primary.waited_ticks = 0;
             return;
         }
-        primary.waited += 1;
-        if primary.waited < patience_ticks {
+        primary.waited_ticks += 1;
+        if primary.waited_ticks < patience_ticks {
             return;
         }
-        primary.alone = Some(own);
+        primary.fallback_index = Some(own);
         self.record(Event::WentAlone { term, last });
         self.advance_commit();
     }
 
-    /// The rule of the mode: what is acknowledged, and applied, is on all these disks.
+    /// Advances the commit index to the highest entry that is durable on all nodes that the mode
+    /// requires. Only committed entries are applied and acknowledged.
     pub(super) fn advance_commit(&mut self) {
         let own = self.log.durability.durable();
         self.rejoin();
@@ -114,37 +120,37 @@ impl PrimaryBackup {
             .map(|follower| follower.match_index);
         let agreed = match self.config.acknowledge {
             Acknowledge::All => matched.min().unwrap_or(own).min(own),
-            Acknowledge::One { .. } if primary.alone.is_none() => {
+            Acknowledge::One { .. } if primary.fallback_index.is_none() => {
                 matched.max().unwrap_or(0).min(own)
             }
             Acknowledge::One { .. } | Acknowledge::Own => own,
         };
         if agreed > self.log.commit {
             self.log.commit = agreed;
-            primary.waited = 0;
+            primary.waited_ticks = 0;
         }
     }
 
-    /// A primary that went on alone waits for backups again once one of them has all that was on
-    /// its disk a heartbeat ago: under load none ever has all of this moment.
+    /// Ends the `semisync` fallback once a backup has all entries that were durable on the primary
+    /// at the last heartbeat. Under load, a backup would never reach the current durable index.
     fn rejoin(&mut self) {
         let term = self.term();
         let Some(primary) = &mut self.primary else {
             return;
         };
         let mut backups = primary.backups.values();
-        let has_company = primary
-            .alone
+        let has_caught_up = primary
+            .fallback_index
             .is_some_and(|mark| backups.any(|follower| follower.match_index >= mark));
-        if has_company {
-            primary.alone = None;
-            primary.waited = 0;
+        if has_caught_up {
+            primary.fallback_index = None;
+            primary.waited_ticks = 0;
             self.record(Event::Accompanied { term });
         }
     }
 
-    /// Speaks to all backups. The commit index told is never beyond what the backup is known to
-    /// hold.
+    /// Sends a heartbeat to every backup, with the commit index capped at that backup's match
+    /// index.
     pub(super) fn broadcast_heartbeat(&mut self) {
         let Some(primary) = self.primary.as_ref() else {
             return;
@@ -158,11 +164,11 @@ impl PrimaryBackup {
             .map(|(&peer, follower)| (peer, self.log.commit.min(follower.match_index)))
             .collect();
         for (peer, commit) in heartbeats {
-            self.say(peer, Body::Heartbeat { commit, round });
+            self.send(peer, Body::Heartbeat { commit, round });
         }
     }
 
-    /// Sends what each backup lacks.
+    /// Sends each backup the entries or the snapshot chunk that it needs next.
     pub(super) fn flush_appends(&mut self) {
         let primary = self.primary.as_ref();
         if !primary.is_some_and(|primary| self.is_established(primary)) {
@@ -170,13 +176,15 @@ impl PrimaryBackup {
         }
         for peer in self.peers() {
             if let Some(body) = self.next_append(peer) {
-                self.say(peer, body);
+                self.send(peer, body);
             }
         }
     }
 
-    /// Only what is on this node's own disk is sent: after a crash it comes back as the primary of
-    /// the same epoch, and would give the index of an entry that it has forgotten to another.
+    /// Returns the next append or snapshot chunk for `peer`, if one is due.
+    ///
+    /// Only durable entries are sent. A crashed primary restarts in the same epoch, so it would
+    /// reuse the ID of an entry that it had sent but not persisted.
     fn next_append(&mut self, peer: NodeId) -> Option<Body> {
         let (term, own, commit) = (self.term(), self.log.durability.durable(), self.log.commit);
         let follower = self.primary.as_mut()?.backups.get_mut(&peer)?;
@@ -205,8 +213,8 @@ impl PrimaryBackup {
         })
     }
 
-    /// A backup needs the state, and there is no snapshot of this epoch to send: the driver is to
-    /// take one.
+    /// Returns true if the driver should take a snapshot, because a diverged backup needs one from
+    /// the current epoch and none exists.
     #[must_use]
     pub fn wants_snapshot(&self) -> bool {
         let Some(primary) = &self.primary else {
@@ -220,7 +228,7 @@ impl PrimaryBackup {
         newest != Some(term) && is_applied && backups.any(|follower| follower.is_diverged)
     }
 
-    pub(super) fn handle_answer(&mut self, peer: NodeId, answer: &Body) {
+    pub(super) fn handle_response(&mut self, peer: NodeId, answer: &Body) {
         let Some(primary) = &mut self.primary else {
             return;
         };
@@ -228,7 +236,7 @@ impl PrimaryBackup {
             return;
         };
         match *answer {
-            // No backup holds more of this epoch's log than was ever sent.
+            // Only durable entries are sent, so a valid acknowledgement cannot exceed them.
             Body::Accepted { matched } if matched <= self.log.durability.durable() => {
                 follower.accepted(matched);
                 self.advance_commit();

@@ -1,16 +1,16 @@
-//! Linearizable reads: at the primary's commit index, told to whichever node was asked.
+//! Linearizable reads. Any node can serve a read once it has applied the primary's commit index.
 //!
 //! ```text
-//!  client      node asked             primary                       backups
+//!  client      any node               primary                       backups
 //!    │── get ────▶│── read-index ──────▶│ index := commit           │
-//!    │            │                     │── heartbeat round=r ─────▶│  sync: all of them
-//!    │            │◀─ index ────────────│◀─ answer round=r ─────────│  must answer
+//!    │            │                     │── heartbeat round=r ─────▶│  sync: all backups
+//!    │            │◀─ index ────────────│◀─ response round=r ───────│  must respond
 //!    │◀─ value ───│ once applied >= index
 //! ```
 //!
-//! Under `sync` a read needs every backup, as a write does: so a primary that was replaced without
-//! noticing answers none. Under `semisync` and `async` the primary answers for itself: a replaced
-//! one answers with what was true before.
+//! In `sync` mode, a read needs a response from every backup, as a write does, so a replaced
+//! primary cannot serve reads. In `semisync` and `async`, the primary does not contact the backups,
+//! so a replaced primary can serve stale reads.
 
 use super::PrimaryBackup;
 use super::config::Acknowledge;
@@ -18,50 +18,50 @@ use super::message::Body;
 use crate::raft::read_round::Reader;
 use crate::raft::{NoLeader, NodeId, ReadMode};
 
-/// How all reads are asked for: what the mode has is taken.
+/// The read mode used for all reads. Primary-backup replication supports no other.
 const MODE: ReadMode = ReadMode::Index;
 
 impl PrimaryBackup {
-    /// A client of this node wants to read: the name that [`Output::reads`](crate::raft::Output)
-    /// will give back once the state machine may be asked.
+    /// Starts a read and returns its ID. The ID appears in [`Output::reads`](crate::raft::Output)
+    /// once it is safe to read from the state machine.
     ///
     /// # Errors
-    /// Never in this core, where the epoch always names a primary; so said for all cores alike.
+    /// Never fails, because every epoch has a known primary. The signature matches the Raft core's.
     pub fn read(&mut self) -> Result<u64, NoLeader> {
         let primary = self.leader().ok_or(NoLeader)?;
         let read = self.reads.begin(MODE);
         if primary == self.config.id {
             self.handle_read_index(primary, read);
         } else {
-            self.say(primary, Body::ReadIndex { read });
+            self.send(primary, Body::ReadIndex { read });
         }
         Ok(read)
     }
 
-    /// Nobody waits for this read any more.
+    /// Cancels the pending read with ID `read`.
     pub fn cancel_read(&mut self, read: u64) {
         self.reads.cancel(read);
     }
 
     pub(super) fn tick_reads(&mut self) {
         if self.reads.tick(self.config.resend_ticks) {
-            self.ask_reads();
+            self.resend_reads();
         }
     }
 
-    /// Asks the primary about all reads without an answer: a question may be lost, or its answer,
-    /// or the primary be another now.
-    pub(super) fn ask_reads(&mut self) {
+    /// Resends the read-index requests that have no response yet. The request or the response may
+    /// have been lost, or the primary may have changed.
+    pub(super) fn resend_reads(&mut self) {
         let unanswered = self.reads.ask_again();
         let Some(primary) = self.leader().filter(|&primary| primary != self.config.id) else {
             return;
         };
         for read in unanswered.into_keys() {
-            self.say(primary, Body::ReadIndex { read });
+            self.send(primary, Body::ReadIndex { read });
         }
     }
 
-    /// A new primary asks itself what it has asked another in vain.
+    /// Handles this node's pending reads locally after it becomes the primary.
     pub(super) fn adopt_reads(&mut self) {
         for read in self.reads.unanswered().into_keys() {
             self.handle_read_index(self.config.id, read);
@@ -74,8 +74,9 @@ impl PrimaryBackup {
         }
     }
 
-    /// Begins a round for all reads that came since the last output, and answers those whose round
-    /// is confirmed. No round begins before this primary knows what was acknowledged before it.
+    /// Starts a round for the reads received since the last output, and responds to the reads whose
+    /// round is confirmed. No round starts until the commit index covers all writes that were
+    /// acknowledged before this node became primary.
     pub(super) fn flush_reads(&mut self) {
         let (id, commit) = (self.config.id, self.log.commit);
         let is_commit_current = self.is_commit_current();
@@ -84,7 +85,7 @@ impl PrimaryBackup {
             return;
         };
         let rounds = &mut primary.rounds;
-        // There are no leases here, and so no moment.
+        // This core has no leases, so the start time of the round is unused.
         let has_begun = is_commit_current && rounds.begin(0, commit);
         let answered = primary.backups.keys().map(|peer| rounds.answered_by(*peer));
         let confirmed = answered.min().filter(|_| needs_all);
@@ -99,7 +100,7 @@ impl PrimaryBackup {
                 if node == id {
                     self.reads.answered(read, index);
                 } else {
-                    self.say(node, Body::ReadIndexAnswer { read, index });
+                    self.send(node, Body::ReadIndexAnswer { read, index });
                 }
             }
         }

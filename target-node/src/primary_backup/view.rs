@@ -1,28 +1,28 @@
-//! What a driver, a status page or a test may look at.
+//! Read-only accessors for the driver, the status endpoint and tests.
 
 use super::{Acknowledge, PrimaryBackup};
 use crate::raft::log::Log;
 use crate::raft::{Entry, Index, LogId, NodeId, Role, Snapshot, Term};
 
 impl PrimaryBackup {
-    /// All other nodes.
+    /// Returns the IDs of all other nodes.
     pub(super) fn peers(&self) -> Vec<NodeId> {
         let others = self.config.members.iter().copied();
         others.filter(|&id| id != self.config.id).collect()
     }
 
-    /// This node.
+    /// Returns the ID of this node.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.config.id
     }
 
-    /// Its log, with the newest snapshot and how far it is committed and applied.
+    /// Returns the log, including its latest snapshot and its commit and applied indexes.
     pub(crate) fn log(&self) -> &Log {
         &self.log
     }
 
-    /// What it plays: a primary leads, a backup follows.
+    /// Returns [`Role::Leader`] for a primary and [`Role::Follower`] for a backup.
     #[must_use]
     pub fn role(&self) -> Role {
         match self.primary {
@@ -31,79 +31,81 @@ impl PrimaryBackup {
         }
     }
 
-    /// Its epoch.
+    /// Returns the current epoch.
     #[must_use]
     pub fn term(&self) -> Term {
         self.hard_state.term
     }
 
-    /// The primary of its epoch.
+    /// Returns the primary of the current epoch.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.hard_state.vote
     }
 
-    /// For how long a backup has not heard its primary; none for a primary.
+    /// Returns the number of ticks since the last message from the primary, or `None` on a primary.
     #[must_use]
     pub fn silent_ticks(&self) -> Option<u64> {
         self.primary.is_none().then_some(self.silent_ticks)
     }
 
-    /// The highest index known to be committed.
+    /// Returns the highest index known to be committed.
     #[must_use]
     pub fn commit(&self) -> Index {
         self.log.commit
     }
 
-    /// The highest index handed out for applying.
+    /// Returns the highest index that was output for applying.
     #[must_use]
     pub fn applied(&self) -> Index {
         self.log.applied
     }
 
-    /// The highest index on this node's own disk.
+    /// Returns the highest index that is durable on this node.
     #[must_use]
     pub fn durable(&self) -> Index {
         self.log.durability.durable()
     }
 
-    /// The last entry.
+    /// Returns the ID of the last log entry.
     #[must_use]
     pub fn last(&self) -> LogId {
         self.log.last()
     }
 
-    /// The entry before the first that the log still has.
+    /// Returns the ID of the entry that precedes the first retained log entry.
     #[must_use]
     pub fn base(&self) -> LogId {
         self.log.base()
     }
 
-    /// The newest snapshot.
+    /// Returns the latest snapshot, if any.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Snapshot> {
         self.log.snapshot.as_ref()
     }
 
-    /// The last entry in the newest snapshot; 0 where there is none.
+    /// Returns the last index covered by the latest snapshot, or 0 if there is no snapshot.
     #[must_use]
     pub fn snapshot_index(&self) -> Index {
         self.log.snapshot_index()
     }
 
-    /// The entries from `first` to `last`, as far as there are any.
+    /// Returns the retained log entries with indexes in `first..=last`.
     #[must_use]
     pub fn entries(&self, first: Index, last: Index) -> &[Entry] {
         self.log.range(first, last)
     }
 
-    /// True where what was committed at an index is in every log, and so stays there for ever.
+    /// Returns true if committed entries can never be replaced. This holds only in `sync` mode, in
+    /// which every log contains them.
     #[must_use]
     pub fn is_commit_final(&self) -> bool {
         self.config.acknowledge == Acknowledge::All
     }
 
-    /// A primary's view of one backup: up to where their logs are known to be equal.
+    /// Returns the highest index at which the log of `backup` is known to match the primary's, or
+    /// `None` if this node is not the primary or `backup` is unknown.
     #[must_use]
     pub fn matched(&self, backup: NodeId) -> Option<Index> {
         let backups = &self.primary.as_ref()?.backups;

@@ -1,4 +1,4 @@
-//! What a core is told once, at its start.
+//! Configuration of a quorum node.
 
 use std::collections::BTreeSet;
 
@@ -6,87 +6,89 @@ use thiserror::Error;
 
 use crate::raft::NodeId;
 
-/// What a read does about replicas that are behind.
+/// The read repair policy, which determines how a read treats stale replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Repair {
-    /// Nothing.
-    #[value(help = "Nothing")]
+    /// Leaves stale replicas unchanged.
+    #[value(help = "Do not repair stale replicas")]
     None,
-    /// Tells them the newest value, and does not wait.
-    #[value(help = "Tells them, and does not wait")]
+    /// Sends the latest value to stale replicas without waiting for their responses.
+    #[value(help = "Repair stale replicas in the background")]
     Async,
-    /// Answers only once W replicas have the newest value on their disks.
-    #[value(help = "Answers once W of them have what it found")]
+    /// Returns only after W replicas have persisted the latest value.
+    #[value(help = "Return only after W replicas have stored the value that was read")]
     Abd,
 }
 
-/// What a core is told once, at its start.
+/// The startup configuration of a quorum node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// The ID of this node.
     pub id: NodeId,
-    /// All nodes, this one among them.
+    /// The IDs of all nodes in the cluster, including this one.
     pub members: BTreeSet<NodeId>,
-    /// N: how many replicas a key has.
+    /// N: the number of replicas of each key.
     pub replicas: usize,
-    /// W: how many must have stored a write before it is acknowledged.
+    /// W: the number of replicas that must persist a write before it is acknowledged.
     pub writes: usize,
-    /// R: how many must have answered before a read, or a write's first half, goes on.
+    /// R: the number of replicas that must respond to the query phase of a read or write.
     pub reads: usize,
-    /// What a read does about replicas that are behind.
+    /// The read repair policy.
     pub repair: Repair,
-    /// What got no answer in so many ticks is sent again.
+    /// The interval at which requests without a response are retransmitted, in ticks.
     pub resend_ticks: u32,
-    /// An operation that is not done in so many ticks is given up.
+    /// The timeout of an operation, in ticks.
     pub patience_ticks: u32,
-    /// How many changes of registers there are from one snapshot to the next.
+    /// The number of register updates between snapshots.
     pub snapshot_entries: u64,
-    /// A number above that of every earlier life of this node.
+    /// The incarnation number of this process. It must be higher than in every earlier run of this
+    /// node.
     pub life: u64,
 }
 
-/// Why a node cannot begin.
+/// An error that prevents a quorum node from starting.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// The node is not in its own cluster.
-    #[error("node {id} is not among the members {members:?}: name it in the list of peers")]
+    /// The node is not a member of the cluster.
+    #[error("node {id} is not one of the members {members:?}; add it to the list of peers")]
     NotAMember {
-        /// The node.
+        /// The ID of the node.
         id: NodeId,
-        /// The cluster.
+        /// The configured members.
         members: BTreeSet<NodeId>,
     },
-    /// More replicas than nodes, or none.
-    #[error("a key has {replicas} replicas in a cluster of {members}: --n must be 1 to {members}")]
+    /// N is 0 or exceeds the number of nodes.
+    #[error("--n must be between 1 and the number of nodes ({members}), got {replicas}")]
     Replicas {
-        /// N.
+        /// The configured N.
         replicas: usize,
-        /// How many nodes there are.
+        /// The number of nodes in the cluster.
         members: usize,
     },
-    /// More answers than replicas, or none.
-    #[error("--{flag} {count} of {replicas} replicas: it must be 1 to {replicas}")]
+    /// W or R is 0 or exceeds N.
+    #[error("--{flag} must be between 1 and the number of replicas ({replicas}), got {count}")]
     Count {
-        /// `w` or `r`.
+        /// The name of the invalid flag: `w` or `r`.
         flag: &'static str,
-        /// What was asked for.
+        /// The value of the flag.
         count: usize,
-        /// N.
+        /// The configured N.
         replicas: usize,
     },
-    /// Nothing would ever be sent again, or given up.
-    #[error("intervals must be at least 1")]
+    /// The retransmission interval, the operation timeout or the snapshot interval is 0.
+    #[error("the resend interval, operation timeout and snapshot interval must be at least 1")]
     Zero,
-    /// The disk holds registers of another version.
+    /// The recovered log or snapshot cannot be decoded as registers.
     #[error(
-        "the log or its snapshot holds no registers that this version can read: start the \
-         version that wrote them"
+        "cannot decode the registers in the log or snapshot; start the node with the version \
+         that wrote them"
     )]
     State,
 }
 
 impl Config {
-    /// A configuration in which each write and each read asks a majority of all nodes.
+    /// Creates a configuration in which every node replicates every key, and both W and R are a
+    /// majority.
     #[must_use]
     pub fn new(id: NodeId, members: BTreeSet<NodeId>) -> Self {
         let (replicas, majority) = (members.len(), members.len() / 2 + 1);
@@ -104,10 +106,11 @@ impl Config {
         }
     }
 
-    /// Refuses what makes no sense. R + W <= N does: it is what makes a quorum no quorum.
+    /// Checks that the configuration is valid. R + W <= N is allowed, so that quorums that do not
+    /// overlap can be tested.
     ///
     /// # Errors
-    /// [`ConfigError`], in words.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (members, replicas) = (self.members.len(), self.replicas);
         if !self.members.contains(&self.id) {
@@ -134,8 +137,8 @@ impl Config {
         Ok(())
     }
 
-    /// The replicas of a key: N neighbours on the ring of all nodes, from where the key's hash
-    /// points.
+    /// Returns the replicas of `key`: N consecutive nodes on the ring of all members, starting at
+    /// the position selected by the key's hash.
     pub(super) fn replicas_of(&self, key: &str) -> Vec<NodeId> {
         let members: Vec<NodeId> = self.members.iter().copied().collect();
         let first = crc32fast::hash(key.as_bytes()) as usize % members.len();

@@ -1,13 +1,13 @@
-//! A coordinator: asks the replicas of a key, and counts answers.
+//! Coordinator logic: sends requests to a key's replicas and counts their responses.
 //!
 //! ```text
-//!  read    query ── R answers ──┬─ none, async ─────────────────────▶ answer
-//!                               └─ abd: store the newest ── W have it ─▶ answer
-//!  write   query ── R answers ──▶ decision ──▶ store ── W have it ───▶ answer
+//!  read    query ── R responses ──┬─ none, async ─────────────────────────▶ result
+//!                                 └─ abd: store the latest ── W stored ───▶ result
+//!  write   query ── R responses ──▶ decision ──▶ store ── W stored ───────▶ result
 //! ```
 //!
-//! What got no answer is sent again while the operation lasts, and not after it: a replica that
-//! was away stays behind until a read repairs it, or the next write comes.
+//! Requests are retransmitted only while the operation is in progress. A replica that was
+//! unreachable stays stale until a read repairs it or the key is written again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,43 +18,43 @@ use super::output::{Answer, Decision, Stage};
 use super::register::{Register, Stamp};
 use crate::raft::{NodeId, Opaque};
 
-/// An operation under way.
+/// A read or write in progress.
 #[derive(Debug)]
 pub(super) struct Operation {
     key: String,
     is_write: bool,
     replicas: Vec<NodeId>,
     phase: Phase,
-    /// Ticks since it began.
+    /// The number of ticks since the operation started.
     age: u32,
 }
 
 #[derive(Debug)]
 enum Phase {
-    /// Asks what the replicas hold.
+    /// Collecting the replicas' registers.
     Query(BTreeMap<NodeId, Option<Register>>),
-    /// A write that waits for its decision, with the newest that was found.
+    /// A write waiting for [`Quorum::decide`], with the latest register that the query found.
     Decide(Option<Register>),
-    /// Waits until W replicas have this.
+    /// Waiting until W replicas have stored `register`.
     Store {
         register: Register,
         stored: BTreeSet<NodeId>,
     },
-    /// A read that is answered, and tells replicas that answer late (`async`).
+    /// A completed read that still repairs stale replicas as their responses arrive (`async`).
     Repair {
         register: Register,
-        answered: BTreeSet<NodeId>,
+        responded: BTreeSet<NodeId>,
     },
 }
 
 impl Quorum {
-    /// A client of this node wants to read a key: the name that the output gives back.
+    /// Starts a read of `key` and returns the ID that identifies the operation in the output.
     pub fn read(&mut self, key: &str) -> u64 {
         self.begin(key, false)
     }
 
-    /// A client of this node wants to change a key: the name that the output gives back, first
-    /// with a [`Decision`].
+    /// Starts a write of `key` and returns the ID that identifies the operation in the output.
+    /// After the query phase, the output contains a [`Decision`] for it.
     pub fn write(&mut self, key: &str) -> u64 {
         self.begin(key, true)
     }
@@ -73,11 +73,11 @@ impl Quorum {
                 age: 0,
             },
         );
-        self.ask_silent(operation);
+        self.send_requests(operation);
         operation
     }
 
-    /// Nobody waits for this operation any more.
+    /// Cancels `operation`, which then produces no result.
     pub fn cancel(&mut self, operation: u64) {
         self.operations.remove(&operation);
     }
@@ -92,10 +92,10 @@ impl Quorum {
             self.counter = self.counter.max(register.stamp.counter);
         }
         let reads = self.config.reads;
-        let Some(asked) = self.operations.get_mut(&operation) else {
+        let Some(pending) = self.operations.get_mut(&operation) else {
             return;
         };
-        match &mut asked.phase {
+        match &mut pending.phase {
             Phase::Query(answers) => {
                 answers.insert(from, register);
                 if answers.len() >= reads {
@@ -108,17 +108,17 @@ impl Quorum {
         }
     }
 
-    /// R replicas have answered.
+    /// Finishes the query phase after R replicas have responded.
     fn end_query(&mut self, operation: u64, answers: BTreeMap<NodeId, Option<Register>>) {
-        let Some(asked) = self.operations.get_mut(&operation) else {
+        let Some(pending) = self.operations.get_mut(&operation) else {
             return;
         };
         let stamp = |register: &Option<Register>| register.as_ref().map(|held| held.stamp);
         let newest = answers.values().max_by_key(|register| stamp(register));
         let newest = newest.cloned().flatten();
-        if asked.is_write {
-            asked.phase = Phase::Decide(newest.clone());
-            let key = asked.key.clone();
+        if pending.is_write {
+            pending.phase = Phase::Decide(newest.clone());
+            let key = pending.key.clone();
             return self.output.decisions.push(Decision {
                 operation,
                 key,
@@ -127,7 +127,7 @@ impl Quorum {
         }
         let repair = self.config.repair;
         let Some(register) = newest.clone().filter(|_| repair != Repair::None) else {
-            return self.answer(operation, Answer::Read(newest));
+            return self.complete(operation, Answer::Read(newest));
         };
         if repair == Repair::Abd {
             let current = answers
@@ -136,45 +136,54 @@ impl Quorum {
             let current = current.map(|(&replica, _)| replica).collect();
             return self.store(operation, register, current);
         }
-        // The read is answered now, and stays to tell the replicas that are behind.
-        let answered = BTreeSet::new();
-        asked.phase = Phase::Repair { register, answered };
+        // Return the result now, but keep the operation in order to repair stale replicas.
+        let responded = BTreeSet::new();
+        pending.phase = Phase::Repair {
+            register,
+            responded,
+        };
         self.output.answers.push((operation, Answer::Read(newest)));
         for (replica, held) in answers {
             self.repair(replica, operation, held.as_ref());
         }
     }
 
-    /// Tells a replica what the read has found, if it holds less; ends once all have answered.
+    /// Sends the read's value to replica `from` if its register `held` is older. Removes the
+    /// operation once all replicas have responded.
     fn repair(&mut self, from: NodeId, operation: u64, held: Option<&Register>) {
-        let Some(asked) = self.operations.get_mut(&operation) else {
+        let Some(pending) = self.operations.get_mut(&operation) else {
             return;
         };
-        let key = asked.key.clone();
-        let Phase::Repair { register, answered } = &mut asked.phase else {
+        let key = pending.key.clone();
+        let Phase::Repair {
+            register,
+            responded,
+        } = &mut pending.phase
+        else {
             return;
         };
         let is_behind = held.is_none_or(|held| held.stamp < register.stamp);
-        let newer = (answered.insert(from) && is_behind).then(|| register.clone());
-        if answered.len() == asked.replicas.len() {
+        let newer = (responded.insert(from) && is_behind).then(|| register.clone());
+        if responded.len() == pending.replicas.len() {
             self.operations.remove(&operation);
         }
         if let Some(register) = newer {
-            self.say(from, operation, Body::Store { key, register });
+            self.send(from, operation, Body::Store { key, register });
         }
     }
 
-    /// What a write is to do: set the key to a value, delete it, or nothing.
+    /// Continues a write after its query phase. `change` is `Some(Some(value))` to set the key,
+    /// `Some(None)` to delete it, or `None` to leave it unchanged.
     pub fn decide(&mut self, operation: u64, change: Option<Option<Opaque>>) {
-        let Some(asked) = self.operations.get(&operation) else {
+        let Some(pending) = self.operations.get(&operation) else {
             return;
         };
-        let Phase::Decide(current) = &asked.phase else {
+        let Phase::Decide(current) = &pending.phase else {
             return;
         };
         let Some(value) = change else {
             let stamp = current.as_ref().map_or(Stamp::default(), |held| held.stamp);
-            return self.answer(operation, Answer::Written(stamp));
+            return self.complete(operation, Answer::Written(stamp));
         };
         self.counter += 1;
         let stamp = Stamp {
@@ -185,84 +194,88 @@ impl Quorum {
         self.store(operation, Register { stamp, value }, BTreeSet::new());
     }
 
-    /// Has W replicas store a register, of which some have it already.
+    /// Starts the store phase for `register`. The replicas in `stored` already have it.
     fn store(&mut self, operation: u64, register: Register, stored: BTreeSet<NodeId>) {
-        if let Some(asked) = self.operations.get_mut(&operation) {
-            asked.phase = Phase::Store { register, stored };
+        if let Some(pending) = self.operations.get_mut(&operation) {
+            pending.phase = Phase::Store { register, stored };
         }
         self.end_if_stored(operation);
-        // Nobody is asked where that has ended it.
-        self.ask_silent(operation);
+        // This sends nothing if the operation has just completed.
+        self.send_requests(operation);
     }
 
     pub(super) fn handle_stored(&mut self, from: NodeId, operation: u64) {
-        if let Some(asked) = self.operations.get_mut(&operation)
-            && let Phase::Store { stored, .. } = &mut asked.phase
+        if let Some(pending) = self.operations.get_mut(&operation)
+            && let Phase::Store { stored, .. } = &mut pending.phase
         {
             stored.insert(from);
             self.end_if_stored(operation);
         }
     }
 
-    /// Answers where W replicas have the register.
+    /// Completes the operation if W replicas have stored its register.
     fn end_if_stored(&mut self, operation: u64) {
-        if let Some(asked) = self.operations.get(&operation)
-            && let Phase::Store { register, stored } = &asked.phase
+        if let Some(pending) = self.operations.get(&operation)
+            && let Phase::Store { register, stored } = &pending.phase
             && stored.len() >= self.config.writes
         {
-            let answer = if asked.is_write {
+            let result = if pending.is_write {
                 Answer::Written(register.stamp)
             } else {
                 Answer::Read(Some(register.clone()))
             };
-            self.answer(operation, answer);
+            self.complete(operation, result);
         }
     }
 
-    fn answer(&mut self, operation: u64, answer: Answer) {
+    fn complete(&mut self, operation: u64, result: Answer) {
         self.operations.remove(&operation);
-        self.output.answers.push((operation, answer));
+        self.output.answers.push((operation, result));
     }
 
-    /// One unit of time has passed: what got no answer is sent again, or given up.
+    /// Advances the logical clock by one tick, retransmits requests and times out operations.
     pub fn tick(&mut self) {
-        let (resend, patience) = (self.config.resend_ticks, self.config.patience_ticks);
+        let (resend, timeout) = (self.config.resend_ticks, self.config.patience_ticks);
         let mut due = Vec::new();
-        for (&operation, asked) in &mut self.operations {
-            asked.age += 1;
-            if asked.age.is_multiple_of(resend) || asked.age >= patience {
-                due.push((operation, asked.age >= patience));
+        for (&operation, pending) in &mut self.operations {
+            pending.age += 1;
+            if pending.age.is_multiple_of(resend) || pending.age >= timeout {
+                due.push((operation, pending.age >= timeout));
             }
         }
-        for (operation, is_over) in due {
-            if is_over {
-                self.give_up(operation);
+        for (operation, has_timed_out) in due {
+            if has_timed_out {
+                self.time_out(operation);
             } else {
-                self.ask_silent(operation);
+                self.send_requests(operation);
             }
         }
     }
 
-    fn give_up(&mut self, operation: u64) {
-        let stage = match self.operations.get(&operation).map(|asked| &asked.phase) {
+    fn time_out(&mut self, operation: u64) {
+        let stage = match self
+            .operations
+            .get(&operation)
+            .map(|pending| &pending.phase)
+        {
             Some(Phase::Query(_) | Phase::Decide(_)) => Stage::Query,
             Some(Phase::Store { .. }) => Stage::Store,
-            // Answered long ago.
+            // The read has already returned its result.
             Some(Phase::Repair { .. }) | None => {
                 self.operations.remove(&operation);
                 return;
             }
         };
-        self.answer(operation, Answer::GivenUp(stage));
+        self.complete(operation, Answer::GivenUp(stage));
     }
 
-    /// Sends the request of its phase to the replicas that have not answered it.
-    fn ask_silent(&mut self, operation: u64) {
-        let Some(asked) = self.operations.get(&operation) else {
+    /// Sends the current phase's request to the replicas that have not responded to it.
+    fn send_requests(&mut self, operation: u64) {
+        let Some(pending) = self.operations.get(&operation) else {
             return;
         };
-        let key = asked.key.clone();
-        let (answered, body): (BTreeSet<NodeId>, _) = match &asked.phase {
+        let key = pending.key.clone();
+        let (responded, body): (BTreeSet<NodeId>, _) = match &pending.phase {
             Phase::Query(answers) => (answers.keys().copied().collect(), Body::Query { key }),
             Phase::Store { register, stored } => {
                 let register = register.clone();
@@ -270,12 +283,12 @@ impl Quorum {
             }
             Phase::Decide(_) | Phase::Repair { .. } => return,
         };
-        let silent = asked.replicas.iter().copied();
-        let silent: Vec<NodeId> = silent
-            .filter(|replica| !answered.contains(replica))
+        let remaining = pending.replicas.iter().copied();
+        let remaining: Vec<NodeId> = remaining
+            .filter(|replica| !responded.contains(replica))
             .collect();
-        for replica in silent {
-            self.say(replica, operation, body.clone());
+        for replica in remaining {
+            self.send(replica, operation, body.clone());
         }
     }
 }

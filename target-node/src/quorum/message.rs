@@ -1,4 +1,4 @@
-//! What coordinators and replicas say to each other.
+//! Messages between coordinators and replicas.
 
 use std::fmt;
 
@@ -7,45 +7,46 @@ use serde::{Deserialize, Serialize};
 use super::register::Register;
 use crate::raft::NodeId;
 
-/// One message. Any of them may be lost, late, doubled or out of order; none is ever changed.
+/// A quorum message. The network may drop, delay, duplicate or reorder messages, but does not
+/// corrupt them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// Who says it.
+    /// The sender.
     pub from: NodeId,
-    /// To whom.
+    /// The recipient.
     pub to: NodeId,
-    /// The coordinator's number for the operation, unique over all its lives.
+    /// The coordinator's ID for the operation, unique across its restarts.
     pub operation: u64,
-    /// What it says.
+    /// The type and contents of the message.
     pub body: Body,
 }
 
-/// What a message says.
+/// The type and contents of a quorum message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// What do you hold for this key?
+    /// A request for the replica's register for `key`.
     Query {
-        /// The key.
+        /// The key to read.
         key: String,
     },
-    /// The answer to [`Body::Query`].
+    /// The response to [`Body::Query`].
     Value {
-        /// What the replica holds on its disk; none where it never got anything.
+        /// The replica's durable register, or `None` if it has never stored the key.
         register: Option<Register>,
     },
-    /// Keep this, unless you have something newer.
+    /// A request to store `register`, unless the replica has a higher stamp for `key`.
     Store {
-        /// The key.
+        /// The key to write.
         key: String,
-        /// What to keep.
+        /// The value and stamp to store.
         register: Register,
     },
-    /// The answer to [`Body::Store`]: this, or something newer, is on the replica's disk.
+    /// The response to [`Body::Store`]: the replica has persisted that register or a newer one.
     Stored,
 }
 
 impl Body {
-    /// What the message is called.
+    /// Returns the name of the message type, such as `query`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -56,8 +57,8 @@ impl Body {
         }
     }
 
-    /// True where the message must not leave before everything handed out for persisting so far
-    /// is durable: a replica that forgets what it has answered breaks every quorum it was in.
+    /// Returns true if the message must be held until all pending writes are durable. A replica
+    /// that loses state after reporting it invalidates every quorum that counted the response.
     #[must_use]
     pub const fn is_promise(&self) -> bool {
         matches!(self, Self::Value { .. } | Self::Stored)

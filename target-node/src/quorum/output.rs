@@ -1,61 +1,62 @@
-//! What the core wants done.
+//! The actions that the quorum core requests from its driver.
 
 use super::message::Message;
 use super::register::{Register, Stamp};
 use crate::raft::{Batch, BatchId};
 
-/// Everything to be done since the last time. The order is that of the Raft core's
-/// [`Output`](crate::raft::Output): to the disk, to the network, to clients.
+/// The actions accumulated since the previous output. As with the Raft core's
+/// [`Output`](crate::raft::Output), the driver handles the disk first, then the network, then
+/// clients.
 #[derive(Debug, Default)]
 pub struct Output {
-    /// To be made durable.
+    /// The batch to persist.
     pub batch: Option<Batch>,
-    /// To be sent at once.
+    /// Messages to send immediately.
     pub send_now: Vec<Message>,
-    /// To be sent once `barrier` is durable.
+    /// Messages to send once `barrier` is durable.
     pub send_durable: Vec<Message>,
-    /// The batch that `send_durable` waits for: the last one handed out.
+    /// The latest batch output so far, which `send_durable` must wait for.
     pub barrier: BatchId,
-    /// Writes that know what the key holds: what is it to hold now? Each is to be answered with
-    /// [`Quorum::decide`](super::Quorum::decide).
+    /// Writes that have finished their query phase. The driver must call
+    /// [`Quorum::decide`](super::Quorum::decide) for each of them.
     pub decisions: Vec<Decision>,
-    /// Operations that are done, or given up.
+    /// The IDs and results of the operations that completed or timed out.
     pub answers: Vec<(u64, Answer)>,
 }
 
-/// A write whose first half is done.
+/// A write that has finished its query phase and needs the driver to choose the new value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// The operation.
+    /// The ID of the operation.
     pub operation: u64,
-    /// The key.
+    /// The key being written.
     pub key: String,
-    /// The newest that R replicas hold.
+    /// The register with the highest stamp among the R responses.
     pub current: Option<Register>,
 }
 
-/// What became of an operation.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// A read found this.
+    /// A read returned this register, or `None` if no responding replica had the key.
     Read(Option<Register>),
-    /// A write is on W disks under this version.
+    /// A write is durable on W replicas with this stamp.
     Written(Stamp),
-    /// Too few replicas answered in time.
+    /// The operation timed out because too few replicas responded.
     GivenUp(Stage),
 }
 
-/// How far an operation had come when it was given up.
+/// The phase in which an operation timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It asked what there is: nothing was changed, and nothing will be.
+    /// The query phase. The operation had no effect and never will.
     Query,
-    /// It stored: some replicas may have the value, and others get it from them.
+    /// The store phase. Some replicas may have the value, and it may still spread to others.
     Store,
 }
 
 impl Output {
-    /// True where there is nothing to do.
+    /// Returns true if the output contains no actions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.batch.is_none()

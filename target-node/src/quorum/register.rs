@@ -1,4 +1,4 @@
-//! What a replica keeps for one key.
+//! The versioned value that a replica stores for each key.
 
 use std::fmt;
 
@@ -6,20 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::{NodeId, Opaque};
 
-/// A version: the higher one is the newer one, and no two values ever have the same.
+/// The version of a value. A higher stamp is newer, and different values never share a stamp.
 ///
-/// The order is that of the fields. Two coordinators may give the same counter at the same time;
-/// their numbers decide then. One that comes back after a crash does not remember which counters
-/// it gave to values that few replicas got; its life keeps these apart.
+/// Stamps are compared field by field. `node` breaks ties between coordinators that concurrently
+/// choose the same counter. `life` is needed because a restarted coordinator can reuse a counter
+/// that it had assigned to a value that reached only a few replicas.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Stamp {
-    /// One above the highest that R replicas knew of.
+    /// A logical clock, higher than every counter in the responses to the write's query.
     pub counter: u64,
-    /// Who gave it.
+    /// The coordinator that assigned the stamp.
     pub node: NodeId,
-    /// In which life.
+    /// The incarnation number of the coordinator's process.
     pub life: u64,
 }
 
@@ -32,9 +32,9 @@ impl fmt::Display for Stamp {
 /// A value and its version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Register {
-    /// The version.
+    /// The version of the value.
     pub stamp: Stamp,
-    /// The value; none where the key was deleted.
+    /// The value, or `None` if the key was deleted.
     pub value: Option<Opaque>,
 }
 

@@ -1,4 +1,4 @@
-//! A replica: keeps for each key what has the highest stamp, in a log on its own disk.
+//! Replica logic: keeps the value with the highest stamp for each key and logs every update.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -10,7 +10,8 @@ use crate::raft::{
     Batch, Entry, HardState, LogId, Members, NodeId, Opaque, Payload, Recovered, Snapshot,
 };
 
-/// The registers that a disk holds; none where it holds something else.
+/// Rebuilds the registers from the snapshot and the log. Returns `None` if either cannot be
+/// decoded.
 pub(super) fn recover(recovered: &Recovered) -> Option<BTreeMap<String, Register>> {
     let mut registers = match &recovered.snapshot {
         Some(snapshot) => postcard::from_bytes(snapshot.state.as_bytes()).ok()?,
@@ -21,13 +22,14 @@ pub(super) fn recover(recovered: &Recovered) -> Option<BTreeMap<String, Register
             return None;
         };
         let (key, register) = postcard::from_bytes(change.as_bytes()).ok()?;
-        // Entries below the snapshot are in it already, under the same stamp or a higher one.
+        // Replaying an entry that the snapshot covers has no effect: its stamp is not higher.
         keep(&mut registers, key, register);
     }
     Some(registers)
 }
 
-/// Keeps the newer of two; true where that is the one that came.
+/// Stores `register` under `key` if it is newer than the current one. Returns true if it was
+/// stored.
 fn keep(registers: &mut BTreeMap<String, Register>, key: String, register: Register) -> bool {
     let held = registers.get(&key);
     let is_newer = held.is_none_or(|held| held.stamp < register.stamp);
@@ -40,7 +42,7 @@ fn keep(registers: &mut BTreeMap<String, Register>, key: String, register: Regis
 impl Quorum {
     pub(super) fn handle_query(&mut self, from: NodeId, operation: u64, key: &str) {
         let register = self.registers.get(key).cloned();
-        self.say(from, operation, Body::Value { register });
+        self.send(from, operation, Body::Value { register });
     }
 
     pub(super) fn handle_store(
@@ -52,7 +54,7 @@ impl Quorum {
     ) {
         self.counter = self.counter.max(register.stamp.counter);
         let change = postcard::to_stdvec(&(&key, &register));
-        let change = change.expect("registers hold nothing that cannot be written");
+        let change = change.expect("registers are serializable");
         if keep(&mut self.registers, key, register) {
             self.last += 1;
             self.appended.push(Entry {
@@ -60,16 +62,16 @@ impl Quorum {
                 payload: Payload::Command(Opaque::from(change)),
             });
         }
-        self.say(from, operation, Body::Stored);
+        self.send(from, operation, Body::Stored);
     }
 
-    /// What the registers hold, if that is not in the newest snapshot already.
+    /// Takes a snapshot of the registers if they have changed since the last one.
     fn take_snapshot(&mut self) {
         if self.last == self.snapshot_index {
             return;
         }
         let state = postcard::to_stdvec(&self.registers);
-        let state = state.expect("registers hold nothing that cannot be written");
+        let state = state.expect("registers are serializable");
         self.durability.compacted(Snapshot {
             last: LogId::new(TERM, self.last),
             members: Members::default(),
@@ -77,7 +79,7 @@ impl Quorum {
         });
     }
 
-    /// What has to be persisted now; none where nothing changed.
+    /// Returns the next batch to persist, or `None` if nothing has changed.
     pub(super) fn take_batch(&mut self) -> Option<Batch> {
         let hard_state = HardState {
             term: TERM,
@@ -92,7 +94,7 @@ impl Quorum {
         if let Some(snapshot) = &batch.snapshot {
             self.snapshot_index = snapshot.last.index;
         } else if self.last - self.snapshot_index >= self.config.snapshot_entries {
-            // Of the state that this batch leads to: it has to follow it.
+            // The snapshot includes this batch's updates, so it must go into a later batch.
             self.take_snapshot();
         }
         Some(batch)

@@ -1,7 +1,7 @@
-//! What the clients of a simulation ask for, and what they are told.
+//! Simulated clients and the checks on their responses.
 //!
-//! Most of them ask once. One has a session, and sends what it got no answer to again and again,
-//! to whichever node leads: each of its requests must be applied once all the same.
+//! Most requests are sent once. One client uses a session and retries its requests until it gets a
+//! response. Each of its requests must still be applied at most once.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use rand::rngs::ChaCha8Rng;
 use serde_json::Value;
 
 use super::event_queue::TICK;
-use super::invariant::{broken, holds, place};
+use super::invariant::{broken, holds, node_index};
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use super::{Broken, Invariant};
@@ -19,13 +19,13 @@ use crate::machine::{Applied, Command, Expect, Outcome, Proposal, RequestId, Ses
 use crate::protocol::MicroOp;
 use crate::raft::{Entry, Index, LogId, NodeId, Opaque, Payload, Raft, ReadMode};
 
-/// How many keys there are: few, so that commands meet.
+/// The number of keys. It is small so that commands often conflict.
 const KEYS: u64 = 4;
 
-/// The list that the client with the session appends to.
-const ONCE: &str = "once";
+/// The key of the list that the session client appends to.
+const SESSION_LIST: &str = "once";
 
-/// What was asked of a node, under the name that it got.
+/// A proposed write that has not been acknowledged yet.
 #[derive(Debug)]
 pub(super) struct PendingRequest {
     id: LogId,
@@ -33,28 +33,28 @@ pub(super) struct PendingRequest {
     request_id: Option<RequestId>,
 }
 
-/// What all clients know.
+/// The combined state of all simulated clients.
 #[derive(Debug, Default)]
 pub(super) struct SimulatedClients {
-    /// They ask nothing more.
-    pub(super) are_quiet: bool,
-    /// All values are different.
+    /// Whether the clients have stopped sending requests.
+    pub(super) are_stopped: bool,
+    /// A counter that makes every written value unique.
     next_value: u64,
     acknowledged: Vec<LogId>,
     acknowledged_index: Index,
     session_client: SessionClient,
 }
 
-/// The client with the session.
+/// The client that uses a session and retries its requests.
 #[derive(Debug, Default)]
 struct SessionClient {
     session: Option<SessionId>,
     seq: u64,
-    /// What it has no answer to: the elements, by number.
+    /// The list element of each request that has no response yet, by sequence number.
     unanswered: BTreeMap<u64, u64>,
-    /// What it was told, by number: a repeat must be told the same.
-    answers: BTreeMap<u64, Applied>,
-    /// The entries in which its elements stand, for as long as logs may have them.
+    /// The first response to each request, by sequence number. A retry must get the same response.
+    responses: BTreeMap<u64, Applied>,
+    /// The list element in each log entry that was proposed for this client.
     sent: BTreeMap<LogId, u64>,
 }
 
@@ -64,7 +64,7 @@ impl SimulatedClients {
         self.acknowledged_index = self.acknowledged_index.max(id.index);
     }
 
-    /// The highest index that some client was told about.
+    /// Returns the highest index that was acknowledged to any client.
     pub(super) fn acknowledged_index(&self) -> Index {
         self.acknowledged_index
     }
@@ -73,22 +73,26 @@ impl SimulatedClients {
         if at >= floor {
             return Ok(());
         }
-        let detail = format!("node {node} read at {at}; {floor} was acknowledged before it began");
+        let detail = format!(
+            "node {node} served a read at index {at}, but index {floor} was acknowledged before \
+             the read started"
+        );
         broken(Invariant::FreshReads, detail)
     }
 
-    /// Everything acknowledged is in every log.
+    /// Checks that every acknowledged entry is in the log of every node in `rafts`.
     pub(super) fn check_durability(&self, rafts: &[&Raft]) -> Result<(), Broken> {
         for &id in &self.acknowledged {
             if let Some(raft) = rafts.iter().find(|raft| !holds(raft, id)) {
-                let detail = format!("{id} was acknowledged; node {} lost it", raft.id());
+                let detail = format!("node {} lost the acknowledged entry {id}", raft.id());
                 return broken(Invariant::Durability, detail);
             }
         }
         Ok(())
     }
 
-    /// What some client asks for, and the element where that is one of the session's.
+    /// Generates a random proposal. If it is an append by the session client, also returns the
+    /// appended element.
     fn proposal(
         &mut self,
         (tick, has_sessions): (u64, bool),
@@ -122,7 +126,7 @@ impl SimulatedClients {
             acked_below,
         };
         let append = Command::Append {
-            key: ONCE.to_owned(),
+            key: SESSION_LIST.to_owned(),
             element: Value::from(number),
             list: false,
         };
@@ -136,12 +140,13 @@ impl SimulatedClients {
 }
 
 impl SessionClient {
-    /// A number of a request, and its element: an old one that has no answer, or a new one.
+    /// Returns the sequence number and element of the next request: either a retry of a pending
+    /// request, or a new request for the element `new`.
     fn next_request(&mut self, new: u64, rng: &mut ChaCha8Rng) -> (u64, u64) {
         let count = self.unanswered.len();
         if count > 0 && rng.random_bool(0.7) {
             let nth = self.unanswered.iter().nth(rng.random_range(0..count));
-            let (&seq, &element) = nth.expect("there are as many");
+            let (&seq, &element) = nth.expect("the index is less than the count");
             return (seq, element);
         }
         self.seq += 1;
@@ -151,17 +156,17 @@ impl SessionClient {
 }
 
 impl World {
-    /// A client asks some node something.
+    /// Sends a random read or write to a node and schedules the next client request.
     pub(super) fn client(&mut self) -> Result<(), Broken> {
-        if self.clients.are_quiet {
+        if self.clients.are_stopped {
             return Ok(());
         }
         let pause = self.rng.random_range(1..=self.environment.client_pause);
         self.event_queue.schedule(pause, ScheduledEvent::Client);
-        let is_informed = self.rng.random_bool(0.4);
-        let leader = self.leader().filter(|_| is_informed).map(Raft::id);
+        let knows_leader = self.rng.random_bool(0.4);
+        let leader = self.leader().filter(|_| knows_leader).map(Raft::id);
         let id = leader.unwrap_or_else(|| self.any_node());
-        if self.nodes[place(id)].is_stopped(self.now()) {
+        if self.nodes[node_index(id)].is_stopped(self.now()) {
             return Ok(());
         }
         self.observe(id);
@@ -170,7 +175,7 @@ impl World {
         } else {
             self.propose(id);
         }
-        self.carry_out(id)
+        self.handle_output(id)
     }
 
     fn read(&mut self, id: NodeId) {
@@ -187,17 +192,17 @@ impl World {
         }
     }
 
-    /// A client asks for something new, or once more for something old.
+    /// Proposes a new or retried write on node `id`. Returns the entry's ID if the node accepts it.
     pub(super) fn propose(&mut self, id: NodeId) -> Option<LogId> {
-        let raft = self.nodes[place(id)].raft.as_mut()?;
+        let raft = self.nodes[node_index(id)].raft.as_mut()?;
         let when = (self.event_queue.now() / TICK, self.plan.sessions);
-        let asked_before = self.clients.session_client.seq;
+        let previous_seq = self.clients.session_client.seq;
         let (proposal, element) = self.clients.proposal(when, &mut self.rng);
         let command = proposal.encode();
         let proposed = raft.propose(command.clone()).ok()?;
         if let Some(element) = element {
             let session_client = &mut self.clients.session_client;
-            let is_new = session_client.seq > asked_before;
+            let is_new = session_client.seq > previous_seq;
             session_client.sent.insert(proposed, element);
             self.summary.add(Count::Repeats, u64::from(!is_new));
         }
@@ -217,25 +222,27 @@ impl World {
         Some(proposed)
     }
 
-    /// No element that was sent in a session is in its list twice.
+    /// Checks that applying `entry` on node `id` did not duplicate an element of the session
+    /// client's list.
     pub(super) fn check_once(&self, id: NodeId, entry: LogId) -> Result<(), Broken> {
         let Some(&element) = self.clients.session_client.sent.get(&entry) else {
             return Ok(());
         };
-        let list = self.nodes[place(id)].machine.get(ONCE);
+        let list = self.nodes[node_index(id)].machine.get(SESSION_LIST);
         let Some(Value::Array(list)) = list.map(|found| &found.value) else {
             return Ok(());
         };
-        let is_it = |one: &&Value| one.as_u64() == Some(element);
-        let count = list.iter().filter(is_it).count();
+        let is_element = |one: &&Value| one.as_u64() == Some(element);
+        let count = list.iter().filter(is_element).count();
         if count <= 1 {
             return Ok(());
         }
-        let detail = format!("after {entry}, node {id} has {element} {count} times");
+        let detail =
+            format!("node {id} has element {element} {count} times after applying {entry}");
         broken(Invariant::ExactlyOnce, detail)
     }
 
-    /// Whoever waits for the entry at this node gets an answer.
+    /// Acknowledges `entry` to the client that proposed it on node `id`, if there is one.
     pub(super) fn answer(
         &mut self,
         id: NodeId,
@@ -247,7 +254,8 @@ impl World {
             return Ok(());
         };
         if entry.payload != Payload::Command(request.command) {
-            let detail = format!("node {id} acknowledges {entry}, which is not what was asked");
+            let detail =
+                format!("node {id} acknowledged {entry}, which is not the client's command");
             return broken(Invariant::OwnEntry, detail);
         }
         self.clients.acknowledge(entry.id);
@@ -255,38 +263,42 @@ impl World {
         applied.map_or(Ok(()), |applied| {
             self.clients
                 .session_client
-                .answered(request.request_id, applied)
+                .record_response(request.request_id, applied)
         })
     }
 }
 
 impl SessionClient {
-    fn answered(&mut self, request_id: Option<RequestId>, applied: Applied) -> Result<(), Broken> {
+    fn record_response(
+        &mut self,
+        request_id: Option<RequestId>,
+        applied: Applied,
+    ) -> Result<(), Broken> {
         if let Outcome::Session { id } = applied.outcome {
             self.session.get_or_insert(id);
         }
         let Some(request_id) = request_id else {
             return Ok(());
         };
-        let is_forgotten = matches!(applied.outcome, Outcome::SeqTooOld { .. });
-        if is_forgotten || Some(request_id.session) != self.session {
+        let is_expired = matches!(applied.outcome, Outcome::SeqTooOld { .. });
+        if is_expired || Some(request_id.session) != self.session {
             return Ok(());
         }
         self.unanswered.remove(&request_id.seq);
         let again = applied.clone();
-        let first = self.answers.entry(request_id.seq).or_insert(applied);
+        let first = self.responses.entry(request_id.seq).or_insert(applied);
         if (first.id, &first.outcome) == (again.id, &again.outcome) {
             return Ok(());
         }
         let detail = format!(
-            "number {} was answered {first:?} and {again:?}",
+            "request {} got two different responses: {first:?} and {again:?}",
             request_id.seq
         );
         broken(Invariant::ExactlyOnce, detail)
     }
 }
 
-/// Some command; `number` is new with each.
+/// Generates a random command. `number` must be unique and is used as the written value.
 fn command(number: u64, rng: &mut ChaCha8Rng) -> Command {
     let key = format!("k{}", rng.random_range(0..KEYS));
     let (value, prev) = (Value::from(number), rng.random_bool(0.1));
@@ -317,7 +329,7 @@ fn transaction(key: String, value: Value) -> Command {
         value: None,
     };
     let (written, list) = ("k0".to_owned(), "list".to_owned());
-    // Begins anew now and then: snapshots are small, and a key comes and goes.
+    // Delete the list occasionally, to keep snapshots small and to exercise key re-creation.
     let list = match value.as_u64() {
         Some(number) if number % 8 == 0 => MicroOp::Delete { key: list },
         _ => MicroOp::Append {
@@ -329,7 +341,7 @@ fn transaction(key: String, value: Value) -> Command {
         key: written,
         value,
     };
-    // Refused, and undone, where the key holds no number.
+    // If the key does not hold a number, this fails and the transaction is rolled back.
     let add = MicroOp::Add { key, delta: 1 };
     Command::Transaction {
         guards: Vec::new(),

@@ -1,8 +1,8 @@
-//! A disk that keeps for certain only what was synced.
+//! A simulated disk on which only synced data is guaranteed to survive a crash.
 //!
-//! What a node finds there after a crash is always predicted by a model, batch by batch and record
-//! by record. With [`Disks::Files`](super::Disks::Files) it is read back by the storage itself,
-//! and the model says whether it may be so.
+//! A model predicts the possible contents after a crash, record by record. With
+//! [`Disks::Files`](super::Disks::Files), the production storage layer performs the recovery, and
+//! its result must match one of the model's predictions.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use super::summary::Count;
 use crate::raft::{Batch, BatchId, Recovered};
 use crate::storage::{ExitKind, SimulatedStorage};
 
-/// What is synced, and what is on its way there.
+/// A node's disk: the synced state and the batches that are written but not synced yet.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     synced: Recovered,
@@ -19,7 +19,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// From now on the log is kept in files; the seed decides what they lose.
+    /// Switches to the production storage layer. `seed` determines which data crashes lose.
     pub(super) fn use_files(&mut self, seed: u64) -> Result<(), String> {
         let files = SimulatedStorage::new(seed).map_err(|error| error.to_string())?;
         self.files = Some(files);
@@ -30,7 +30,7 @@ impl Disk {
         self.pending.push_back(batch);
     }
 
-    /// Everything up to this batch is durable.
+    /// Makes all batches up to and including `upto` durable.
     pub(super) fn sync(&mut self, upto: BatchId) -> Result<(), String> {
         if self.files.is_some() {
             let due = self.pending.iter().take_while(|batch| batch.id <= upto);
@@ -41,38 +41,40 @@ impl Disk {
         }
         while let Some(batch) = self.pending.pop_front_if(|batch| batch.id <= upto) {
             let mut all = size(&batch);
-            take(&mut self.synced, batch, &mut all);
+            apply_records(&mut self.synced, batch, &mut all);
         }
         Ok(())
     }
 
-    /// The process ends. Of what was not synced some prefix of the records may have made it all
-    /// the same, cut anywhere; what the next start finds is durable from then on, however the last
-    /// one ended. Tells what became of that, if there was any.
-    pub(super) fn end(&mut self, end: ExitKind, luck: u8) -> Result<Vec<Count>, String> {
+    /// Simulates a process exit of the given `kind` and returns the counters to increment.
+    ///
+    /// A prefix of the unsynced records survives, with its length chosen by `random`. The surviving
+    /// records are durable from then on, regardless of how the process exited.
+    pub(super) fn crash(&mut self, kind: ExitKind, random: u8) -> Result<Vec<Count>, String> {
         let group: Vec<Batch> = self.pending.drain(..).collect();
         let count: usize = group.iter().map(size).sum();
-        let mut told = Vec::new();
+        let mut counts = Vec::new();
         let kept = if let Some(files) = &mut self.files {
-            // A group takes three: it is written, synced, and marked as durable.
-            let operations = match end {
-                ExitKind::DiskError => luck % 4,
-                ExitKind::PowerLoss | ExitKind::Kill => luck % 16,
+            // A group commit takes three file operations: write, sync, and mark as durable.
+            let operations = match kind {
+                ExitKind::DiskError => random % 4,
+                ExitKind::PowerLoss | ExitKind::Kill => random % 16,
             };
-            let found = files.end(&group, u64::from(operations), end);
+            let found = files.end(&group, u64::from(operations), kind);
             let (found, is_torn) = found.map_err(|error| error.to_string())?;
-            let is_so = |&records: &usize| is_same(&found, &self.kept(&group, records));
-            let Some(records) = (0..=count).find(is_so) else {
+            let is_match = |&records: &usize| is_same(&found, &self.kept(&group, records));
+            let Some(records) = (0..=count).find(is_match) else {
                 return Err(format!(
-                    "found {found:?} after {:?} and {group:?}",
+                    "recovered {found:?}, which cannot result from the synced state {:?} and the \
+                     unsynced batches {group:?}",
                     self.synced
                 ));
             };
             self.synced = found;
-            told.extend(is_torn.then_some(Count::TornTails));
+            counts.extend(is_torn.then_some(Count::TornTails));
             records
         } else {
-            let records = usize::from(luck) % (count + 1);
+            let records = usize::from(random) % (count + 1);
             self.synced = self.kept(&group, records);
             records
         };
@@ -81,20 +83,20 @@ impl Disk {
                 *end += size(batch);
                 Some(*end)
             });
-            told.extend(match kept {
+            counts.extend(match kept {
                 0 => Some(Count::UnsyncedLost),
                 _ if kept == count => Some(Count::UnsyncedKept),
                 _ => (!ends.any(|end| end == kept)).then_some(Count::UnsyncedTorn),
             });
         }
-        Ok(told)
+        Ok(counts)
     }
 
-    /// What the disk says when of these batches so many records have reached it.
+    /// Returns the disk's state if only the first `records` records of `group` survive.
     fn kept(&self, group: &[Batch], mut records: usize) -> Recovered {
         let mut state = self.synced.clone();
         for batch in group {
-            take(&mut state, batch.clone(), &mut records);
+            apply_records(&mut state, batch.clone(), &mut records);
         }
         state
     }
@@ -103,7 +105,8 @@ impl Disk {
         &self.synced
     }
 
-    /// What a start finds. Files whose entries are all in the snapshot may be gone.
+    /// Returns the state that a starting node recovers. If `is_purged` is true, the disk model
+    /// first deletes the entries that the snapshot covers.
     pub(super) fn recover(&mut self, is_purged: bool) -> Recovered {
         let Recovered {
             snapshot,
@@ -123,15 +126,15 @@ impl Disk {
     }
 }
 
-/// True where the log that was found is the one predicted, but for files that a snapshot has made
-/// needless: they may be gone, or be back after a power loss that took their deletion.
+/// Returns true if the recovered log `found` equals `predicted`, ignoring entries that a snapshot
+/// covers. Their files may have been deleted, or may reappear if a power loss undoes the deletion.
 fn is_same(found: &Recovered, predicted: &Recovered) -> bool {
     let base = found.base.index.max(predicted.base.index);
     let rest = |log: &Recovered| {
         let first = log.entries.partition_point(|entry| entry.id.index <= base);
         first..log.entries.len()
     };
-    // What is back must be the log that the rest goes on from.
+    // Entries that reappeared must be the actual predecessors of the predicted log.
     let mut entries = found.entries.iter();
     let is_joined =
         found.base.index >= predicted.base.index || entries.any(|entry| entry.id == predicted.base);
@@ -147,25 +150,25 @@ fn size(batch: &Batch) -> usize {
     state + marks + batch.append.len()
 }
 
-/// Does what the records of a batch say, in the order of the log, for as long as some are `left`.
-fn take(state: &mut Recovered, batch: Batch, left: &mut usize) {
-    let mut has_room = || {
+/// Applies up to `left` records of `batch` to `state` in log order, and subtracts them from `left`.
+fn apply_records(state: &mut Recovered, batch: Batch, left: &mut usize) {
+    let mut take_record = || {
         let is_left = *left > 0;
         *left = left.saturating_sub(1);
         is_left
     };
     if let Some(hard_state) = batch.hard_state
-        && has_room()
+        && take_record()
     {
         state.hard_state = hard_state;
     }
     if let Some(first) = batch.truncate_from
-        && has_room()
+        && take_record()
     {
         state.entries.retain(|entry| entry.id.index < first);
     }
     if let Some(snapshot) = batch.snapshot
-        && has_room()
+        && take_record()
     {
         if batch.drops_log {
             (state.base, state.entries) = (snapshot.last, Vec::new());
@@ -173,7 +176,7 @@ fn take(state: &mut Recovered, batch: Batch, left: &mut usize) {
         state.snapshot = Some(snapshot);
     }
     for entry in batch.append {
-        if has_room() {
+        if take_record() {
             state.entries.push(entry);
         }
     }
@@ -198,15 +201,21 @@ mod tests {
     }
 
     #[test]
-    fn files_that_a_snapshot_made_needless_may_be_gone_or_back() {
+    fn comparison_ignores_entries_covered_by_a_snapshot() {
         let predicted = log((2, 3), &[2, 3]);
-        assert!(is_same(&log((2, 4), &[3]), &predicted), "gone");
-        assert!(is_same(&log((1, 1), &[1, 2, 2, 3]), &predicted), "back");
+        assert!(is_same(&log((2, 4), &[3]), &predicted), "deleted files");
+        assert!(
+            is_same(&log((1, 1), &[1, 2, 2, 3]), &predicted),
+            "reappeared files"
+        );
         assert!(
             !is_same(&log((1, 1), &[1, 1, 2, 3]), &predicted),
-            "another log"
+            "reappeared files from a different log"
         );
-        assert!(!is_same(&log((2, 3), &[2]), &predicted), "an entry is lost");
-        assert!(!is_same(&log((2, 3), &[3, 3]), &predicted), "another entry");
+        assert!(!is_same(&log((2, 3), &[2]), &predicted), "lost entry");
+        assert!(
+            !is_same(&log((2, 3), &[3, 3]), &predicted),
+            "different entry"
+        );
     }
 }

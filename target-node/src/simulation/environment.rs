@@ -1,6 +1,7 @@
-//! How a world is, and how bad: drawn from its seed, each thing by itself, so that some worlds
-//! have only one kind of trouble and others all of them at once (swarm testing: Groce and others,
-//! 2012).
+//! The cluster configuration and fault mix of one simulation, derived from its seed.
+//!
+//! Each parameter is chosen independently, so some seeds have a single kind of fault and others
+//! have all of them (swarm testing: Groce et al., 2012).
 
 use std::collections::BTreeSet;
 
@@ -12,60 +13,61 @@ use super::event_queue::Time;
 use crate::raft::{ConfChange, Config, Effect, Jitter, NodeId};
 use crate::storage::ExitKind;
 
-/// What decides how a world is.
+/// The randomly chosen parameters of one simulation.
 #[derive(Debug)]
 pub(super) struct Environment {
-    /// How many vote at first.
+    /// The initial number of voters.
     pub(super) size: u64,
-    /// How many more wait to be taken in.
+    /// The number of additional nodes that membership changes can add.
     pub(super) spares: u64,
-    /// How long faults happen, in ticks.
+    /// The length of the fault phase, in ticks.
     pub(super) fault_ticks: u64,
-    /// Watches the healed cluster for as long as it may take at most, also where it is done.
+    /// Whether to run the healed phase to its time limit, even if the cluster converges earlier.
     pub(super) is_thorough: bool,
     pub(super) sync_max: Time,
     pub(super) client_pause: Time,
     pub(super) fault_pause: Time,
-    /// What goes wrong, each as often as it is here.
+    /// The enabled faults. Each is repeated in proportion to its probability.
     pub(super) faults: Vec<Fault>,
     pub(super) pre_vote: SwitchPolicy,
     pub(super) check_quorum: SwitchPolicy,
-    /// Raft promises to come back in this world once all is mended. Without jitter votes may split
-    /// for ever; and who was removed and does not know it may disrupt the others without end,
-    /// unless they stay with the leader that they hear.
+    /// Whether Raft guarantees progress in this configuration after healing. Without jitter, split
+    /// votes can repeat forever. A node that is unaware of its removal can also disrupt the cluster
+    /// indefinitely, unless nodes ignore vote requests while they have a leader.
     pub(super) is_live: bool,
-    /// What all nodes share. With leases everyone checks the quorum, and clocks are good.
+    /// The Raft configuration shared by all nodes. If leases are enabled, all nodes use
+    /// check-quorum, and clock drift is bounded unless the plan disables the bound.
     pub(super) raft: Config,
-    /// How many entries are applied from one snapshot to the next; none: there are no snapshots.
+    /// The number of applied entries between snapshots, or `None` to disable snapshots.
     pub(super) snapshot_entries: Option<u64>,
 }
 
-/// What can go wrong in a world, or be asked of it by those who run it.
+/// A fault or admin command that the simulation can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// One process ends.
-    End(ExitKind),
-    /// All processes at once.
+    /// One process exits.
+    Exit(ExitKind),
+    /// All nodes lose power simultaneously.
     PowerLoss,
-    Cut,
+    Partition,
     Pause,
     Transfer,
-    /// Somebody wants a node to campaign, or a leader to step down.
-    Nudge,
+    /// An admin command makes a node campaign or a leader step down.
+    ForceElection,
     Change,
 }
 
-/// How the nodes of a world set a switch.
+/// The way in which nodes set a boolean option, such as pre-vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SwitchPolicy {
     Off,
     On,
-    /// Each start draws anew, as while a setting is rolled out.
+    /// Each process chooses randomly at startup, as during a rolling configuration change.
     Mixed,
 }
 
 impl SwitchPolicy {
-    pub(super) fn draw(self, rng: &mut ChaCha8Rng) -> bool {
+    pub(super) fn sample(self, rng: &mut ChaCha8Rng) -> bool {
         match self {
             Self::Off => false,
             Self::On => true,
@@ -79,16 +81,16 @@ fn one_of<T: Copy>(rng: &mut ChaCha8Rng, choice: &[T]) -> T {
 }
 
 impl Environment {
-    pub(super) fn draw(plan: &Plan, rng: &mut ChaCha8Rng) -> Self {
-        let customs = [SwitchPolicy::Off, SwitchPolicy::On, SwitchPolicy::Mixed];
+    pub(super) fn sample(plan: &Plan, rng: &mut ChaCha8Rng) -> Self {
+        let policies = [SwitchPolicy::Off, SwitchPolicy::On, SwitchPolicy::Mixed];
         let check_quorum = if plan.clocks_drift {
             SwitchPolicy::On
         } else {
-            one_of(rng, &customs)
+            one_of(rng, &policies)
         };
         let is_sticky = check_quorum == SwitchPolicy::On;
-        let often = if is_sticky { 0.7 } else { 0.2 };
-        let is_changing = !plan.clocks_drift && rng.random_bool(often);
+        let change_probability = if is_sticky { 0.7 } else { 0.2 };
+        let is_changing = !plan.clocks_drift && rng.random_bool(change_probability);
         let jitters = [Jitter::Etcd, Jitter::Sofa];
         let jitter = if rng.random_bool(0.05) {
             Jitter::None
@@ -104,7 +106,7 @@ impl Environment {
             client_pause: one_of(rng, &[5, 20, 60]),
             fault_pause: one_of(rng, &[40, 120, 300]),
             faults: faults(rng, is_changing),
-            pre_vote: one_of(rng, &customs),
+            pre_vote: one_of(rng, &policies),
             check_quorum,
             is_live: jitter != Jitter::None && (is_sticky || !is_changing),
             raft: Config {
@@ -122,7 +124,8 @@ impl Environment {
                 ..Config::new(0, BTreeSet::new())
             },
             snapshot_entries: match rng.random_range(0..4) {
-                // A defect that overwrites what was committed can cut a log below its snapshot.
+                // A defect that overwrites committed entries could truncate a log below its
+                // snapshot.
                 _ if !plan.defects.is_empty() => None,
                 0 => None,
                 1 => Some(2),
@@ -132,7 +135,7 @@ impl Environment {
         }
     }
 
-    /// What a node is told at a start.
+    /// Returns the configuration for a new process of node `id`.
     pub(super) fn config(&self, id: NodeId, rng: &mut ChaCha8Rng) -> Config {
         let voters = if id <= self.size {
             (1..=self.size).collect()
@@ -140,8 +143,8 @@ impl Environment {
             BTreeSet::new()
         };
         Config {
-            pre_vote: self.pre_vote.draw(rng),
-            check_quorum: self.check_quorum.draw(rng),
+            pre_vote: self.pre_vote.sample(rng),
+            check_quorum: self.check_quorum.sample(rng),
 
             trailing_entries: rng.random_range(0..4),
             id,
@@ -151,17 +154,17 @@ impl Environment {
     }
 }
 
-/// Which faults there are, and how often one is another's number.
+/// Chooses a random subset of the faults. Each chosen fault is repeated according to its weight.
 fn faults(rng: &mut ChaCha8Rng, is_changing: bool) -> Vec<Fault> {
     let kinds = [
-        (Fault::End(ExitKind::PowerLoss), 4),
-        (Fault::End(ExitKind::Kill), 1),
-        (Fault::End(ExitKind::DiskError), 2),
+        (Fault::Exit(ExitKind::PowerLoss), 4),
+        (Fault::Exit(ExitKind::Kill), 1),
+        (Fault::Exit(ExitKind::DiskError), 2),
         (Fault::PowerLoss, 1),
-        (Fault::Cut, 5),
+        (Fault::Partition, 5),
         (Fault::Pause, 2),
         (Fault::Transfer, 2),
-        (Fault::Nudge, 1),
+        (Fault::ForceElection, 1),
     ];
     let mut faults = Vec::new();
     for (fault, weight) in kinds {

@@ -1,37 +1,37 @@
-//! What is going to happen, in the order of time.
+//! The queue of future events, ordered by virtual time.
 
-/// Tenths of a tick.
+/// Virtual time, in tenths of a tick.
 pub(super) type Time = u64;
 
-/// A tick of a clock that runs right.
+/// The length of one tick on an accurate clock.
 pub(super) const TICK: Time = 10;
 
-/// No delay is as long as this.
+/// The number of buckets in the timing wheel. Every delay must be less than this.
 const HORIZON: usize = 1024;
 
-/// Ends a list.
+/// The slot index that terminates a linked list.
 const NONE: usize = usize::MAX;
 
-/// A wheel of the near future: a list for each moment, in the order in which things were put
-/// there. What happens at the same time happens in the order in which it was scheduled.
+/// A timing wheel with one linked list of events per unit of time. Simultaneous events are returned
+/// in the order in which they were scheduled.
 #[derive(Debug)]
 pub(super) struct EventQueue<T> {
     now: Time,
-    /// For each moment modulo [`HORIZON`] the first and the last place of its list.
-    moments: Vec<(usize, usize)>,
-    /// Each with the place of the next in its list.
-    places: Vec<(Option<T>, usize)>,
-    /// The first unused place; the others follow in its list.
-    unused: usize,
+    /// The first and last slot of each bucket's list, indexed by time modulo [`HORIZON`].
+    buckets: Vec<(usize, usize)>,
+    /// The list nodes: an event and the index of the next slot.
+    slots: Vec<(Option<T>, usize)>,
+    /// The head of the list of free slots.
+    free: usize,
 }
 
 impl<T> EventQueue<T> {
     pub(super) fn new() -> Self {
         Self {
             now: 0,
-            moments: vec![(NONE, NONE); HORIZON],
-            places: Vec::new(),
-            unused: NONE,
+            buckets: vec![(NONE, NONE); HORIZON],
+            slots: Vec::new(),
+            free: NONE,
         }
     }
 
@@ -39,52 +39,53 @@ impl<T> EventQueue<T> {
         self.now
     }
 
-    fn moment(&self, time: Time) -> usize {
-        usize::try_from(time).expect("simulated time is short") % self.moments.len()
+    fn bucket(&self, time: Time) -> usize {
+        usize::try_from(time).expect("virtual time fits in usize") % self.buckets.len()
     }
 
-    /// Puts something so far into the future; 0 is after everything else that happens now.
+    /// Schedules `event` to occur after `delay`. With a delay of 0, it follows the events already
+    /// scheduled for the current time.
     ///
     /// # Panics
-    /// Where that is beyond the horizon.
-    pub(super) fn schedule(&mut self, delay: Time, what: T) {
-        assert!(delay < HORIZON as Time, "a delay is within the horizon");
-        let place = match self.unused {
+    /// Panics if `delay` is not less than [`HORIZON`].
+    pub(super) fn schedule(&mut self, delay: Time, event: T) {
+        assert!(delay < HORIZON as Time, "delay exceeds the horizon");
+        let slot = match self.free {
             NONE => {
-                self.places.push((Some(what), NONE));
-                self.places.len() - 1
+                self.slots.push((Some(event), NONE));
+                self.slots.len() - 1
             }
-            place => {
-                self.unused = self.places[place].1;
-                self.places[place] = (Some(what), NONE);
-                place
+            slot => {
+                self.free = self.slots[slot].1;
+                self.slots[slot] = (Some(event), NONE);
+                slot
             }
         };
-        let moment = self.moment(self.now + delay);
-        let (first, last) = &mut self.moments[moment];
+        let bucket = self.bucket(self.now + delay);
+        let (first, last) = &mut self.buckets[bucket];
         match *last {
-            NONE => *first = place,
-            last => self.places[last].1 = place,
+            NONE => *first = slot,
+            last => self.slots[last].1 = slot,
         }
-        *last = place;
+        *last = slot;
     }
 
-    /// The next that happens until `end`, that included; none where there is nothing, and then it
-    /// is `end`.
+    /// Removes the next event that occurs no later than `end` and advances the clock to it. If
+    /// there is none, advances the clock to `end` and returns `None`.
     pub(super) fn next(&mut self, end: Time) -> Option<T> {
         loop {
-            let moment = self.moment(self.now);
-            let (place, last) = self.moments[moment];
-            if place != NONE {
-                let (what, next) = &mut self.places[place];
-                let what = what.take();
-                self.moments[moment] = match *next {
+            let bucket = self.bucket(self.now);
+            let (slot, last) = self.buckets[bucket];
+            if slot != NONE {
+                let (event, next) = &mut self.slots[slot];
+                let event = event.take();
+                self.buckets[bucket] = match *next {
                     NONE => (NONE, NONE),
                     next => (next, last),
                 };
-                *next = self.unused;
-                self.unused = place;
-                return what;
+                *next = self.free;
+                self.free = slot;
+                return event;
             }
             if self.now >= end {
                 return None;
@@ -99,15 +100,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_happens_at_the_same_time_happens_in_the_order_in_which_it_was_scheduled() {
+    fn simultaneous_events_keep_their_scheduling_order() {
         let mut event_queue = EventQueue::new();
-        for (delay, what) in [(7, "d"), (3, "b"), (7, "e"), (0, "a"), (3, "c")] {
-            event_queue.schedule(delay, what);
+        for (delay, event) in [(7, "d"), (3, "b"), (7, "e"), (0, "a"), (3, "c")] {
+            event_queue.schedule(delay, event);
         }
         let mut seen = Vec::new();
-        while let Some(what) = event_queue.next(6) {
-            seen.push((event_queue.now(), what));
-            if what == "b" {
+        while let Some(event) = event_queue.next(6) {
+            seen.push((event_queue.now(), event));
+            if event == "b" {
                 event_queue.schedule(0, "then");
             }
         }
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_used_again_all_around_the_wheel() {
+    fn slots_are_reused_as_the_wheel_wraps() {
         let mut event_queue = EventQueue::new();
         let mut seen = 0;
         event_queue.schedule(1, 0);
@@ -130,6 +131,6 @@ mod tests {
             seen += 1;
             event_queue.schedule(999, seen);
         }
-        assert_eq!((seen, event_queue.places.len()), (11, 1));
+        assert_eq!((seen, event_queue.slots.len()), (11, 1));
     }
 }

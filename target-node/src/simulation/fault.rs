@@ -1,4 +1,4 @@
-//! What goes wrong in a world, and what is asked of it by those who run it.
+//! Injects faults and admin commands into a simulation.
 
 use std::ops::RangeInclusive;
 
@@ -7,7 +7,7 @@ use rand::RngExt;
 use super::Broken;
 use super::environment::Fault;
 use super::event_queue::TICK;
-use super::invariant::place;
+use super::invariant::node_index;
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use crate::raft::{Change, Raft};
@@ -20,27 +20,27 @@ impl World {
         }
         let pause = self.rng.random_range(TICK..=self.environment.fault_pause);
         self.event_queue.schedule(pause, ScheduledEvent::Fault);
-        let place = self.rng.random_range(0..self.environment.faults.len());
-        match self.environment.faults[place] {
-            Fault::End(end) => {
+        let index = self.rng.random_range(0..self.environment.faults.len());
+        match self.environment.faults[index] {
+            Fault::Exit(kind) => {
                 let id = self.any_node();
-                return self.end_all(id..=id, end);
+                return self.crash_all(id..=id, kind);
             }
             Fault::PowerLoss => {
-                return self.end_all(1..=self.nodes.len() as u64, ExitKind::PowerLoss);
+                return self.crash_all(1..=self.nodes.len() as u64, ExitKind::PowerLoss);
             }
-            Fault::Cut => self.network.change(&mut self.rng, &mut self.summary),
+            Fault::Partition => self.network.change(&mut self.rng, &mut self.summary),
             Fault::Pause => self.pause(),
             Fault::Transfer => return self.transfer(),
-            Fault::Nudge => return self.nudge(),
+            Fault::ForceElection => return self.force_election(),
             Fault::Change => return self.change(),
         }
         Ok(())
     }
 
-    fn end_all(&mut self, victims: RangeInclusive<u64>, end: ExitKind) -> Result<(), Broken> {
+    fn crash_all(&mut self, victims: RangeInclusive<u64>, kind: ExitKind) -> Result<(), Broken> {
         for id in victims {
-            self.end(id, end)?;
+            self.crash(id, kind)?;
             let pause = self.rng.random_range(1..=20 * TICK);
             self.event_queue
                 .schedule(pause, ScheduledEvent::Restart(id));
@@ -48,38 +48,38 @@ impl World {
         Ok(())
     }
 
-    /// A leader is asked to hand over, to whomever.
+    /// Requests a leadership transfer to a random node.
     fn transfer(&mut self) -> Result<(), Broken> {
         let to = self.any_node();
-        self.ask_all(|raft| {
-            // Whoever does not lead refuses.
+        self.command_all(|raft| {
+            // Nodes other than the leader reject the request.
             let _ = raft.transfer(to);
             None
         })
     }
 
-    /// Asks every process that runs for something, one after the other, and has each do what
-    /// follows before anything else happens to it.
-    fn ask_all(&mut self, ask: impl Fn(&mut Raft) -> Option<Count>) -> Result<(), Broken> {
+    /// Calls `command` on each running node in turn, and handles that node's output before any
+    /// other event reaches it.
+    fn command_all(&mut self, command: impl Fn(&mut Raft) -> Option<Count>) -> Result<(), Broken> {
         for id in 1..=self.nodes.len() as u64 {
-            if self.nodes[place(id)].is_stopped(self.now()) {
+            if self.nodes[node_index(id)].is_stopped(self.now()) {
                 continue;
             }
             self.observe(id);
-            let told = self.node(id).raft.as_mut().and_then(&ask);
-            if let Some(count) = told {
+            let count = self.node(id).raft.as_mut().and_then(&command);
+            if let Some(count) = count {
                 self.summary.add(count, 1);
             }
-            self.carry_out(id)?;
+            self.handle_output(id)?;
         }
         Ok(())
     }
 
-    /// Somebody wants a node to campaign now, or to lead no more. Whoever it follows may not hear
-    /// of that for a while.
-    fn nudge(&mut self) -> Result<(), Broken> {
+    /// Makes a random node campaign or step down. Half of the time, the link from the node to its
+    /// leader is partitioned first, so that the leader does not notice immediately.
+    fn force_election(&mut self) -> Result<(), Broken> {
         let id = self.any_node();
-        if self.nodes[place(id)].is_stopped(self.now()) {
+        if self.nodes[node_index(id)].is_stopped(self.now()) {
             return Ok(());
         }
         let steps_down = self.rng.random();
@@ -97,10 +97,10 @@ impl World {
             };
             self.summary.add(Count::Nudges, u64::from(is_done));
         }
-        self.carry_out(id)
+        self.handle_output(id)
     }
 
-    /// Whoever leads is asked for another configuration.
+    /// Requests a random membership change from every node that considers itself the leader.
     fn change(&mut self) -> Result<(), Broken> {
         let id = self.any_node();
         let change = match self.rng.random_range(0..7) {
@@ -115,10 +115,10 @@ impl World {
                 Change::Replace { voters, learners }
             }
         };
-        self.ask_all(|raft| raft.change(&change).is_ok().then_some(Count::Changes))
+        self.command_all(|raft| raft.change(&change).is_ok().then_some(Count::Changes))
     }
 
-    /// A process stops for a while, and its clock does not.
+    /// Pauses a random process for up to 40 ticks. Its clock keeps running.
     fn pause(&mut self) {
         let id = self.any_node();
         let pause = self.rng.random_range(1..=40 * TICK);
@@ -132,8 +132,8 @@ impl World {
         self.summary.add(Count::Pauses, 1);
     }
 
-    /// What came while the process was stopped, it takes in now, in that order; nothing where it
-    /// is still to be stopped.
+    /// Delivers the events that were queued while node `id` was paused, in their original order.
+    /// Does nothing if the node is still paused.
     pub(super) fn resume(&mut self, id: u64) -> Result<(), Broken> {
         let now = self.now();
         let node = self.node(id);
@@ -152,14 +152,14 @@ mod tests {
     use super::super::Plan;
     use super::*;
 
-    /// Else a late report of an early batch takes back what a later one has told: the last of these
-    /// would be of a batch long known to be durable, and promises behind it would never leave.
+    /// If the events were reordered, a late sync notification for an early batch would lower the
+    /// durable batch number, and messages that wait for a later batch would never be sent.
     #[test]
-    fn what_came_while_a_process_was_stopped_is_taken_in_in_that_order() {
+    fn events_queued_during_a_pause_keep_their_order() {
         let mut world = World::new(1, Plan::default(), false);
         let synced = |batch| ScheduledEvent::Synced {
             node: 1,
-            life: 1,
+            incarnation: 1,
             batch,
         };
         let batches = |world: &World| -> Vec<u64> {
@@ -172,8 +172,8 @@ mod tests {
         world.node(1).paused_until = 500;
         world.handle_event(synced(1)).unwrap();
         world.resume(1).unwrap();
-        assert_eq!(batches(&world), [1], "it is still to be stopped");
-        // It may go on, and comes to this before it was told.
+        assert_eq!(batches(&world), [1], "the node is still paused");
+        // The pause has expired, but this event arrives before the resume event.
         world.node(1).paused_until = 0;
         world.handle_event(synced(2)).unwrap();
         assert_eq!(batches(&world), [1, 2]);

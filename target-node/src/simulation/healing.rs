@@ -1,35 +1,35 @@
-//! After the faults: everything is mended, and the cluster must come back (liveness).
+//! The liveness check: after all faults are healed, the cluster must converge.
 //!
 //! ```text
-//!   faults          │ healed, clients go on      │ clients are silent, one last write
-//!                   │ until a leader is followed │ until all have the same log and state
-//!                   │ at most 200 ticks          │ at most 200 ticks
+//!   faults   │ healed, clients continue        │ clients stop, one final write
+//!            │ until all nodes follow a leader │ until all logs and states are equal
+//!            │ at most 200 ticks               │ at most 200 ticks
 //! ```
 //!
-//! Most worlds end as soon as it is so. One in ten is watched for all that time, and must come to
-//! the same log and state at the end of it. Where Raft does not promise to come back, as without
-//! any jitter ([`Environment::is_live`](super::environment::Environment::is_live)), all happens the
-//! same and every other invariant holds; only nobody minds if the cluster does not come back.
+//! Most simulations end each phase as soon as its condition holds. One in ten runs to the time
+//! limits and must have equal logs and states at the end. If Raft does not guarantee progress, for
+//! example without jitter ([`Environment::is_live`](super::environment::Environment::is_live)), the
+//! same phases run and all other invariants are checked, but a failure to converge is tolerated.
 
 use super::event_queue::{TICK, Time};
-use super::invariant::place;
+use super::invariant::node_index;
 use super::summary::Count;
 use super::world::World;
 use super::{Broken, Invariant};
 use crate::raft::{Index, LogId, Raft};
 
-/// How long the healed cluster has to serve its clients again, in ticks.
+/// The time limit for the healed cluster to serve clients again, in ticks.
 const SERVING_TICKS: Time = 200;
 
-/// How long the cluster then has to agree on the last of it, in ticks.
+/// The time limit for all nodes to converge after the clients stop, in ticks.
 const QUIET_TICKS: Time = 200;
 
-/// How long a write may take from its acknowledgement until it is applied everywhere, while clients
-/// go on, in ticks.
+/// The maximum time from the acknowledgement of a write until all nodes have applied it while
+/// clients are active, in ticks.
 const LAG_TICKS: Time = 60;
 
-/// How often it is looked at whether it is so, in ticks.
-const LOOK_TICKS: Time = 4;
+/// The interval between convergence checks, in ticks.
+const POLL_TICKS: Time = 4;
 
 fn broken(detail: String) -> Broken {
     Broken {
@@ -39,14 +39,14 @@ fn broken(detail: String) -> Broken {
 }
 
 impl World {
-    pub(super) fn live(&mut self) -> Result<(), Broken> {
+    pub(super) fn simulate(&mut self) -> Result<(), Broken> {
         self.run_until(self.environment.fault_ticks * TICK)?;
         self.heal()?;
-        let is_back = self.serve();
-        self.unless_unpromised(is_back)?;
-        self.clients.are_quiet = true;
-        let is_agreed = self.agree();
-        self.unless_unpromised(is_agreed)?;
+        let recovery = self.serve();
+        self.tolerate_if_not_live(recovery)?;
+        self.clients.are_stopped = true;
+        let agreement = self.agree();
+        self.tolerate_if_not_live(agreement)?;
         self.summary.add(Count::Ticks, self.now() / TICK);
         let logs = self.nodes.iter();
         for raft in logs.filter_map(|node| node.raft.as_ref()) {
@@ -55,7 +55,7 @@ impl World {
         Ok(())
     }
 
-    fn unless_unpromised(&mut self, result: Result<(), Broken>) -> Result<(), Broken> {
+    fn tolerate_if_not_live(&mut self, result: Result<(), Broken>) -> Result<(), Broken> {
         match result {
             Err(broken)
                 if broken.invariant == Invariant::Convergence && !self.environment.is_live =>
@@ -67,13 +67,13 @@ impl World {
         }
     }
 
-    /// From here on the world is as Raft needs it to make progress: a message and a sync take
-    /// little time beside an election time-out (Raft paper, section 5.6).
+    /// Heals all faults and establishes Raft's timing requirement: messages and syncs are much
+    /// faster than the election timeout (Raft paper, section 5.6).
     fn heal(&mut self) -> Result<(), Broken> {
         self.is_healed = true;
         self.network.heal();
         self.environment.sync_max = self.environment.sync_max.min(TICK / 2);
-        // Nor do clients ask for more than the slowest window lets through.
+        // Limit the request rate to the throughput of the smallest replication window.
         self.environment.client_pause = self.environment.client_pause.max(2 * TICK);
         for id in 1..=self.nodes.len() as u64 {
             self.node(id).paused_until = 0;
@@ -85,33 +85,34 @@ impl World {
 
     fn serve(&mut self) -> Result<(), Broken> {
         let end = self.now() + SERVING_TICKS * TICK;
-        let mut found = Ok(());
+        let mut result = Ok(());
         let mut was_following = false;
         let mut floors = Vec::new();
         while self.now() < end && (self.environment.is_thorough || !was_following) {
-            self.run_until(self.now() + LOOK_TICKS * TICK)?;
+            self.run_until(self.now() + POLL_TICKS * TICK)?;
             let floor = self.clients.acknowledged_index();
             was_following |= self.following(floor).is_ok();
-            // Some write is always on its way, where clients never stop.
-            let looks = usize::try_from(LAG_TICKS / LOOK_TICKS).expect("it is small");
-            let earlier = floors.iter().rev().nth(looks).copied();
-            found = self.following(earlier.unwrap_or(0)).map(|_| ());
+            // Clients keep writing, so only require the writes from `LAG_TICKS` ago to be applied.
+            let polls =
+                usize::try_from(LAG_TICKS / POLL_TICKS).expect("the poll count fits in usize");
+            let earlier = floors.iter().rev().nth(polls).copied();
+            result = self.following(earlier.unwrap_or(0)).map(|_| ());
             floors.push(floor);
         }
-        if was_following { Ok(()) } else { found }
+        if was_following { Ok(()) } else { result }
     }
 
-    /// A last write is taken, committed, and becomes the end of every log.
+    /// Proposes a final write and waits until it is committed and is the last entry in every log.
     fn agree(&mut self) -> Result<(), Broken> {
         let end = self.now() + QUIET_TICKS * TICK;
         let mut last = None;
         while self.now() < end {
-            // A word of before may still bring a new leader, who need not have it.
+            // A delayed message can still cause a new leader to be elected without the write.
             let term = self.leader().map(Raft::term);
             if last.map(|id: LogId| id.term) != term {
                 last = self.write_at_leader()?;
             }
-            self.run_until(self.now() + LOOK_TICKS * TICK)?;
+            self.run_until(self.now() + POLL_TICKS * TICK)?;
             if !self.environment.is_thorough && self.check_agreement(last).is_ok() {
                 break;
             }
@@ -119,33 +120,36 @@ impl World {
         self.check_agreement(last)
     }
 
-    /// Whoever leads takes a last write.
+    /// Proposes a write on the current leader, if there is one.
     fn write_at_leader(&mut self) -> Result<Option<LogId>, Broken> {
         let Some(leader) = self.leader().map(Raft::id) else {
             return Ok(None);
         };
         self.observe(leader);
         let written = self.propose(leader);
-        self.carry_out(leader)?;
+        self.handle_output(leader)?;
         Ok(written)
     }
 
-    /// One leader, whom all members follow, and who have applied all up to `floor`. Gives the
-    /// leader, and its members that run.
+    /// Checks that all running members follow one leader and have applied index `floor`. Returns
+    /// the leader and those members.
     fn following(&self, floor: Index) -> Result<(&Raft, Vec<&Raft>), Broken> {
         let leader = self.leader();
-        let leader = leader.ok_or_else(|| broken(format!("nobody leads: {}", self.standings())))?;
+        let leader = leader.ok_or_else(|| broken(format!("no leader: {}", self.statuses())))?;
         let members = leader.members();
         if members.is_joint() {
-            return Err(broken(format!("the change to {members} is not over")));
+            return Err(broken(format!(
+                "membership change to {members} is incomplete"
+            )));
         }
-        let inside = self.running().filter(|raft| members.contains(raft.id()));
-        let inside: Vec<&Raft> = inside.collect();
-        for raft in &inside {
+        let running = self.running().filter(|raft| members.contains(raft.id()));
+        let running: Vec<&Raft> = running.collect();
+        for raft in &running {
             let is_equal = (raft.term(), raft.leader()) == (leader.term(), Some(leader.id()));
             if !is_equal || raft.applied() < floor {
                 return Err(broken(format!(
-                    "node {} is at {} of term {} behind {:?}, and {floor} was acknowledged",
+                    "node {} has applied index {} in term {} with leader {:?}; expected it to \
+                     follow the latest leader and to have applied the acknowledged index {floor}",
                     raft.id(),
                     raft.applied(),
                     raft.term(),
@@ -153,45 +157,45 @@ impl World {
                 )));
             }
         }
-        Ok((leader, inside))
+        Ok((leader, running))
     }
 
-    /// The last write was acknowledged, and all members have the same log, all of it committed and
-    /// applied, the same state, and no read that waits.
+    /// Checks that the final write `last` was acknowledged, and that all members have the same
+    /// fully committed and applied log, the same state, and no pending reads.
     fn check_agreement(&self, last: Option<LogId>) -> Result<(), Broken> {
         let last: Index = last.map_or(Index::MAX, |id| id.index);
         if self.clients.acknowledged_index() < last {
-            let standings = self.standings();
+            let statuses = self.statuses();
             return Err(broken(format!(
-                "the healed cluster did not commit {last}: {standings}"
+                "the healed cluster did not commit index {last}: {statuses}"
             )));
         }
         let (leader, members) = self.following(last)?;
-        let state = self.nodes[place(leader.id())].machine.hash();
+        let state = self.nodes[node_index(leader.id())].machine.hash();
         for raft in &members {
-            let node = &self.nodes[place(raft.id())];
+            let node = &self.nodes[node_index(raft.id())];
             let ends = [raft.last().index, raft.commit(), raft.applied()];
             let is_equal = raft.last() == leader.last()
                 && ends == [leader.last().index; 3]
                 && node.machine.hash() == state;
             if !is_equal || !node.reads.is_empty() {
                 return Err(broken(format!(
-                    "node {} does not come to what leader {} has, or {} reads wait: {}",
+                    "node {} has not converged with leader {} ({} pending reads): {}",
                     raft.id(),
                     leader.id(),
                     node.reads.len(),
-                    self.standings()
+                    self.statuses()
                 )));
             }
         }
         self.clients.check_durability(&members)
     }
 
-    /// Where everyone stands, in a line.
-    fn standings(&self) -> String {
-        let standing = |raft: &Raft| {
+    /// Returns a one-line description of every running node, for failure messages.
+    fn statuses(&self) -> String {
+        let status = |raft: &Raft| {
             format!(
-                "node {} is {:?} of {} in term {}, at {}, committed {}, applied {}",
+                "node {} is {:?} of {} in term {}, last entry {}, committed {}, applied {}",
                 raft.id(),
                 raft.role(),
                 raft.members(),
@@ -201,6 +205,6 @@ impl World {
                 raft.applied(),
             )
         };
-        self.running().map(standing).collect::<Vec<_>>().join("; ")
+        self.running().map(status).collect::<Vec<_>>().join("; ")
     }
 }

@@ -1,4 +1,4 @@
-//! One node of a simulation: a core with a disk, and what its driver would keep.
+//! A simulated node: a Raft core, its disk, and the state that the real driver would hold.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use super::client::PendingRequest;
 use super::disk::Disk;
 use super::event_queue::Time;
-use super::invariant::{broken, is_quorum, place};
+use super::invariant::{broken, is_quorum, node_index};
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use super::{Broken, Disks, Invariant};
@@ -22,36 +22,37 @@ use crate::storage::ExitKind;
 pub(super) struct Host {
     pub(super) raft: Option<Raft>,
     pub(super) disk: Disk,
-    /// Promises, each with the batch that must be durable first.
+    /// Outgoing messages, grouped by the batch that must be durable before they are sent.
     held_messages: VecDeque<(BatchId, Vec<Message>)>,
     pub(super) durable: BatchId,
-    /// How often it was started; what was under way before a crash does not come back.
-    life: u64,
-    /// Between two ticks: clocks differ.
+    /// The number of times the node has started. Sync events from earlier incarnations are ignored.
+    incarnation: u64,
+    /// The interval between this node's ticks. It differs between nodes to simulate clock drift.
     pub(super) tick: Time,
-    /// What clients of this node wait for.
+    /// The writes proposed on this node that have no response yet, by log index.
     pub(super) pending_requests: BTreeMap<Index, PendingRequest>,
-    /// Reads under way, each with what had been acknowledged when it began.
+    /// The pending reads by ID, each with the highest index acknowledged when the read started.
     pub(super) reads: BTreeMap<u64, Index>,
     last_sync: Time,
-    /// The state machine: the one that nodes have.
+    /// The state machine, which is the same implementation that real nodes use.
     pub(super) machine: Machine,
-    /// Ticks of this life.
+    /// The number of ticks that this node has processed.
     pub(super) ticks: u64,
-    /// For each peer the tick at which a message of it last came, and in which term it spoke.
+    /// For each peer, the term of its last message and the tick at which that message arrived.
     heard: Vec<(Term, u64)>,
-    /// Since when the node leads without a break.
-    leads_since: u64,
-    /// Whether it checks its quorum in this life.
+    /// The tick at which this node last became leader or changed its configuration.
+    leader_since: u64,
+    /// Whether check-quorum is enabled in the current incarnation.
     check_quorum: bool,
-    /// Until when the process is stopped.
+    /// The time at which the current pause ends.
     pub(super) paused_until: Time,
-    /// What has come meanwhile.
+    /// The events that arrived while the process was paused.
     pub(super) backlog: Vec<ScheduledEvent>,
 }
 
 impl Host {
-    /// A node that was never started, with an empty disk, in a cluster of so many.
+    /// Creates a stopped node with an empty disk and tick interval `tick`, in a cluster of `count`
+    /// nodes.
     pub(super) fn new(tick: Time, count: u64) -> Self {
         Self {
             tick,
@@ -60,7 +61,8 @@ impl Host {
         }
     }
 
-    /// Also where it could go on, but has not yet taken in what came before.
+    /// Returns true if the process is paused or has not yet handled the events queued during a
+    /// pause.
     pub(super) fn is_stopped(&self, now: Time) -> bool {
         self.paused_until > now || !self.backlog.is_empty()
     }
@@ -74,7 +76,7 @@ fn broken_recovery(id: NodeId, detail: &str) -> Broken {
 }
 
 impl World {
-    /// Starts a node with what its disk holds; nothing where it runs.
+    /// Starts node `id` from the contents of its disk. Does nothing if it is already running.
     pub(super) fn start(&mut self, id: NodeId) -> Result<(), Broken> {
         if self.node(id).raft.is_some() {
             return Ok(());
@@ -85,34 +87,34 @@ impl World {
         let mut config = self.environment.config(id, &mut self.rng);
         let (disks, is_monitored) = (self.plan.disks, self.lapses.is_some());
         let node = self.node(id);
-        node.life += 1;
-        if node.life == 1 && disks == Disks::Files {
+        node.incarnation += 1;
+        if node.incarnation == 1 && disks == Disks::Files {
             node.disk
                 .use_files(seed)
                 .map_err(|detail| broken_recovery(id, &detail))?;
         }
-        config.first_read = node.life << 32;
+        config.first_read = node.incarnation << 32;
         node.check_quorum = config.check_quorum;
         node.heard.fill((0, 0));
         let recovered = node.disk.recover(is_purged);
         let raft = Raft::new(config, recovered, ChaCha8Rng::seed_from_u64(seed));
-        let raft = node.raft.insert(raft.expect("the configuration is sound"));
+        let raft = node.raft.insert(raft.expect("the configuration is valid"));
         if is_monitored {
             raft.start_monitor();
         }
         node.durable = 0;
         node.last_sync = now;
-        if node.life == 1 {
+        if node.incarnation == 1 {
             let tick = node.tick;
             self.event_queue.schedule(tick, ScheduledEvent::Tick(id));
         }
         self.restore(id)
     }
 
-    /// The state becomes that of the node's snapshot, which must be the one that everybody had
-    /// after the same entry.
+    /// Restores the state machine of node `id` from its snapshot, and checks that the result equals
+    /// the state that other nodes had after the same entry.
     fn restore(&mut self, id: NodeId) -> Result<(), Broken> {
-        let node = &mut self.nodes[place(id)];
+        let node = &mut self.nodes[node_index(id)];
         let snapshot = node.raft.as_ref().and_then(Raft::snapshot);
         let last = snapshot.map_or(LogId::ZERO, |snapshot| snapshot.last);
         let machine = match snapshot {
@@ -124,29 +126,29 @@ impl World {
         self.invariants.restored(id, last, hash)
     }
 
-    /// Takes a snapshot where enough was applied since the last one.
+    /// Takes a snapshot on node `id` if it has applied enough entries since the last one.
     fn compact(&mut self, id: NodeId) {
-        let Some(pause) = self.environment.snapshot_entries else {
+        let Some(interval) = self.environment.snapshot_entries else {
             return;
         };
         let node = self.node(id);
         if let Some(raft) = &mut node.raft
-            && raft.applied() >= raft.snapshot_index() + pause
+            && raft.applied() >= raft.snapshot_index() + interval
         {
             raft.compact(node.machine.encode());
         }
     }
 
-    /// The process is gone, and with it what its disk had not synced, or part of that.
-    pub(super) fn end(&mut self, id: NodeId, end: ExitKind) -> Result<(), Broken> {
-        let luck = self.rng.random();
-        let node = &mut self.nodes[place(id)];
+    /// Terminates the process of node `id`, which loses some or all of its unsynced writes.
+    pub(super) fn crash(&mut self, id: NodeId, kind: ExitKind) -> Result<(), Broken> {
+        let random = self.rng.random();
+        let node = &mut self.nodes[node_index(id)];
         let Some(raft) = node.raft.take() else {
             return Ok(());
         };
         self.invariants.check_whole_log(&raft)?;
-        let told = node.disk.end(end, luck);
-        let told = told.map_err(|detail| broken_recovery(id, &detail))?;
+        let counts = node.disk.crash(kind, random);
+        let counts = counts.map_err(|detail| broken_recovery(id, &detail))?;
         node.held_messages.clear();
         node.pending_requests.clear();
         node.reads.clear();
@@ -155,20 +157,29 @@ impl World {
         let found = node.disk.synced().hard_state;
         self.invariants.persisted(id, found)?;
         self.summary.add(Count::Crashes, 1);
-        match end {
+        match kind {
             ExitKind::PowerLoss => {}
             ExitKind::Kill => self.summary.kills += 1,
             ExitKind::DiskError => self.summary.disk_errors += 1,
         }
-        for count in told {
+        for count in counts {
             self.summary.add(count, 1);
         }
         self.resume(id)
     }
 
-    pub(super) fn synced(&mut self, id: NodeId, life: u64, batch: BatchId) -> Result<(), Broken> {
-        let node = &mut self.nodes[place(id)];
-        let Some(raft) = node.raft.as_mut().filter(|_| node.life == life) else {
+    pub(super) fn synced(
+        &mut self,
+        id: NodeId,
+        incarnation: u64,
+        batch: BatchId,
+    ) -> Result<(), Broken> {
+        let node = &mut self.nodes[node_index(id)];
+        let Some(raft) = node
+            .raft
+            .as_mut()
+            .filter(|_| node.incarnation == incarnation)
+        else {
             return Ok(());
         };
         node.disk
@@ -178,19 +189,19 @@ impl World {
         self.invariants.persisted(id, found)?;
         node.durable = batch;
         raft.persisted(batch);
-        while let Some((_, messages)) = self.nodes[place(id)]
+        while let Some((_, messages)) = self.nodes[node_index(id)]
             .held_messages
             .pop_front_if(|(barrier, _)| *barrier <= batch)
         {
             self.send(id, messages)?;
         }
-        self.carry_out(id)
+        self.handle_output(id)
     }
 
-    /// What a driver does with the core's output; then the invariants.
-    pub(super) fn carry_out(&mut self, id: NodeId) -> Result<(), Broken> {
+    /// Handles the core's output as the real driver does, and checks the invariants.
+    pub(super) fn handle_output(&mut self, id: NodeId) -> Result<(), Broken> {
         self.observe(id);
-        let Some(raft) = &mut self.nodes[place(id)].raft else {
+        let Some(raft) = &mut self.nodes[node_index(id)].raft else {
             return Ok(());
         };
         let Output {
@@ -238,17 +249,17 @@ impl World {
         let node = self.node(id);
         // Batches become durable in order.
         node.last_sync = node.last_sync.max(now + latency);
-        let (delay, life, number) = (node.last_sync - now, node.life, batch.id);
+        let (delay, incarnation, number) = (node.last_sync - now, node.incarnation, batch.id);
         node.disk.write(batch);
         let synced = ScheduledEvent::Synced {
             node: id,
-            life,
+            incarnation,
             batch: number,
         };
         self.event_queue.schedule(delay, synced);
     }
 
-    /// Tells the node what its own clock says.
+    /// Passes the current time on the local clock of node `id` to its core.
     pub(super) fn observe(&mut self, id: NodeId) {
         let now = self.now();
         let node = self.node(id);
@@ -260,9 +271,9 @@ impl World {
 
     fn check(&mut self, id: NodeId) -> Result<(), Broken> {
         let nodes = &self.nodes;
-        let disks = |id: NodeId| nodes[place(id)].disk.synced();
-        let raft = nodes[place(id)].raft.as_ref();
-        let raft = raft.expect("only a running node is checked");
+        let disks = |id: NodeId| nodes[node_index(id)].disk.synced();
+        let raft = nodes[node_index(id)].raft.as_ref();
+        let raft = raft.expect("only running nodes are checked");
         if let Some(forgot) = raft.forgot() {
             return Err(broken_recovery(id, &format!("{forgot:?}")));
         }
@@ -272,33 +283,33 @@ impl World {
         self.invariants.check_node(raft, &disks)
     }
 
-    /// A message of this term has just been taken in.
+    /// Records that node `id` received a message from `from`, if `term` is the node's current term.
     pub(super) fn note_heard(&mut self, id: NodeId, from: NodeId, term: Term) {
         let node = self.node(id);
         if node.raft.as_ref().is_some_and(|raft| raft.term() == term) {
-            node.heard[place(from)] = (term, node.ticks);
+            node.heard[node_index(from)] = (term, node.ticks);
         }
     }
 
-    /// A leader that checks its quorum has heard a majority within two election timeouts, or has
-    /// not led for so long yet.
+    /// Checks that a leader with check-quorum has received messages from a majority within the last
+    /// two election timeouts. Leaders elected more recently than that are exempt.
     pub(super) fn check_contact(&self, id: NodeId) -> Result<(), Broken> {
-        let node = &self.nodes[place(id)];
+        let node = &self.nodes[node_index(id)];
         let Some(raft) = &node.raft else {
             return Ok(());
         };
         let horizon = 2 * u64::from(self.environment.raft.election_ticks);
         let is_fresh = |since: u64| node.ticks.saturating_sub(since) <= horizon;
-        if raft.role() != Role::Leader || !node.check_quorum || is_fresh(node.leads_since) {
+        if raft.role() != Role::Leader || !node.check_quorum || is_fresh(node.leader_since) {
             return Ok(());
         }
         let is_heard = |(term, tick)| term == raft.term() && is_fresh(tick);
-        let has = |peer| peer == id || is_heard(node.heard[place(peer)]);
+        let has = |peer| peer == id || is_heard(node.heard[node_index(peer)]);
         if is_quorum(raft.members(), has) {
             return Ok(());
         }
         let detail = format!(
-            "node {id} leads term {} of {} without a quorum in contact",
+            "node {id} is the leader of {1} in term {0} without contact to a quorum",
             raft.term(),
             raft.members()
         );
@@ -307,7 +318,7 @@ impl World {
 
     fn send(&mut self, id: NodeId, messages: Vec<Message>) -> Result<(), Broken> {
         for message in messages {
-            let node = &self.nodes[place(id)];
+            let node = &self.nodes[node_index(id)];
             self.invariants
                 .sent(&message, node.raft.as_ref(), node.disk.synced())?;
             let link = (message.from, message.to);
@@ -329,10 +340,10 @@ impl World {
 
     fn take_events(&mut self, id: NodeId, events: &[Event]) {
         for event in events {
-            // The contact with new members begins with them.
+            // Restart the grace period, because the leader has not contacted new members yet.
             if matches!(event, Event::BecameLeader { .. } | Event::Configured { .. }) {
                 let node = self.node(id);
-                node.leads_since = node.ticks;
+                node.leader_since = node.ticks;
             }
             let count = match event {
                 Event::LostQuorum { .. } => Count::QuorumsLost,

@@ -1,4 +1,4 @@
-//! A network that loses, delays, doubles, reorders and cuts.
+//! A simulated network with partitions and with message loss, delay, duplication and reordering.
 
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
@@ -7,17 +7,17 @@ use super::event_queue::{TICK, Time};
 use super::summary::{Count, Summary};
 use crate::raft::NodeId;
 
-/// Which links are cut, and how bad the rest is.
+/// The state of all links and the packet fault rates.
 #[derive(Debug)]
 pub(super) struct Network {
     size: NodeId,
-    /// For each link, from one node to another.
+    /// One link for each ordered pair of nodes.
     links: Vec<Link>,
     loss: f64,
-    double: f64,
-    /// Most messages take up to this long,
+    duplication: f64,
+    /// The maximum delay of a message that is not a straggler.
     delay_max: Time,
-    /// and a few very much longer.
+    /// The probability that a message is a straggler, which is delayed by up to 60 ticks.
     straggler: f64,
     sent: u64,
 }
@@ -25,16 +25,16 @@ pub(super) struct Network {
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
     is_cut: bool,
-    /// The latest message that has arrived, by the order of sending.
+    /// The highest sequence number of the messages delivered on this link.
     arrived: u64,
 }
 
-/// How one message fares.
+/// The network's decision on how to deliver one message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PacketDisposition {
-    /// Its number, in the order of sending.
+    /// The sequence number of the message, in sending order.
     pub(super) number: u64,
-    /// After how long it arrives; a second time is that of its double. Without any it is lost.
+    /// The delivery delays of the message and of its duplicate. Both are `None` if it is lost.
     pub(super) delays: [Option<Time>; 2],
 }
 
@@ -45,7 +45,7 @@ impl Network {
             size,
             links: (0..links).map(|_| Link::default()).collect(),
             loss: [0.0, 0.02, 0.15][rng.random_range(0..3)],
-            double: [0.0, 0.05, 0.2][rng.random_range(0..3)],
+            duplication: [0.0, 0.05, 0.2][rng.random_range(0..3)],
             delay_max: [2, 10, 40][rng.random_range(0..3)],
             straggler: [0.0, 0.02, 0.1][rng.random_range(0..3)],
             sent: 0,
@@ -53,12 +53,12 @@ impl Network {
     }
 
     fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link {
-        let place = (from - 1) * self.size + to - 1;
-        let place = usize::try_from(place).expect("clusters are small");
-        &mut self.links[place]
+        let index = (from - 1) * self.size + to - 1;
+        let index = usize::try_from(index).expect("the link index fits in usize");
+        &mut self.links[index]
     }
 
-    /// How often, and when, a message arrives.
+    /// Decides whether a message is dropped or duplicated, and when it is delivered.
     pub(super) fn send(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -77,7 +77,7 @@ impl Network {
             summary.add(Count::Lost, 1);
         } else {
             disposition.delays[0] = Some(self.delay(rng, summary));
-            if rng.random_bool(self.double) {
+            if rng.random_bool(self.duplication) {
                 summary.add(Count::Doubled, 1);
                 disposition.delays[1] = Some(self.delay(rng, summary));
             }
@@ -96,7 +96,8 @@ impl Network {
         rng.random_range(1..=longest)
     }
 
-    /// A message has arrived; true where one that was sent later has before it.
+    /// Records the delivery of message `number`. Returns true if a later message on the same link
+    /// was delivered first.
     pub(super) fn arrived(&mut self, (from, to): (NodeId, NodeId), number: u64) -> bool {
         let link = self.link(from, to);
         let is_overtaken = link.arrived > number;
@@ -104,8 +105,8 @@ impl Network {
         is_overtaken
     }
 
-    /// Another partition, or none: halves, halves and one node between them, one node alone, one
-    /// direction only, random pairs.
+    /// Replaces the current partition with a random one: two groups, two groups with a bridge node,
+    /// an isolated node, a node isolated in one direction, random links, or none.
     pub(super) fn change(&mut self, rng: &mut ChaCha8Rng, summary: &mut Summary) {
         self.links.iter_mut().for_each(|link| link.is_cut = false);
         let victim = rng.random_range(1..=self.size);
@@ -136,18 +137,18 @@ impl Network {
         }
     }
 
-    /// Besides whatever else is cut, one node does not hear the other.
+    /// Blocks messages from `from` to `to`, in addition to the current partition.
     pub(super) fn cut(&mut self, (from, to): (NodeId, NodeId), summary: &mut Summary) {
         let link = self.link(from, to);
         summary.add(Count::OneWay, u64::from(!link.is_cut));
         link.is_cut = true;
     }
 
-    /// Nothing is cut, lost or late any more.
+    /// Removes all partitions and packet faults, and limits delays to one tick.
     pub(super) fn heal(&mut self) {
         self.links.iter_mut().for_each(|link| link.is_cut = false);
         self.loss = 0.0;
-        self.double = 0.0;
+        self.duplication = 0.0;
         self.straggler = 0.0;
         self.delay_max = self.delay_max.min(TICK);
     }

@@ -1,23 +1,22 @@
-//! What happened in simulations, counted: a run that proves nothing must not pass for one that
-//! does.
+//! Event counts of simulations. Tests use them to verify that faults were actually exercised.
 
 use std::fmt;
 use std::ops::AddAssign;
 
-/// Declares the closed list: one line a count, with what it counts.
+/// Declares [`Count`] from rows of variant and description.
 macro_rules! counts {
     ($($variant:ident $summary:literal)*) => {
-        /// Something that is counted.
+        /// A kind of event that simulations count.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Count {
             $(#[doc = $summary] $variant,)*
         }
 
         impl Count {
-            /// All of them.
+            /// All variants, in declaration order.
             pub const ALL: &[Self] = &[$(Self::$variant,)*];
 
-            /// What it counts, in a line.
+            /// Returns a one-line description of the counted event.
             #[must_use]
             pub const fn summary(self) -> &'static str {
                 match self { $(Self::$variant => $summary,)* }
@@ -26,51 +25,53 @@ macro_rules! counts {
     };
 }
 
-// Programs match on all of these: a new counter is a field of `Summary`.
+// `Count` is public and exhaustive, so a new counter must be a field of `Summary` instead.
 counts! {
     Schedules "schedules"
-    Steps "steps: a tick, a message, a sync, a request or a fault, with all that follows at once"
+    Steps "steps (a tick, message, sync, request or fault, with its immediate effects)"
     Ticks "ticks of virtual time"
-    Unpromised "times that a cluster did not come back to which Raft does not promise it"
+    Unpromised "tolerated failures to converge, in configurations without a liveness guarantee"
     Leaders "elections won"
-    QuorumsLost "leaders that stepped down because they heard no majority"
-    Truncations "logs that were cut because they conflicted with a leader's"
+    QuorumsLost "leaders that stepped down after losing contact with a majority"
+    Truncations "logs truncated because of a conflict with the leader's log"
     Writes "writes acknowledged"
-    Reads "linearizable reads answered"
-    Repeats "requests that a client sent again"
-    Compacted "snapshots that nodes took of their own state"
-    Installed "snapshots that nodes got from a leader"
-    Changes "changes of the configuration that began"
-    Transfers "transfers of the leadership that began"
-    Nudges "campaigns and steps down that somebody asked for"
+    Reads "linearizable reads served"
+    Repeats "client retries"
+    Compacted "snapshots taken"
+    Installed "snapshots installed from a leader"
+    Changes "membership changes started"
+    Transfers "leadership transfers started"
+    Nudges "campaigns and step-downs requested by admin commands"
     Messages "messages sent"
-    Lost "messages lost on an open link"
-    Cut "messages lost on a link that was cut"
-    Doubled "messages that came twice"
-    Stragglers "messages that were very late"
-    Reordered "messages that were overtaken by a later one of the same link"
-    Partitions "links cut between groups of nodes, both ways"
-    OneWay "links cut in one direction only"
-    Pauses "processes stopped for a while"
-    Crashes "processes that ended, and left on their disks what was synced, and perhaps more"
-    UnsyncedLost "crashes that lost all that was not synced"
-    UnsyncedTorn "crashes that kept a part of what was not synced, cut within a batch"
-    UnsyncedKept "crashes that kept all that was not synced"
-    TornTails "logs in files that ended in a torn record"
+    Lost "messages dropped at random"
+    Cut "messages dropped by a partition"
+    Doubled "messages duplicated"
+    Stragglers "messages with a very long delay"
+    Reordered "messages overtaken by a later message on the same link"
+    Partitions "links partitioned in both directions"
+    OneWay "links partitioned in one direction"
+    Pauses "process pauses"
+    Crashes "process crashes"
+    UnsyncedLost "crashes that lost all unsynced data"
+    UnsyncedTorn "crashes that kept part of an unsynced batch"
+    UnsyncedKept "crashes that kept all unsynced data"
+    TornTails "log files that ended in a torn record"
 }
 
-/// What happened in simulations that found nothing wrong.
+/// The event counts of one or more simulations that found no violation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     counts: [u64; Count::ALL.len()],
-    /// Of the [`Count::Crashes`], those by a kill on a machine that ran on.
+    /// The number of [`Count::Crashes`] in which the process was killed but the machine kept
+    /// running.
     pub kills: u64,
-    /// Those by an error of the disk, on a machine that ran on.
+    /// The number of [`Count::Crashes`] in which the process exited on a disk error but the machine
+    /// kept running.
     pub disk_errors: u64,
 }
 
 impl Summary {
-    /// How often it happened.
+    /// Returns the number of events of kind `count`.
     #[must_use]
     pub const fn of(&self, count: Count) -> u64 {
         self.counts[count as usize]
@@ -91,17 +92,18 @@ impl AddAssign for Summary {
     }
 }
 
-/// A line for each.
+/// Formats one counter per line.
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for &count in Count::ALL {
             writeln!(f, "{:>13} {}", self.of(count), count.summary())?;
             if count == Count::Crashes {
-                for (number, how) in [
-                    (self.kills, "killed"),
-                    (self.disk_errors, "ended by an error of their disk,"),
-                ] {
-                    writeln!(f, "{number:>13} of those, {how} on a machine that ran on")?;
+                for (number, cause) in [(self.kills, "a kill"), (self.disk_errors, "a disk error")]
+                {
+                    writeln!(
+                        f,
+                        "{number:>13} of these caused by {cause}, without a power loss"
+                    )?;
                 }
             }
         }

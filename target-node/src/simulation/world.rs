@@ -1,4 +1,4 @@
-//! The clock, the nodes and what happens to them.
+//! The state and event loop of a simulation.
 
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -7,7 +7,7 @@ use super::client::SimulatedClients;
 use super::environment::Environment;
 use super::event_queue::{EventQueue, TICK, Time};
 use super::host::Host;
-use super::invariant::{Invariants, place};
+use super::invariant::{Invariants, node_index};
 use super::network::Network;
 use super::summary::{Count, Summary};
 use super::{Broken, Plan};
@@ -19,12 +19,12 @@ pub(super) enum ScheduledEvent {
     Tick(NodeId),
     Deliver {
         message: Message,
-        /// In the order of sending.
+        /// The sequence number of the message, in sending order.
         number: u64,
     },
     Synced {
         node: NodeId,
-        life: u64,
+        incarnation: u64,
         batch: BatchId,
     },
     Client,
@@ -34,7 +34,7 @@ pub(super) enum ScheduledEvent {
 }
 
 impl ScheduledEvent {
-    /// The process that it happens in, if in one.
+    /// Returns the node whose process handles this event, or `None` if the simulator handles it.
     fn process(&self) -> Option<NodeId> {
         match self {
             Self::Tick(id) | Self::Synced { node: id, .. } => Some(*id),
@@ -44,12 +44,12 @@ impl ScheduledEvent {
     }
 }
 
-/// A cluster under trial.
+/// A simulated cluster with its network, clients and invariant checker.
 pub(super) struct World {
     pub(super) plan: Plan,
     pub(super) rng: ChaCha8Rng,
     pub(super) event_queue: EventQueue<ScheduledEvent>,
-    /// Numbered from 1.
+    /// The nodes in ID order. Node 1 is at index 0.
     pub(super) nodes: Vec<Host>,
     pub(super) network: Network,
     pub(super) environment: Environment,
@@ -57,14 +57,14 @@ pub(super) struct World {
     pub(super) summary: Summary,
     pub(super) clients: SimulatedClients,
     pub(super) is_healed: bool,
-    /// What the monitors of the nodes have found; none where there are no monitors.
+    /// The violations detected by the nodes' monitors, or `None` if monitors are disabled.
     pub(super) lapses: Option<Vec<Lapse>>,
 }
 
 impl World {
     pub(super) fn new(seed: u64, plan: Plan, is_monitored: bool) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let environment = Environment::draw(&plan, &mut rng);
+        let environment = Environment::sample(&plan, &mut rng);
         let count = environment.size + environment.spares;
         let nodes = (1..=count).map(|_| {
             let tick = match environment.raft.leases {
@@ -89,9 +89,7 @@ impl World {
             rng,
         };
         for id in 1..=count {
-            world
-                .start(id)
-                .expect("a node without a past breaks nothing");
+            world.start(id).expect("a new node violates no invariant");
         }
         world
             .event_queue
@@ -115,16 +113,20 @@ impl World {
 
     pub(super) fn handle_event(&mut self, event: ScheduledEvent) -> Result<(), Broken> {
         if let Some(id) = event.process()
-            && self.nodes[place(id)].is_stopped(self.now())
+            && self.nodes[node_index(id)].is_stopped(self.now())
         {
-            // A process that is stopped does what was due when it goes on.
+            // Queue the event until the paused process resumes.
             self.node(id).backlog.push(event);
             return Ok(());
         }
         match event {
             ScheduledEvent::Tick(id) => self.tick(id),
             ScheduledEvent::Deliver { message, number } => self.deliver(message, number),
-            ScheduledEvent::Synced { node, life, batch } => self.synced(node, life, batch),
+            ScheduledEvent::Synced {
+                node,
+                incarnation,
+                batch,
+            } => self.synced(node, incarnation, batch),
             ScheduledEvent::Client => self.client(),
             ScheduledEvent::Fault => self.fault(),
             ScheduledEvent::Restart(id) => self.start(id),
@@ -134,13 +136,14 @@ impl World {
 
     fn tick(&mut self, id: NodeId) -> Result<(), Broken> {
         let node = self.node(id);
-        let pause = node.tick;
+        let interval = node.tick;
         if let Some(raft) = &mut node.raft {
             raft.tick();
             node.ticks += 1;
         }
-        self.event_queue.schedule(pause, ScheduledEvent::Tick(id));
-        self.carry_out(id)?;
+        self.event_queue
+            .schedule(interval, ScheduledEvent::Tick(id));
+        self.handle_output(id)?;
         self.check_contact(id)
     }
 
@@ -153,22 +156,22 @@ impl World {
         };
         raft.step(message);
         self.note_heard(id, from, term);
-        self.carry_out(id)
+        self.handle_output(id)
     }
 
     pub(super) fn node(&mut self, id: NodeId) -> &mut Host {
-        &mut self.nodes[place(id)]
+        &mut self.nodes[node_index(id)]
     }
 
-    /// Everyone who runs.
+    /// Returns the cores of all nodes that are up.
     pub(super) fn running(&self) -> impl Iterator<Item = &Raft> {
         self.nodes.iter().filter_map(|node| node.raft.as_ref())
     }
 
-    /// Who leads in the latest term, if anybody does.
+    /// Returns the leader with the highest term, if any node is a leader.
     pub(super) fn leader(&self) -> Option<&Raft> {
-        let leads = self.running().filter(|raft| raft.role() == Role::Leader);
-        leads.max_by_key(|raft| raft.term())
+        let leaders = self.running().filter(|raft| raft.role() == Role::Leader);
+        leaders.max_by_key(|raft| raft.term())
     }
 
     pub(super) fn any_node(&mut self) -> NodeId {

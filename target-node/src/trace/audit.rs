@@ -1,12 +1,14 @@
-//! Reads the traces of all nodes of a cluster, and finds what must never be (Raft paper, figure
-//! 3): the same that the simulation checks after every step, on real processes after the fact.
+//! Checks the traces of a real cluster against Raft's invariants (Raft paper, figure 3), which the
+//! simulation also checks after every step.
 //!
-//! It believes nothing about rules: it follows, line by line, what each node's log and disk have
-//! become, who led, and what was applied, and compares. Lines are taken in the order of their
-//! times; all processes of a machine share that clock.
+//! The audit does not rely on the nodes' own logic. It replays the records to reconstruct each
+//! node's log, disk, role and applied entries, and compares the nodes with each other. Records are
+//! merged by timestamp, which is possible because all processes on a machine share the monotonic
+//! clock.
 
 mod activity;
 pub(crate) mod clients;
+mod describe;
 mod elections;
 mod files;
 mod finding;
@@ -28,32 +30,33 @@ use crate::protocol::{Digest, Role, StateHash};
 use crate::raft::monitor::{Lapse, LapseKind};
 use crate::raft::{Index, LogId, NodeId, Term};
 
-/// So many of the newest entries are compared, and of what came before them only that it is there:
-/// a state carries the hash of all that led to it, so who differs there differs here, too.
+/// The minimum number of recent entries that are kept for comparison. For older entries, only their
+/// presence is tracked. The state hash covers all earlier entries, so an old divergence still shows
+/// in recent ones.
 const ENTRIES_MAX: u64 = 20_000;
-/// Who breaks one rule may break it with each line: more findings are not kept.
+/// The maximum number of findings that an audit keeps. A faulty node can cause one per record.
 pub const FINDINGS_MAX: usize = 1_000;
 
-/// What was read.
+/// The statistics and findings of a trace audit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Audit {
-    /// Lines.
+    /// The number of records read.
     pub records: u64,
-    /// Elections won.
+    /// The number of elections won.
     pub leaders: u64,
-    /// Lives of nodes.
+    /// The number of process incarnations, summed over all nodes.
     pub lives: u64,
-    /// Entries applied, on all nodes.
+    /// The number of entries applied, summed over all nodes.
     pub applied: u64,
-    /// Promises that left.
+    /// The number of votes and append acknowledgements sent.
     pub promises: u64,
-    /// Commits of leaders that were checked against the disks.
+    /// The number of commits by leaders that were checked against the nodes' disks.
     pub commits: u64,
-    /// What must not be: the first [`FINDINGS_MAX`].
+    /// The violations found, limited to the first [`FINDINGS_MAX`].
     pub findings: Vec<Finding>,
 }
 
-/// Audits the traces of all nodes, in any order.
+/// Audits the combined trace records of all nodes. `records` can be in any order.
 #[must_use]
 pub fn audit(mut records: Vec<Record>) -> Audit {
     records.sort_by_key(|record| (record.time_ns, record.node, record.boot, record.seq));
@@ -64,42 +67,44 @@ pub fn audit(mut records: Vec<Record>) -> Audit {
     auditor.finish().0
 }
 
-/// What the whole cluster has shown so far.
+/// The state of an audit, reconstructed from the records processed so far.
 #[derive(Debug, Default)]
 struct Auditor {
     audit: Audit,
-    /// The first [`FINDINGS_MAX`].
+    /// The violations found, limited to the first [`FINDINGS_MAX`].
     violations: Vec<Violation>,
-    /// When the last line was written.
+    /// The timestamp of the last record, in nanoseconds.
     now_ns: u64,
-    /// The node whose line is being judged.
+    /// The node that wrote the current record.
     node: NodeId,
-    /// That line: a life of the node, and a number in it.
+    /// The incarnation and sequence number of the current record.
     at: (u64, u64),
     nodes: BTreeMap<NodeId, NodeTrace>,
     leaders: BTreeMap<Term, NodeId>,
     votes: BTreeMap<(NodeId, Term), NodeId>,
-    /// Each entry's content, and the entry before it.
+    /// The payload hash and the predecessor of each entry.
     entries: BTreeMap<LogId, (Digest, LogId)>,
-    /// What was applied at each index, the term of the first to apply it, and the state then.
+    /// For each applied index: the entry, its payload hash, the resulting state, and the term of
+    /// the first node that applied it.
     applied: BTreeMap<Index, (LogId, Digest, StateHash, Term)>,
-    /// Commits without a majority, until the next line of that node.
+    /// Commits that lacked a majority, by leader. The leader's next record resolves each one.
     unsettled: BTreeMap<NodeId, UnsettledCommit>,
     clients: ClientAudit,
     activity: Activity,
 }
 
-/// A commit that the configuration before it does not allow. With a joint configuration the next
-/// one comes into effect, and may allow more at once: then the node's next line is that one.
+/// A commit that lacks a majority in the current configuration. Committing a joint configuration
+/// activates the next configuration, which can allow further commits immediately. The commit is
+/// therefore valid if the node's next record is a configuration in which it has a majority.
 #[derive(Debug)]
 struct UnsettledCommit {
-    /// Who had the entry on its disk.
+    /// The nodes that had persisted the entry at the time of the commit.
     holders: BTreeSet<NodeId>,
     violation: Violation,
 }
 
 impl Auditor {
-    /// What was read, and all that was found.
+    /// Returns the statistics and the violations found.
     fn finish(self) -> (Audit, Vec<Violation>) {
         let findings = self.violations.iter().map(Finding::from).collect();
         let audit = Audit {
@@ -113,25 +118,27 @@ impl Auditor {
         self.audit.records += 1;
         (self.node, self.at) = (record.node, (record.boot, record.seq));
         if record.time_ns < self.now_ns {
-            let detail = "wrote a line long after its time".to_owned();
-            self.find(Invariant::Complete, detail);
+            let detail =
+                "has a trace record that was written too late to be checked in timestamp order"
+                    .to_owned();
+            self.report(Invariant::Complete, detail);
         }
         self.now_ns = record.time_ns;
         self.settle(&record.event);
         let node = self.nodes.entry(record.node).or_default();
         if let Err(detail) = node.follow(record) {
-            self.find(Invariant::Complete, detail);
+            self.report(Invariant::Complete, detail);
         }
         match &record.event {
             Event::Start {
                 hard_state, last, ..
             } => {
                 self.audit.lives += 1;
-                self.clients.forget(record.node);
-                self.check_memory(*hard_state);
+                self.clients.discard_reads(record.node);
+                self.check_recovered_state(*hard_state);
                 self.check_durable(*last);
             }
-            Event::Role { role, term, .. } if *role == Role::Leader => self.lead(*term),
+            Event::Role { role, term, .. } if *role == Role::Leader => self.check_new_leader(*term),
             Event::Append { prev, entries } => self.check_matching(*prev, entries),
             Event::Truncate { from } => self.check_truncation(*from),
             Event::Persisted {
@@ -165,7 +172,10 @@ impl Auditor {
             } => self.check_snapshot(*last, *state),
             _ => {}
         }
-        let node = self.nodes.get_mut(&record.node).expect("it was just there");
+        let node = self
+            .nodes
+            .get_mut(&record.node)
+            .expect("the node was inserted above");
         self.activity.count(node, &record.event);
         node.update(record);
         if self.applied.len() as u64 > 2 * ENTRIES_MAX {
@@ -173,7 +183,7 @@ impl Auditor {
         }
     }
 
-    /// Memory does not grow with the run.
+    /// Discards all except the last [`ENTRIES_MAX`] entries, to bound memory use.
     fn forget_old(&mut self) {
         let Some((&newest, _)) = self.applied.last_key_value() else {
             return;
@@ -186,14 +196,14 @@ impl Auditor {
         }
     }
 
-    /// What the node whose line is being judged had become before it.
+    /// Returns the state of the current record's node before that record.
     fn own(&self) -> &NodeTrace {
         &self.nodes[&self.node]
     }
 
-    /// The line that is being judged breaks an invariant.
-    fn find(&mut self, invariant: Invariant, detail: String) {
-        self.note(self.violation(invariant, detail));
+    /// Reports that the current record violates `invariant`.
+    fn report(&mut self, invariant: Invariant, detail: String) {
+        self.push_violation(self.violation(invariant, detail));
     }
 
     fn violation(&self, invariant: Invariant, detail: String) -> Violation {
@@ -205,7 +215,7 @@ impl Auditor {
         }
     }
 
-    fn note(&mut self, violation: Violation) {
+    fn push_violation(&mut self, violation: Violation) {
         if self.violations.len() < FINDINGS_MAX {
             self.violations.push(violation);
         }
@@ -216,24 +226,31 @@ impl Auditor {
         let is_other_vote =
             state.term == known.term && known.vote.is_some() && state.vote != known.vote;
         if state.term < known.term || is_other_vote {
-            let detail = format!("{state:?} goes over {known:?} on the disk");
-            self.find(Invariant::Monotonic, detail);
+            let (state, known) = (describe::hard_state(state), describe::hard_state(known));
+            let detail = format!("persists {state} after it had persisted {known}");
+            self.report(Invariant::Monotonic, detail);
         }
     }
 
-    /// A new life finds the log as far as the last one told that it was durable.
+    /// Checks that a restarted node, whose log ends at `found`, has all entries that it had
+    /// persisted.
     fn check_durable(&mut self, found: LogId) {
         if let Some(lost) = self.own().last_durable_after(found.index) {
-            let detail = format!("begins with a log up to {found}, and had {lost} on its disk");
-            self.find(Invariant::DurableStays, detail);
+            let (lost, last) = (describe::entry(lost), found.index);
+            let detail = format!(
+                "restarts with a log that ends at index {last}, although it had persisted {lost}"
+            );
+            self.report(Invariant::DurableStays, detail);
         }
     }
 
-    fn lead(&mut self, term: Term) {
+    fn check_new_leader(&mut self, term: Term) {
         let first = *self.leaders.entry(term).or_insert(self.node);
         if first != self.node {
-            let detail = format!("leads term {term}, which node {first} has led");
-            return self.find(Invariant::ElectionSafety, detail);
+            let detail = format!(
+                "becomes the leader of term {term}, in which node {first} was already elected"
+            );
+            return self.report(Invariant::ElectionSafety, detail);
         }
         self.audit.leaders += 1;
         self.check_majority(term);
@@ -244,8 +261,9 @@ impl Auditor {
             .map(|(_, (id, ..))| *id)
             .find(|&id| !node.may_hold(id));
         if let Some(id) = missing {
-            let detail = format!("leads term {term} without {id}, which was committed before");
-            self.find(Invariant::LeaderCompleteness, detail);
+            let entry = describe::entry(id);
+            let detail = format!("becomes the leader of term {term} without the committed {entry}");
+            self.report(Invariant::LeaderCompleteness, detail);
         }
     }
 
@@ -254,38 +272,49 @@ impl Auditor {
         for entry in entries {
             let id = LogId::new(entry.term, entry.index);
             let (payload, prior) = *self.entries.entry(id).or_insert((entry.payload, before));
-            // A name with term 0 is one that the node no longer knew.
+            // Term 0 marks a predecessor whose term the node no longer knew.
             let is_known = prior.term > 0 && before.term > 0;
-            if payload != entry.payload || is_known && prior != before {
+            if payload != entry.payload {
+                let (id, found) = (describe::entry(id), entry.payload);
                 let detail = format!(
-                    "has {id} with {} behind {before}, and another with {payload} behind {prior}",
-                    entry.payload
+                    "appends {id} with payload hash {found}, but another log has it with {payload}"
                 );
-                self.find(Invariant::LogMatching, detail);
+                self.report(Invariant::LogMatching, detail);
+            } else if is_known && prior != before {
+                let [id, before, prior] = [id, before, prior].map(describe::entry);
+                let detail =
+                    format!("appends {id} after {before}, but another log has it after {prior}");
+                self.report(Invariant::LogMatching, detail);
             }
             if id.term < before.term {
-                self.find(Invariant::TermsRise, format!("has {id} behind {before}"));
+                let [id, before] = [id, before].map(describe::entry);
+                let detail = format!("appends {id} after {before}, which has a higher term");
+                self.report(Invariant::TermsRise, detail);
             }
             before = id;
         }
     }
 
     fn check_truncation(&mut self, from: Index) {
-        if self.own().leads() {
-            let detail = format!("cuts its log from {from} on while it leads");
-            self.find(Invariant::LeaderAppendOnly, detail);
+        if self.own().is_leader() {
+            let detail = format!("truncates its log from index {from} while it is the leader");
+            self.report(Invariant::LeaderAppendOnly, detail);
         }
         self.check_kept(from);
     }
 
-    /// What is dropped from `from` on was not acknowledged to the leader of this term.
+    /// Checks that the entries discarded from index `from` were not acknowledged in the current
+    /// term.
     fn check_kept(&mut self, from: Index) {
         let Some(matched) = self.own().acknowledged() else {
             return;
         };
         if from <= matched {
-            let detail = format!("drops its log from {from} on, and has acknowledged {matched}");
-            self.find(Invariant::KeepAcknowledged, detail);
+            let detail = format!(
+                "truncates its log from index {from} after acknowledging index {matched} in the \
+                 same term"
+            );
+            self.report(Invariant::KeepAcknowledged, detail);
         }
     }
 
@@ -297,10 +326,10 @@ impl Auditor {
                 term,
                 index: matched.unwrap_or(0),
             };
-            return self.find(kind.invariant(), lapse.to_string());
+            return self.report(kind.invariant(), lapse.to_string());
         }
         if clients::KINDS.contains(&kind) {
-            return self.answer(to, kind, LogId::new(term, matched.unwrap_or(0)));
+            return self.check_client_record(to, kind, LogId::new(term, matched.unwrap_or(0)));
         }
         self.audit.promises += 1;
         let Some(matched) = matched else {
@@ -309,40 +338,44 @@ impl Auditor {
         };
         let (node, upto) = (self.own(), LogId::new(term, matched));
         if !node.has_durable(matched) && !node.had_durable(upto) {
-            let detail = format!("acknowledges up to {matched}, which its disk has not");
-            self.find(Invariant::PersistBeforePromise, detail);
+            let detail = format!("acknowledges index {matched} before persisting it");
+            self.report(Invariant::PersistBeforePromise, detail);
         }
         self.check_acknowledged(to, upto);
     }
 
-    /// What a follower acknowledges in a term is what its leader has there.
+    /// Checks that the entry that a follower acknowledges matches its leader's entry at that index.
     fn check_acknowledged(&mut self, leader: NodeId, upto: LogId) {
         let (node, Some(leader)) = (self.own(), self.nodes.get(&leader)) else {
             return;
         };
-        let leads = leader.leads() && leader.term == upto.term && node.term == upto.term;
-        let (own, its) = (node.entry_at(upto.index), leader.entry_at(upto.index));
-        if let (true, Some(own), Some(its)) = (leads, own, its)
+        let is_leader = leader.is_leader() && leader.term == upto.term && node.term == upto.term;
+        let (own, leaders_entry) = (node.entry_at(upto.index), leader.entry_at(upto.index));
+        if let (true, Some(own), Some(leaders_entry)) = (is_leader, own, leaders_entry)
             && own.term > 0
-            && its.term > 0
-            && own != its
+            && leaders_entry.term > 0
+            && own != leaders_entry
         {
-            let detail = format!("acknowledges {own}, where its leader has {its}");
-            self.find(Invariant::AcknowledgeTheSame, detail);
+            let [own, leaders_entry] = [own, leaders_entry].map(describe::entry);
+            let detail = format!("acknowledges {own}, but its leader has {leaders_entry}");
+            self.report(Invariant::AcknowledgeTheSame, detail);
         }
     }
 
-    /// What a leader commits of its own term, a majority has on its disks.
+    /// Checks that a leader commits only an entry of its own term that a majority has persisted.
     fn check_commit(&mut self, index: Index) {
         let node = self.own();
-        let (true, Some(id)) = (node.leads(), node.entry_at(index)) else {
+        let (true, Some(id)) = (node.is_leader(), node.entry_at(index)) else {
             return;
         };
         if id.term != node.term {
-            // Until it led it was told, and may have heard more with the last vote.
+            // A new leader may have learned this commit index from a peer, even with the last vote.
             if id.term > 0 && !node.is_just_elected {
-                let detail = format!("commits {id} by counting, and leads term {}", node.term);
-                self.find(Invariant::CommitOwnTerm, detail);
+                let (entry, term) = (describe::entry(id), node.term);
+                let detail = format!(
+                    "commits the earlier {entry} by counting replicas as the leader of term {term}"
+                );
+                self.report(Invariant::CommitOwnTerm, detail);
             }
             return;
         }
@@ -351,21 +384,22 @@ impl Auditor {
         self.audit.commits += 1;
         let Some((count, size)) = self
             .own()
-            .halves()
-            .find_map(|half| lacks_majority(half, &holders))
+            .voter_sets()
+            .find_map(|voters| lacks_majority(voters, &holders))
         else {
             return;
         };
-        let detail = format!("commits {id}, which is on {count} of {size} disks");
+        let entry = describe::entry(id);
+        let detail = format!("commits {entry}, which only {count} of {size} voters have persisted");
         let violation = self.violation(Invariant::CommitOnQuorum, detail);
         self.unsettled
             .insert(self.node, UnsettledCommit { holders, violation });
     }
 
-    /// Whether the last commit of this node was none, now that its next line is here.
+    /// Resolves the node's [`UnsettledCommit`], if any, using `event`, the node's next record.
     fn settle(&mut self, event: &Event) {
         if matches!(event, Event::Persisted { .. }) {
-            // Of another thread, which knows nothing of it.
+            // The log writer thread emits these records independently of the commit.
             return;
         }
         let Some(UnsettledCommit { holders, violation }) = self.unsettled.remove(&self.node) else {
@@ -374,11 +408,11 @@ impl Auditor {
         let is_allowed = match event {
             Event::Configuration { voters, outgoing } => [voters, outgoing]
                 .into_iter()
-                .all(|half| half.is_empty() || lacks_majority(half, &holders).is_none()),
+                .all(|set| set.is_empty() || lacks_majority(set, &holders).is_none()),
             _ => false,
         };
         if !is_allowed {
-            self.note(violation);
+            self.push_violation(violation);
         }
     }
 
@@ -386,42 +420,63 @@ impl Auditor {
         self.audit.applied += 1;
         let node = self.own();
         if let Some(expected) = node.next_to_apply().filter(|&next| next != id.index) {
-            let detail = format!("applies {id} where {expected} is next");
-            self.find(Invariant::StateMachineSafety, detail);
+            let detail = format!(
+                "applies {} out of order, when index {expected} is next",
+                describe::entry(id)
+            );
+            self.report(Invariant::StateMachineSafety, detail);
         }
         if !self.own().has_durable(id.index) {
-            let detail = format!("applies {id}, which its disk has not");
-            self.find(Invariant::PersistBeforeApply, detail);
+            let detail = format!("applies {} before persisting it", describe::entry(id));
+            self.report(Invariant::PersistBeforeApply, detail);
         }
         self.check_denied(id);
         let by = self.own().term;
         let known = self.applied.entry(id.index);
-        let (first, carried, reached, _) = *known.or_insert((id, payload, state, by));
-        if (first, carried, reached) != (id, payload, state) {
-            let detail = format!(
-                "applies {id} with {payload} and comes to {state:?}; another applied {first} with \
-                 {carried} and came to {reached:?}"
-            );
-            self.find(Invariant::StateMachineSafety, detail);
-        }
+        let (first, first_payload, first_state, _) = *known.or_insert((id, payload, state, by));
+        let conflict = if first != id {
+            format!("another node applied {}", describe::entry(first))
+        } else if first_payload != payload {
+            format!("its payload hash is {payload} instead of {first_payload}")
+        } else if first_state != state {
+            format!(
+                "reaches a different state: {}",
+                describe::difference(state, first_state)
+            )
+        } else {
+            return;
+        };
+        let detail = format!("applies {}, but {conflict}", describe::entry(id));
+        self.report(Invariant::StateMachineSafety, detail);
     }
 
     fn check_snapshot(&mut self, last: LogId, state: StateHash) {
         let Some((id, _, reached, _)) = self.applied.get(&last.index).copied() else {
             return;
         };
-        if (id, reached) != (last, state) {
-            let detail =
-                format!("has a snapshot at {last} with {state:?}; {id} led to {reached:?}");
-            self.find(Invariant::StateMachineSafety, detail);
-        }
+        let conflict = if id != last {
+            format!("{} was applied at that index", describe::entry(id))
+        } else if reached != state {
+            format!(
+                "its state differs: {}",
+                describe::difference(state, reached)
+            )
+        } else {
+            return;
+        };
+        let detail = format!(
+            "has a snapshot at {}, but {conflict}",
+            describe::entry(last)
+        );
+        self.report(Invariant::StateMachineSafety, detail);
     }
 }
 
-/// How many of these are among the holders, and how many there are, where that is no majority.
-fn lacks_majority(half: &[NodeId], holders: &BTreeSet<NodeId>) -> Option<(usize, usize)> {
-    let count = half.iter().filter(|node| holders.contains(node)).count();
-    (count <= half.len() / 2).then_some((count, half.len()))
+/// Returns `None` if `holders` includes a majority of `voters`. Otherwise returns the
+/// number of voters that are holders, and the number of voters.
+fn lacks_majority(voters: &[NodeId], holders: &BTreeSet<NodeId>) -> Option<(usize, usize)> {
+    let count = voters.iter().filter(|node| holders.contains(node)).count();
+    (count <= voters.len() / 2).then_some((count, voters.len()))
 }
 
 #[cfg(test)]

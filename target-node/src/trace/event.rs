@@ -1,169 +1,172 @@
-//! What a line of a trace says.
+//! The format of trace records.
 
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::{Digest, Role, StateHash};
 use crate::raft::{Index, LogId, NodeId, Term};
 
-/// One line.
+/// One line of a trace.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its number, from 1 in each life of a node.
+    /// The sequence number, which starts at 1 in each incarnation of the node.
     pub seq: u64,
-    /// When, on the monotonic clock that all processes of a machine share, in nanoseconds.
+    /// The timestamp in nanoseconds, on the monotonic clock that all processes on a machine share.
     pub time_ns: u64,
-    /// Which node.
+    /// The node that wrote the record.
     pub node: NodeId,
-    /// Which life of it: a number that grows.
+    /// The incarnation number of the node's process. It increases with each restart.
     pub boot: u64,
-    /// What happened.
+    /// The recorded event.
     #[serde(flatten)]
     pub event: Event,
 }
 
-/// What happened.
+/// An event in a node's trace.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// The trace begins: what the node has.
+    /// The node's state when tracing starts.
     Start {
-        /// The cluster.
+        /// The name of the cluster.
         cluster: String,
-        /// Term and vote on its disk.
+        /// The persisted term and vote.
         #[serde(flatten)]
         hard_state: HardStateView,
-        /// The entry before the first in its log.
+        /// The entry that precedes the first retained log entry.
         base: LogId,
-        /// The last entry in its log.
+        /// The last log entry.
         last: LogId,
-        /// Who votes.
+        /// The voters in the node's configuration.
         voters: Vec<NodeId>,
-        /// The seeded defects that are switched on.
+        /// The names of the enabled seeded defects.
         defects: Vec<String>,
     },
-    /// It plays another role, or follows another leader.
+    /// The node's role or its known leader changed.
     Role {
-        /// What it plays.
+        /// The new role.
         role: Role,
-        /// In which term.
+        /// The node's current term.
         term: Term,
-        /// The leader as it knows it.
+        /// The leader, if the node knows it.
         leader: Option<NodeId>,
     },
-    /// It entered a term.
+    /// The node entered a new term.
     Term {
-        /// Which.
+        /// The new term.
         term: Term,
     },
-    /// It decided on a vote.
+    /// The node decided to vote for a candidate.
     Vote {
-        /// In which term.
+        /// The term of the election.
         term: Term,
-        /// For whom.
+        /// The node that receives the vote.
         candidate: NodeId,
     },
-    /// Entries were put at the end of its log, and handed to the disk; or a start has read them
-    /// back.
+    /// Entries were appended to the log and submitted to storage, or were recovered at startup.
     Append {
-        /// The entry before them.
+        /// The entry that precedes `entries`.
         prev: LogId,
-        /// The entries.
+        /// The appended entries.
         entries: Vec<TracedEntry>,
     },
-    /// Entries were cut off its log.
+    /// A suffix of the log was removed.
     Truncate {
-        /// From this one on.
+        /// The index of the first removed entry.
         from: Index,
     },
-    /// The disk has everything up to a batch. Written by the thread that wrote it.
+    /// All batches up to `batch` are durable. The log writer thread emits this event.
     Persisted {
-        /// The number of the batch.
+        /// The ID of the batch.
         batch: u64,
-        /// Term and vote, where they changed.
+        /// The term and vote, if they changed.
         hard_state: Option<HardStateView>,
-        /// From where the log on the disk was cut, before anything was put behind it.
+        /// The index from which the on-disk log was truncated before new entries were appended.
         truncated: Option<Index>,
-        /// The last entry of a snapshot that took the place of the whole log.
+        /// The last entry of a snapshot that replaced the entire log.
         installed: Option<LogId>,
-        /// The last entry that was put on the disk.
+        /// The last entry that was persisted.
         last: Option<LogId>,
     },
-    /// Votes, acknowledgements and answers leave the node: each binds it for ever.
+    /// The node sent a message that binds it: a vote, an acknowledgement or a response to a client.
     Promise {
-        /// To whom; of a client's read its number on this node.
+        /// The recipient. For a client's read, the ID of the read on this node.
         to: NodeId,
-        /// To a node: `vote` (for itself), `vote_response` (granted), `append_response` (accepted).
-        /// To a client: `question` (a linearizable read begins), `answer` (it ends),
-        /// `acknowledgement` (of its entry), `denial` (its entry can never be committed).
-        /// Any other kind names a promise that was not kept, as `unanswered`.
+        /// The type of the message.
+        ///
+        /// - To a peer: `vote` (a candidate's vote for itself), `vote_response` (a granted vote) or
+        ///   `append_response` (an accepted append).
+        /// - To a client: `question` (a linearizable read starts), `answer` (the read completes),
+        ///   `acknowledgement` (a write succeeded) or `denial` (a write can never be committed).
+        /// - Any other value, such as `unanswered`, names a violation that the node's monitor
+        ///   found.
         kind: String,
-        /// In which term; of a client's entry the term of that.
+        /// The term of the message. For a client's write, the term of its entry.
         term: Term,
-        /// Up to where the log is acknowledged, or shown in an answer; the index of a client's
+        /// The acknowledged index, the index at which a read was served, or the index of a client's
         /// entry.
         matched: Option<Index>,
     },
-    /// It knows more to be committed.
+    /// The commit index advanced.
     Commit {
-        /// Up to here.
+        /// The new commit index.
         index: Index,
     },
-    /// It applied an entry.
+    /// The node applied an entry to its state machine.
     Apply {
-        /// The entry.
+        /// The applied entry.
         id: LogId,
-        /// The hash of what it carries.
+        /// The hash of the entry's payload.
         payload: Digest,
-        /// The state afterwards.
+        /// The hashes of the state after applying the entry.
         state: StateHash,
     },
-    /// Its state is, or is to be, that of a snapshot.
+    /// The node took, received or restored a snapshot.
     Snapshot {
-        /// The last entry in it.
+        /// The last entry covered by the snapshot.
         last: LogId,
-        /// Where it is from.
+        /// The origin of the snapshot.
         source: SnapshotSource,
-        /// The state in it, where the node has it in its state machine.
+        /// The hashes of the snapshot's state, if the state machine currently holds that state.
         state: Option<StateHash>,
     },
-    /// The configuration that is in effect on this node from now on.
+    /// A configuration took effect on this node.
     Configuration {
-        /// Who votes.
+        /// The voters in the new configuration.
         voters: Vec<NodeId>,
-        /// Who voted before, while both have to agree.
+        /// The outgoing voters of a joint configuration. Empty otherwise.
         #[serde(default)]
         outgoing: Vec<NodeId>,
     },
 }
 
-/// Term and vote.
+/// A node's term and vote, as they appear in a trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardStateView {
-    /// The term.
+    /// The node's current term.
     pub term: Term,
-    /// The vote in it.
+    /// The candidate that the node voted for in `term`, if any.
     pub vote: Option<NodeId>,
 }
 
-/// One entry of a log, without what it carries.
+/// A log entry as it appears in a trace, with a hash instead of its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TracedEntry {
-    /// Its position.
+    /// The entry's index in the log.
     pub index: Index,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: Term,
-    /// The hash of what it carries.
+    /// The hash of the entry's payload.
     pub payload: Digest,
 }
 
-/// Where a snapshot is from.
+/// The origin of a snapshot in a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SnapshotSource {
-    /// The node took it of its own state.
+    /// The node took a snapshot of its own state.
     Taken,
-    /// The leader sent it, in place of the node's log.
+    /// The leader sent the snapshot, which replaces the node's log.
     Received,
-    /// The node's state machine was set to it.
+    /// The node loaded the snapshot into its state machine.
     Restored,
 }

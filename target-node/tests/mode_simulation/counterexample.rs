@@ -1,6 +1,6 @@
-//! The textbook case against quorums that only overlap, on real cores, as a history for the
-//! checker: x is 1 on three replicas; a write of 2 reaches one of them; a client reads through
-//! that one and sees 2; it dies; another client reads through the other two.
+//! The textbook counterexample that shows that overlapping quorums are not linearizable, run on
+//! real cores. Three replicas hold x = 1, and a write of 2 reaches only one of them. A read that
+//! includes that replica returns 2. A later read from the other two replicas returns 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ const KEY: &str = "x";
 
 struct ThreeReplicas {
     nodes: BTreeMap<NodeId, Quorum>,
-    /// What replicas are told to store is lost on the way.
+    /// Whether the network drops all store requests.
     loses_stores: bool,
     history: HistoryBuilder<Keyed<u8, RegisterOp>, RegisterRet>,
     now: u64,
@@ -31,7 +31,7 @@ impl ThreeReplicas {
             };
             (
                 id,
-                Quorum::new(config, &Recovered::default()).expect("a sound configuration"),
+                Quorum::new(config, &Recovered::default()).expect("the configuration is valid"),
             )
         };
         Self {
@@ -47,25 +47,25 @@ impl ThreeReplicas {
         Time(self.now)
     }
 
-    /// Delivers what the nodes that are up have to say until an operation has its answer, or all
-    /// is said; disks are quick here.
+    /// Exchanges messages between the nodes in `up` until none are in flight, and returns the
+    /// result of the pending operation, if any. A write stores `value`. Syncs complete immediately.
     fn answer(&mut self, up: &[NodeId], value: Option<i64>) -> Option<Answer> {
         let mut answer = None;
-        let mut flight: Vec<Message> = Vec::new();
+        let mut in_flight: Vec<Message> = Vec::new();
         loop {
             for id in up {
-                let node = self.nodes.get_mut(id).expect("one of three");
+                let node = self.nodes.get_mut(id).expect("the node exists");
                 let output = node.take_output();
                 if let Some(batch) = output.batch {
                     node.persisted(batch.id);
                 }
-                flight.extend(output.send_now);
-                flight.extend(output.send_durable);
+                in_flight.extend(output.send_now);
+                in_flight.extend(output.send_durable);
                 for decision in output.decisions {
-                    let text = value.expect("a write").to_string();
+                    let text = value.expect("a write has a value").to_string();
                     let change = Some(Some(Opaque::from(text.as_bytes())));
                     node.decide(decision.operation, change);
-                    flight.extend(node.take_output().send_now);
+                    in_flight.extend(node.take_output().send_now);
                 }
                 answer = output
                     .answers
@@ -74,13 +74,13 @@ impl ThreeReplicas {
                     .map(|(_, found)| found)
                     .or(answer);
             }
-            if flight.is_empty() {
+            if in_flight.is_empty() {
                 return answer;
             }
-            for message in std::mem::take(&mut flight) {
+            for message in std::mem::take(&mut in_flight) {
                 let is_lost = self.loses_stores && matches!(message.body, Body::Store { .. });
                 if up.contains(&message.to) && !is_lost {
-                    let to = self.nodes.get_mut(&message.to).expect("one of three");
+                    let to = self.nodes.get_mut(&message.to).expect("the node exists");
                     to.step(message);
                 }
             }
@@ -88,10 +88,12 @@ impl ThreeReplicas {
     }
 
     fn write(&mut self, process: u64, at: NodeId, up: &[NodeId], value: i64) {
-        let (process, begun) = (Process(process), self.time());
+        let (process, started) = (Process(process), self.time());
         let op = Keyed::new(0, RegisterOp::Write(value));
-        self.history.invoke(process, begun, op).expect("in order");
-        self.nodes.get_mut(&at).expect("one of three").write(KEY);
+        self.history
+            .invoke(process, started, op)
+            .expect("the process is idle");
+        self.nodes.get_mut(&at).expect("the node exists").write(KEY);
         let answer = self.answer(up, Some(value));
         let outcome = match answer {
             Some(Answer::Written(_)) => Outcome::Ok(RegisterRet::Written),
@@ -100,31 +102,33 @@ impl ThreeReplicas {
         let ended = self.time();
         self.history
             .complete(process, ended, outcome)
-            .expect("in order");
+            .expect("the operation is pending");
     }
 
     fn read(&mut self, process: u64, at: NodeId, up: &[NodeId]) -> Option<i64> {
-        let (process, begun) = (Process(process), self.time());
+        let (process, started) = (Process(process), self.time());
         let op = Keyed::new(0, RegisterOp::Read);
-        self.history.invoke(process, begun, op).expect("in order");
-        self.nodes.get_mut(&at).expect("one of three").read(KEY);
+        self.history
+            .invoke(process, started, op)
+            .expect("the process is idle");
+        self.nodes.get_mut(&at).expect("the node exists").read(KEY);
         let Some(Answer::Read(Some(register))) = self.answer(up, None) else {
-            panic!("two replicas of three are up");
+            panic!("a read must succeed with two of three replicas up");
         };
         let value = register.value.expect("x was never deleted");
-        let value = std::str::from_utf8(value.as_bytes()).expect("a number");
+        let value = std::str::from_utf8(value.as_bytes()).expect("values are ASCII numbers");
         let value = value.parse().ok();
         let ended = self.time();
         let outcome = Outcome::Ok(RegisterRet::Value(value));
         self.history
             .complete(process, ended, outcome)
-            .expect("in order");
+            .expect("the operation is pending");
         value
     }
 }
 
-/// Plays it; what the readers saw, and the whole history.
-pub(crate) fn play(repair: Repair) -> ([Option<i64>; 3], ClientHistory) {
+/// Runs the counterexample and returns the values of the three reads and the complete history.
+pub(crate) fn run(repair: Repair) -> ([Option<i64>; 3], ClientHistory) {
     let mut replicas = ThreeReplicas::new(repair);
     replicas.write(1, 1, &[1, 2, 3], 1);
     replicas.loses_stores = true;

@@ -1,4 +1,4 @@
-//! Primary and backups in a world, with what their modes declare as invariants.
+//! Adapts the primary-backup core to the simulator and checks its invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use super::world::{Answer, Node, NodeOutput, Op};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setting {
     pub(crate) acknowledge: Acknowledge,
-    /// How many entries are applied from one snapshot to the next.
+    /// The number of applied entries between snapshots.
     pub(crate) snapshot_entries: Index,
 }
 
@@ -22,22 +22,22 @@ pub(crate) struct Host {
     pub(crate) core: PrimaryBackup,
     setting: Setting,
     state: State,
-    /// Who waits for which entry.
+    /// The entry ID and request ID of each pending write, by log index.
     writes: BTreeMap<Index, (LogId, u64)>,
-    /// Which key a read is of.
+    /// The request ID and key of each pending read, by read ID.
     reads: BTreeMap<u64, (u64, u8)>,
     refused: Vec<u64>,
 }
 
-/// What happened in a run, and what must hold of it.
+/// The cluster-wide observations of one run, used to check invariants.
 #[derive(Default)]
 pub(crate) struct Log {
-    /// What every entry ever written is, and which it follows: Log Matching.
+    /// The predecessor and payload of every entry that was sent, for checking Log Matching.
     entries: BTreeMap<LogId, (LogId, Payload)>,
     primaries: BTreeMap<Term, NodeId>,
     pub(crate) acknowledged: BTreeSet<LogId>,
-    /// Acknowledged and not in the log of a node when it was promoted, or acknowledged in an epoch
-    /// that was already over: these may be lost.
+    /// The acknowledged entries that may be lost: those that a node lacked when it was promoted,
+    /// and those acknowledged in an epoch that had already been superseded.
     pub(crate) unprotected: BTreeSet<LogId>,
     newest_epoch: Term,
     pub(crate) went_alone: u64,
@@ -46,7 +46,7 @@ pub(crate) struct Log {
 }
 
 impl Host {
-    /// Whether an entry is in the log, or below it for all that can be told.
+    /// Returns true if the log contains `id` or has been compacted past it.
     pub(crate) fn holds(&self, id: LogId) -> bool {
         let entries = self.core.entries(id.index, id.index);
         id.index <= self.core.base().index || entries.first().is_some_and(|entry| entry.id == id)
@@ -54,44 +54,46 @@ impl Host {
 
     fn apply(&mut self, entry: &Entry) {
         if let Payload::Command(command) = &entry.payload {
-            let (key, value) = postcard::from_bytes(command.as_bytes()).expect("our command");
+            let (key, value) =
+                postcard::from_bytes(command.as_bytes()).expect("the command is valid");
             self.state.insert(key, value);
         }
     }
 
-    fn carry(&mut self, output: Output<Message>, log: &mut Log) -> NodeOutput<Message> {
+    fn handle_output(&mut self, output: Output<Message>, log: &mut Log) -> NodeOutput<Message> {
         let mut answers: Vec<_> = std::mem::take(&mut self.refused)
             .into_iter()
-            .map(|name| (name, Answer::Refused))
+            .map(|request| (request, Answer::Failed))
             .collect();
-        log.note(&output.send_now);
+        log.check_messages(&output.send_now);
         for event in &output.events {
-            log.tell(event, self.core.id());
+            log.record_event(event, self.core.id());
         }
         if output.rebuild {
             log.rebuilt += 1;
             let snapshot = self.core.snapshot();
             let state = snapshot.map(|snapshot| postcard::from_bytes(snapshot.state.as_bytes()));
-            self.state = state.map_or_else(State::new, |state| state.expect("our state"));
+            self.state =
+                state.map_or_else(State::new, |state| state.expect("the snapshot is valid"));
         }
         for entry in &output.committed {
             self.apply(entry);
             match self.writes.remove(&entry.id.index) {
-                Some((id, name)) if id == entry.id => {
+                Some((id, request)) if id == entry.id => {
                     log.acknowledge(id);
-                    answers.push((name, Answer::Written));
+                    answers.push((request, Answer::Written));
                 }
-                Some((_, name)) => answers.push((name, Answer::Lost)),
+                Some((_, request)) => answers.push((request, Answer::Indeterminate)),
                 None => {}
             }
         }
         for read in output.reads {
-            let (name, key) = self.reads.remove(&read.name).expect("a read of ours");
-            answers.push((name, Answer::Read(self.state.get(&key).copied())));
+            let (request, key) = self.reads.remove(&read.name).expect("the read is pending");
+            answers.push((request, Answer::Read(self.state.get(&key).copied())));
         }
         let due = self.core.applied() >= self.core.snapshot_index() + self.setting.snapshot_entries;
         if due || self.core.wants_snapshot() {
-            let state = postcard::to_stdvec(&self.state).expect("a state can be written");
+            let state = postcard::to_stdvec(&self.state).expect("the state is serializable");
             self.core.compact(Opaque::from(state));
         }
         NodeOutput {
@@ -105,9 +107,10 @@ impl Host {
 }
 
 impl Log {
-    /// Two entries of one name are the same entry, behind the same one. Only what was sent counts:
-    /// what a primary forgets in a crash was sent to nobody, and its name is free.
-    fn note(&mut self, messages: &[Message]) {
+    /// Asserts that entries with the same ID have the same payload and predecessor. Only sent
+    /// entries count, because a primary may reuse the ID of an unsent entry that it lost in a
+    /// crash.
+    fn check_messages(&mut self, messages: &[Message]) {
         for message in messages {
             let Body::Append { prev, entries, .. } = &message.body else {
                 continue;
@@ -119,13 +122,17 @@ impl Log {
                     .entries
                     .entry(entry.id)
                     .or_insert_with(|| known.clone());
-                assert_eq!(*first, known, "two entries are called {}", entry.id);
+                assert_eq!(
+                    *first, known,
+                    "two different entries have the ID {}",
+                    entry.id
+                );
                 before = entry.id;
             }
         }
     }
 
-    fn tell(&mut self, event: &Event, node: NodeId) {
+    fn record_event(&mut self, event: &Event, node: NodeId) {
         match event {
             Event::BecameLeader { term, .. } => {
                 let first = *self.primaries.entry(*term).or_insert(node);
@@ -163,8 +170,8 @@ impl Node for Host {
         let snapshot = boot.disk.snapshot.as_ref();
         let state = snapshot.map(|snapshot| postcard::from_bytes(snapshot.state.as_bytes()));
         Self {
-            state: state.map_or_else(State::new, |state| state.expect("our state")),
-            core: PrimaryBackup::new(config, boot.disk).expect("a sound configuration"),
+            state: state.map_or_else(State::new, |state| state.expect("the snapshot is valid")),
+            core: PrimaryBackup::new(config, boot.disk).expect("the configuration is valid"),
             setting: *setting,
             writes: BTreeMap::new(),
             reads: BTreeMap::new(),
@@ -172,35 +179,36 @@ impl Node for Host {
         }
     }
 
-    fn ask(&mut self, name: u64, op: &Op) {
+    fn invoke(&mut self, request: u64, op: &Op) {
         match op.op {
             RegisterOp::Write(value) => {
-                let command = postcard::to_stdvec(&(op.key, value)).expect("a command");
+                let command =
+                    postcard::to_stdvec(&(op.key, value)).expect("the command is serializable");
                 match self.core.propose(Opaque::from(command)) {
                     Ok(id) => {
-                        self.writes.insert(id.index, (id, name));
+                        self.writes.insert(id.index, (id, request));
                     }
-                    Err(_) => self.refused.push(name),
+                    Err(_) => self.refused.push(request),
                 }
             }
             _ => match self.core.read() {
                 Ok(read) => {
-                    self.reads.insert(read, (name, op.key));
+                    self.reads.insert(read, (request, op.key));
                 }
-                Err(_) => self.refused.push(name),
+                Err(_) => self.refused.push(request),
             },
         }
     }
 
     fn promote(&mut self, log: &mut Log) {
-        // Operators know what others have done: the epoch is above all others.
+        // Assume that the operator knows of all earlier promotions and picks a higher epoch.
         let id = self.core.id();
         let next = (log.newest_epoch.max(self.core.term()) + 1..)
             .find(|&epoch| (epoch - 1) % 3 + 1 == id)
-            .expect("every third epoch");
+            .expect("the node owns every third epoch");
         self.core
             .promote(Some(next))
-            .expect("a new epoch of its own");
+            .expect("the epoch is new and owned by the node");
         log.newest_epoch = next;
         let missing = log.acknowledged.iter().filter(|&&id| !self.holds(id));
         log.unprotected.extend(missing.copied().collect::<Vec<_>>());
@@ -208,18 +216,18 @@ impl Node for Host {
 
     fn take_output(&mut self, log: &mut Log) -> Vec<NodeOutput<Message>> {
         let output = self.core.take_output();
-        let first = self.carry(output, log);
-        // A snapshot that was taken meanwhile has to be handed out too.
+        let first = self.handle_output(output, log);
+        // Handling the first output may have taken a snapshot, which produces more output.
         let output = self.core.take_output();
-        vec![first, self.carry(output, log)]
+        vec![first, self.handle_output(output, log)]
     }
 }
 
-/// What is lost, of what was acknowledged: what the log of the last primary does not have.
+/// Returns the acknowledged entries that are missing from the log of the latest primary.
 pub(crate) fn lost<'a>(nodes: impl Iterator<Item = &'a Host>, log: &Log) -> BTreeSet<LogId> {
     let primaries = nodes.filter(|host| host.core.role() == Role::Leader);
     let last = primaries.max_by_key(|host| host.core.term());
-    let last = last.expect("a healed world has a primary");
+    let last = last.expect("a healed cluster has a primary");
     let lost = log.acknowledged.iter().filter(|&&id| !last.holds(id));
     lost.copied().collect()
 }

@@ -1,4 +1,4 @@
-//! Replicas and coordinators in a world.
+//! Adapts the quorum core to the simulator and checks that stamps are unique.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,16 +21,16 @@ pub(crate) struct Setting {
 
 pub(crate) struct Host {
     core: Quorum,
-    /// By the core's number: the client's name for it, and what a write is to set.
-    asked: BTreeMap<u64, (u64, Option<i64>)>,
+    /// The request ID and, for a write, the value to store, by the core's operation ID.
+    requests: BTreeMap<u64, (u64, Option<i64>)>,
 }
 
-/// What every stamp that was ever sent stands for.
+/// The value of every key and stamp that was sent in a store request.
 #[derive(Default)]
 pub(crate) struct Log(BTreeMap<(String, Stamp), Option<Opaque>>);
 
 impl Log {
-    fn note(&mut self, messages: &[Message]) {
+    fn check_messages(&mut self, messages: &[Message]) {
         for message in messages {
             if let Body::Store { key, register } = &message.body {
                 let Register { stamp, value } = register.clone();
@@ -49,13 +49,13 @@ fn answer(answer: QuorumAnswer) -> Answer {
         QuorumAnswer::Read(register) => {
             let value = register.and_then(|register| register.value);
             Answer::Read(value.map(|value| {
-                let text = std::str::from_utf8(value.as_bytes()).expect("a number");
-                text.parse().expect("a number")
+                let text = std::str::from_utf8(value.as_bytes()).expect("values are ASCII");
+                text.parse().expect("values are numbers")
             }))
         }
         QuorumAnswer::Written(_) => Answer::Written,
-        QuorumAnswer::GivenUp(Stage::Query) => Answer::Refused,
-        QuorumAnswer::GivenUp(Stage::Store) => Answer::Lost,
+        QuorumAnswer::GivenUp(Stage::Query) => Answer::Failed,
+        QuorumAnswer::GivenUp(Stage::Store) => Answer::Indeterminate,
     }
 }
 
@@ -78,20 +78,20 @@ impl Node for Host {
             ..Config::new(own, members.clone())
         };
         Self {
-            core: Quorum::new(config, &boot.disk).expect("a sound configuration"),
-            asked: BTreeMap::new(),
+            core: Quorum::new(config, &boot.disk).expect("the configuration is valid"),
+            requests: BTreeMap::new(),
         }
     }
 
-    fn ask(&mut self, name: u64, op: &Op) {
+    fn invoke(&mut self, request: u64, op: &Op) {
         let key = op.key.to_string();
         match op.op {
             RegisterOp::Write(value) => {
-                self.asked
-                    .insert(self.core.write(&key), (name, Some(value)));
+                self.requests
+                    .insert(self.core.write(&key), (request, Some(value)));
             }
             _ => {
-                self.asked.insert(self.core.read(&key), (name, None));
+                self.requests.insert(self.core.read(&key), (request, None));
             }
         }
     }
@@ -103,17 +103,17 @@ impl Node for Host {
             if output.is_empty() {
                 return all;
             }
-            log.note(&output.send_now);
+            log.check_messages(&output.send_now);
             for decision in output.decisions {
-                let (_, value) = self.asked[&decision.operation];
-                let value = value.expect("only writes are decided").to_string();
+                let (_, value) = self.requests[&decision.operation];
+                let value = value.expect("only writes need a decision").to_string();
                 let change = Some(Some(Opaque::from(value.as_bytes())));
                 self.core.decide(decision.operation, change);
             }
             let answers = output.answers.into_iter();
             let answers = answers.map(|(operation, result)| {
-                let (name, _) = self.asked[&operation];
-                (name, answer(result))
+                let (request, _) = self.requests[&operation];
+                (request, answer(result))
             });
             all.push(NodeOutput {
                 batch: output.batch,

@@ -1,5 +1,5 @@
-//! A cluster of any core in virtual time: a network that delays, loses, doubles and cuts, disks
-//! that keep for certain only what was synced, crashes, and clients whose history is judged.
+//! A simulator for any replication core. It injects partitions, message loss, delay and
+//! duplication, and crashes that lose unsynced writes, and it records the clients' history.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,29 +11,29 @@ use target_node::raft::{Batch, BatchId, NodeId, Recovered};
 
 use super::inputs::{Boot, Inputs, write};
 
-/// A key of a register, and what is asked of it.
+/// A register operation with its key.
 pub(crate) type Op = Keyed<u8, RegisterOp>;
 pub(crate) type ClientHistory = History<Op, RegisterRet>;
 
-/// One tick, in units of virtual time.
+/// The length of one tick, in units of virtual time.
 const TICK: u64 = 10;
-/// How long a client waits for an answer.
-const PATIENCE: u64 = 60 * TICK;
+/// The time after which a client stops waiting for a response.
+const CLIENT_TIMEOUT: u64 = 60 * TICK;
 const WORKERS: u64 = 4;
 const KEYS: u8 = 2;
 
-/// What an operation came to at the node that was asked.
+/// The result of a client's operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Answer {
     Written,
     Read(Option<i64>),
-    /// It did not happen, and never will.
-    Refused,
-    /// Nobody knows.
-    Lost,
+    /// The operation definitely did not take effect.
+    Failed,
+    /// The outcome of the operation is indeterminate.
+    Indeterminate,
 }
 
-/// What a core wants done, and what it has answered.
+/// The I/O that a core requests and the operations that it has completed.
 pub(crate) struct NodeOutput<M> {
     pub(crate) batch: Option<Batch>,
     pub(crate) send_now: Vec<M>,
@@ -42,29 +42,29 @@ pub(crate) struct NodeOutput<M> {
     pub(crate) answers: Vec<(u64, Answer)>,
 }
 
-/// One node with what its driver would keep, and what all nodes of a world share.
+/// A replication core together with the state that its driver would hold.
 pub(crate) trait Node: Inputs + Sized {
     type Setting: Clone;
-    /// What is known of the whole run: invariants live here.
+    /// The cluster-wide observations of a run, used to check invariants.
     type Log: Default;
 
     fn start(setting: &Self::Setting, members: &BTreeSet<NodeId>, own: NodeId, boot: Boot) -> Self;
-    /// A client asks.
-    fn ask(&mut self, name: u64, op: &Op);
-    /// An operator makes it the primary, where there is such a thing.
+    /// Starts the client operation `op` with the ID `request`.
+    fn invoke(&mut self, request: u64, op: &Op);
+    /// Promotes this node to primary. Does nothing in modes without a primary.
     fn promote(&mut self, _log: &mut Self::Log) {}
     fn take_output(&mut self, log: &mut Self::Log) -> Vec<NodeOutput<Self::Message>>;
 }
 
-/// How a run goes.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Environment {
     pub(crate) nodes: u64,
     pub(crate) ticks: u64,
-    /// Whether an operator promotes nodes, at the worst of times.
+    /// Whether random nodes are promoted at random times.
     pub(crate) promotions: bool,
-    /// Whether messages are slow and often lost: half of what is sent misses its replica in time.
-    pub(crate) rough: bool,
+    /// Whether the network drops 30% of messages and delays the rest by up to 30 ticks.
+    pub(crate) lossy: bool,
 }
 
 enum ScheduledEvent<M> {
@@ -72,7 +72,7 @@ enum ScheduledEvent<M> {
     Deliver(M),
     Synced(NodeId, u64, BatchId),
     Work(u64),
-    GiveUp(u64),
+    Timeout(u64),
     Fault,
     Restart(NodeId),
 }
@@ -95,41 +95,42 @@ pub(crate) struct World<N: Node> {
     sequence: u64,
     event_queue: BTreeMap<(u64, u64), ScheduledEvent<N::Message>>,
     hosts: BTreeMap<NodeId, Host<N>>,
-    cut: BTreeSet<NodeId>,
+    partitioned: BTreeSet<NodeId>,
     loss: f64,
     delay_max: u64,
     sync_max: u64,
     history: HistoryBuilder<Op, RegisterRet>,
-    /// The process that each worker is now, and the operations under way with their processes.
+    /// The current history process of each worker.
     processes: BTreeMap<u64, Process>,
-    under_way: BTreeMap<u64, (u64, Process, Op)>,
-    next_name: u64,
+    /// The worker, process and operation of each pending request, by request ID.
+    in_flight: BTreeMap<u64, (u64, Process, Op)>,
+    next_request: u64,
     next_process: u64,
     is_healed: bool,
     pub(crate) log: N::Log,
 }
 
 impl<N: Node> World<N> {
-    /// Runs a seed to its end: what clients saw, and what was noted on the way.
+    /// Runs the simulation for `seed` and returns the client history and the final state.
     pub(crate) fn run(
         seed: u64,
         setting: N::Setting,
         environment: Environment,
     ) -> (ClientHistory, Self) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let place = rng.random_range(0..3);
+        let severity = rng.random_range(0..3);
         let mut world = Self {
             setting,
             environment,
-            loss: if environment.rough {
+            loss: if environment.lossy {
                 0.3
             } else {
-                [0.0, 0.02, 0.1][place]
+                [0.0, 0.02, 0.1][severity]
             },
-            delay_max: if environment.rough {
+            delay_max: if environment.lossy {
                 300
             } else {
-                [5, 20, 60][place]
+                [5, 20, 60][severity]
             },
             sync_max: [1, 10, 40][rng.random_range(0..3)],
             rng,
@@ -137,11 +138,11 @@ impl<N: Node> World<N> {
             sequence: 0,
             event_queue: BTreeMap::new(),
             hosts: BTreeMap::new(),
-            cut: BTreeSet::new(),
+            partitioned: BTreeSet::new(),
             history: HistoryBuilder::new(),
             processes: BTreeMap::new(),
-            under_way: BTreeMap::new(),
-            next_name: 0,
+            in_flight: BTreeMap::new(),
+            next_request: 0,
             next_process: WORKERS,
             is_healed: false,
             log: N::Log::default(),
@@ -149,14 +150,14 @@ impl<N: Node> World<N> {
         for id in 1..=environment.nodes {
             world.hosts.insert(id, Host::new());
             world.start(id);
-            world.after(TICK, ScheduledEvent::Tick(id));
+            world.schedule(TICK, ScheduledEvent::Tick(id));
         }
         for worker in 0..WORKERS {
             world.processes.insert(worker, Process(worker));
-            world.after(TICK + worker, ScheduledEvent::Work(worker));
+            world.schedule(TICK + worker, ScheduledEvent::Work(worker));
         }
-        world.after(TICK * 10, ScheduledEvent::Fault);
-        world.live();
+        world.schedule(TICK * 10, ScheduledEvent::Fault);
+        world.simulate();
         let history = std::mem::take(&mut world.history).finish();
         (history, world)
     }
@@ -165,10 +166,10 @@ impl<N: Node> World<N> {
         self.hosts.values().filter_map(|host| host.node.as_ref())
     }
 
-    fn live(&mut self) {
+    fn simulate(&mut self) {
         self.run_until(self.environment.ticks * TICK);
         self.is_healed = true;
-        self.cut.clear();
+        self.partitioned.clear();
         (self.loss, self.delay_max, self.sync_max) = (0.0, 5, 1);
         for id in 1..=self.environment.nodes {
             self.start(id);
@@ -188,7 +189,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    fn after(&mut self, delay: u64, event: ScheduledEvent<N::Message>) {
+    fn schedule(&mut self, delay: u64, event: ScheduledEvent<N::Message>) {
         self.sequence += 1;
         self.event_queue
             .insert((self.now + delay, self.sequence), event);
@@ -197,7 +198,7 @@ impl<N: Node> World<N> {
     fn handle_event(&mut self, event: ScheduledEvent<N::Message>) {
         match event {
             ScheduledEvent::Tick(id) => {
-                self.after(TICK, ScheduledEvent::Tick(id));
+                self.schedule(TICK, ScheduledEvent::Tick(id));
                 self.input(id, N::tick);
             }
             ScheduledEvent::Deliver(message) => {
@@ -206,35 +207,35 @@ impl<N: Node> World<N> {
             }
             ScheduledEvent::Synced(id, life, batch) => self.synced(id, life, batch),
             ScheduledEvent::Work(worker) => self.work(worker),
-            ScheduledEvent::GiveUp(name) => self.complete(name, Answer::Lost),
+            ScheduledEvent::Timeout(request) => self.complete(request, Answer::Indeterminate),
             ScheduledEvent::Fault => self.fault(),
             ScheduledEvent::Restart(id) => self.start(id),
         }
     }
 
     fn input(&mut self, id: NodeId, act: impl FnOnce(&mut N)) {
-        let host = self.hosts.get_mut(&id).expect("a node of the cluster");
+        let host = self.hosts.get_mut(&id).expect("the node exists");
         let Some(node) = &mut host.node else {
             return;
         };
         act(node);
         for out in node.take_output(&mut self.log) {
-            self.carry_out(id, out);
+            self.handle_output(id, out);
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, out: NodeOutput<N::Message>) {
+    fn handle_output(&mut self, id: NodeId, out: NodeOutput<N::Message>) {
         let sync = self.rng.random_range(0..=self.sync_max);
         let now = self.now;
-        let host = self.hosts.get_mut(&id).expect("a node of the cluster");
+        let host = self.hosts.get_mut(&id).expect("the node exists");
         if let Some(batch) = out.batch {
-            // Syncs end in the order in which they began.
+            // Syncs complete in the order in which they started.
             host.last_sync = host.last_sync.max(now + sync);
             let (delay, life, number) = (host.last_sync - now, host.life, batch.id);
             host.pending.push_back(batch);
-            self.after(delay, ScheduledEvent::Synced(id, life, number));
+            self.schedule(delay, ScheduledEvent::Synced(id, life, number));
         }
-        let host = self.hosts.get_mut(&id).expect("a node of the cluster");
+        let host = self.hosts.get_mut(&id).expect("the node exists");
         let mut messages = out.send_now;
         if out.barrier <= host.durable {
             messages.extend(out.send_durable);
@@ -242,16 +243,16 @@ impl<N: Node> World<N> {
             host.held.push_back((out.barrier, out.send_durable));
         }
         self.send(messages);
-        for (name, answer) in out.answers {
-            self.complete(name, answer);
+        for (request, answer) in out.answers {
+            self.complete(request, answer);
         }
     }
 
     fn send(&mut self, messages: Vec<N::Message>) {
         for message in messages {
             let (from, to) = N::endpoints(&message);
-            let is_cut = self.cut.contains(&from) != self.cut.contains(&to);
-            if is_cut || self.rng.random_bool(self.loss) {
+            let is_partitioned = self.partitioned.contains(&from) != self.partitioned.contains(&to);
+            if is_partitioned || self.rng.random_bool(self.loss) {
                 continue;
             }
             let copies = if self.rng.random_bool(self.loss) {
@@ -261,18 +262,18 @@ impl<N: Node> World<N> {
             };
             for _ in 0..copies {
                 let delay = self.rng.random_range(1..=self.delay_max);
-                self.after(delay, ScheduledEvent::Deliver(message.clone()));
+                self.schedule(delay, ScheduledEvent::Deliver(message.clone()));
             }
         }
     }
 
     fn synced(&mut self, id: NodeId, life: u64, batch: BatchId) {
-        let host = self.hosts.get_mut(&id).expect("a node of the cluster");
+        let host = self.hosts.get_mut(&id).expect("the node exists");
         if host.life != life || host.node.is_none() {
             return;
         }
         while host.pending.front().is_some_and(|first| first.id <= batch) {
-            let first = host.pending.pop_front().expect("a front was just seen");
+            let first = host.pending.pop_front().expect("the queue is not empty");
             write(&mut host.disk, first);
         }
         host.durable = batch;
@@ -282,7 +283,7 @@ impl<N: Node> World<N> {
             .front()
             .is_some_and(|&(barrier, _)| barrier <= batch)
         {
-            free.extend(host.held.pop_front().expect("a front was just seen").1);
+            free.extend(host.held.pop_front().expect("the queue is not empty").1);
         }
         self.send(free);
         self.input(id, |node| node.persisted(batch));
@@ -290,7 +291,7 @@ impl<N: Node> World<N> {
 
     fn start(&mut self, id: NodeId) {
         let members: BTreeSet<NodeId> = (1..=self.environment.nodes).collect();
-        let host = self.hosts.get_mut(&id).expect("a node of the cluster");
+        let host = self.hosts.get_mut(&id).expect("the node exists");
         if host.node.is_some() {
             return;
         }
@@ -304,10 +305,10 @@ impl<N: Node> World<N> {
         self.input(id, |_| {});
     }
 
-    /// The process is gone; of what was not synced the first batches may have made it all the same.
+    /// Crashes node `id`. Up to two of its oldest unsynced batches survive.
     fn crash(&mut self, id: NodeId) {
         let kept = self.rng.random_range(0..3);
-        let host = self.hosts.get_mut(&id).expect("a node of the cluster");
+        let host = self.hosts.get_mut(&id).expect("the node exists");
         if host.node.take().is_none() {
             return;
         }
@@ -317,7 +318,7 @@ impl<N: Node> World<N> {
         host.pending.clear();
         host.held.clear();
         let pause = self.rng.random_range(1..=40 * TICK);
-        self.after(pause, ScheduledEvent::Restart(id));
+        self.schedule(pause, ScheduledEvent::Restart(id));
     }
 
     fn fault(&mut self) {
@@ -325,16 +326,16 @@ impl<N: Node> World<N> {
             return;
         }
         let pause = self.rng.random_range(TICK..=40 * TICK);
-        self.after(pause, ScheduledEvent::Fault);
+        self.schedule(pause, ScheduledEvent::Fault);
         let victim = self.any_node();
         match self.rng.random_range(0..4) {
             0 => self.crash(victim),
             1 => {
-                self.cut.insert(victim);
+                self.partitioned.insert(victim);
             }
-            2 => self.cut.clear(),
+            2 => self.partitioned.clear(),
             _ if self.environment.promotions => {
-                let host = self.hosts.get_mut(&victim).expect("a node of the cluster");
+                let host = self.hosts.get_mut(&victim).expect("the node exists");
                 if let Some(node) = &mut host.node {
                     node.promote(&mut self.log);
                 }
@@ -348,52 +349,53 @@ impl<N: Node> World<N> {
         self.rng.random_range(1..=self.environment.nodes)
     }
 
-    /// A worker asks some node something.
+    /// Sends a random operation to a random node, unless `worker` already has one in flight.
     fn work(&mut self, worker: u64) {
-        let busy = self.under_way.values().any(|(busy, ..)| *busy == worker);
+        let busy = self.in_flight.values().any(|(busy, ..)| *busy == worker);
         let pause = self.rng.random_range(5..=80);
-        self.after(pause, ScheduledEvent::Work(worker));
+        self.schedule(pause, ScheduledEvent::Work(worker));
         if busy {
             return;
         }
-        let (name, process) = (self.next_name, self.processes[&worker]);
-        self.next_name += 1;
-        let value = i64::try_from(name).expect("few operations");
+        let (request, process) = (self.next_request, self.processes[&worker]);
+        self.next_request += 1;
+        let value = i64::try_from(request).expect("the request ID fits in i64");
         let op = if self.rng.random_bool(0.5) {
             RegisterOp::Read
         } else {
             RegisterOp::Write(value)
         };
         let op = Keyed::new(self.rng.random_range(0..KEYS), op);
-        let begun = self.history.invoke(process, Time(self.now), op.clone());
-        begun.expect("a worker asks one thing at a time");
-        self.under_way.insert(name, (worker, process, op.clone()));
-        self.after(PATIENCE, ScheduledEvent::GiveUp(name));
+        let invoked = self.history.invoke(process, Time(self.now), op.clone());
+        invoked.expect("a worker has one operation at a time");
+        self.in_flight
+            .insert(request, (worker, process, op.clone()));
+        self.schedule(CLIENT_TIMEOUT, ScheduledEvent::Timeout(request));
         let id = self.any_node();
         if self.hosts[&id].node.is_none() {
-            return self.complete(name, Answer::Refused);
+            return self.complete(request, Answer::Failed);
         }
-        self.input(id, |node| node.ask(name, &op));
+        self.input(id, |node| node.invoke(request, &op));
     }
 
-    fn complete(&mut self, name: u64, answer: Answer) {
-        let Some((worker, process, op)) = self.under_way.remove(&name) else {
+    fn complete(&mut self, request: u64, answer: Answer) {
+        let Some((worker, process, op)) = self.in_flight.remove(&request) else {
             return;
         };
         let is_read = op.op == RegisterOp::Read;
         let outcome = match answer {
             Answer::Written => Outcome::Ok(RegisterRet::Written),
             Answer::Read(value) => Outcome::Ok(RegisterRet::Value(value)),
-            Answer::Refused => Outcome::Fail(Reason("refused".to_owned())),
-            Answer::Lost if is_read => Outcome::Fail(Reason("no answer".to_owned())),
-            Answer::Lost => {
+            Answer::Failed => Outcome::Fail(Reason("refused".to_owned())),
+            Answer::Indeterminate if is_read => Outcome::Fail(Reason("no answer".to_owned())),
+            Answer::Indeterminate => {
                 self.processes.insert(worker, Process(self.next_process));
                 self.next_process += 1;
                 Outcome::Info(Reason("no answer".to_owned()))
             }
         };
-        let ended = self.history.complete(process, Time(self.now), outcome);
-        ended.expect("an operation ends once");
+        let completed = self.history.complete(process, Time(self.now), outcome);
+        completed.expect("an operation completes only once");
     }
 }
 

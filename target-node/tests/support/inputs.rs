@@ -1,10 +1,10 @@
-//! What all cores have in common for whoever drives them in a test: their inputs, and a disk.
+//! A common input interface and a disk model for tests that drive the replication cores.
 
 use std::fmt::Display;
 
 use target_node::raft::{Batch, BatchId, NodeId, Recovered};
 
-/// The inputs that every core takes.
+/// The inputs that every replication core accepts.
 pub(crate) trait Inputs {
     type Message: Clone + Display;
 
@@ -14,7 +14,7 @@ pub(crate) trait Inputs {
     fn persisted(&mut self, batch: BatchId);
 }
 
-/// For a core, or a type that has one in that field.
+/// Implements [`Inputs`] for a core, or for a type that holds a core in the given field.
 macro_rules! inputs {
     ($message:ty, $host:ty $(, $core:ident)?) => {
         impl $crate::inputs::Inputs for $host {
@@ -41,13 +41,13 @@ macro_rules! inputs {
 
 pub(crate) use inputs;
 
-/// What a node begins with.
+/// The disk contents and the incarnation number with which a node starts.
 pub(crate) struct Boot {
     pub(crate) disk: Recovered,
     pub(crate) life: u64,
 }
 
-/// What a disk has once the batch is durable.
+/// Applies `batch` to the durable state `disk`.
 pub(crate) fn write(disk: &mut Recovered, batch: Batch) {
     if let Some(hard_state) = batch.hard_state {
         disk.hard_state = hard_state;

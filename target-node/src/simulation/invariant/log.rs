@@ -1,37 +1,37 @@
-//! Every entry that was ever seen, and every one that was ever committed.
+//! A record of all entries that were observed in any log, and of all committed entries.
 
 use super::super::{Broken, Invariant};
 use super::{broken, slot};
 use crate::raft::{Index, LogId, Payload, Raft, Term};
 
-/// True where a node has the entry, or has dropped it for a snapshot: what was in that is judged
-/// by the state.
+/// Returns true if the log of `raft` contains `id` or has been compacted past it. Compacted entries
+/// are checked through the state hash instead.
 pub(in super::super) fn holds(raft: &Raft, id: LogId) -> bool {
     let entry = raft.entries(id.index, id.index).first();
     id.index <= raft.base().index || entry.is_some_and(|entry| entry.id == id)
 }
 
-/// What all logs together have shown.
+/// The union of all observed logs.
 #[derive(Debug, Default)]
 pub(super) struct KnownLog {
-    /// Every entry ever seen in a log, by index: there are few for each.
+    /// All observed entries, by index. Each index has only a few.
     entries: Vec<Vec<KnownEntry>>,
-    /// Every entry ever committed, with the term of the leader that committed it.
+    /// The committed entry at each index, with the term of the leader that committed it.
     committed: Vec<Option<(LogId, Term)>>,
 }
 
 #[derive(Debug)]
 struct KnownEntry {
     id: LogId,
-    /// What stands before it.
+    /// The entry that precedes this one in the log.
     previous: LogId,
     payload: Payload,
 }
 
 impl KnownLog {
-    /// Each entry has one content and one predecessor, on whatever node it is seen: by induction
-    /// two logs with the same entry are equal up to it. Looks at what stands behind `from`; returns
-    /// up to where that is.
+    /// Checks that each entry after `from` has the same payload and predecessor as on every other
+    /// node. By induction, logs that share an entry are then identical up to it. Returns the last
+    /// entry checked.
     pub(super) fn compare(&mut self, raft: &Raft, from: LogId) -> Result<LogId, Broken> {
         let mut previous = from;
         for entry in raft.entries(from.index + 1, Index::MAX) {
@@ -45,7 +45,8 @@ impl KnownLog {
                 Some(known) if known.previous == previous && known.payload == entry.payload => {}
                 Some(known) => {
                     let detail = format!(
-                        "node {} has {entry} after {previous}; elsewhere it is another, after {}",
+                        "node {} has {entry} after {previous}, which conflicts with an entry \
+                         with the same ID after {}",
                         raft.id(),
                         known.previous
                     );
@@ -58,26 +59,27 @@ impl KnownLog {
     }
 
     pub(super) fn committed(&self, index: Index) -> Option<LogId> {
-        let place = usize::try_from(index).ok()?;
-        let (id, _) = self.committed.get(place).copied().flatten()?;
+        let index = usize::try_from(index).ok()?;
+        let (id, _) = self.committed.get(index).copied().flatten()?;
         Some(id)
     }
 
-    /// A leader commits what stands behind `from`, up to its commit index.
+    /// Records that the leader `raft` committed the entries after `from`, and checks that no other
+    /// entry was committed at those indexes.
     pub(super) fn commit(&mut self, raft: &Raft, from: Index) -> Result<(), Broken> {
         for entry in raft.entries(from + 1, raft.commit()) {
             let known = slot(&mut self.committed, entry.id.index);
             let (first, _) = *known.get_or_insert((entry.id, raft.term()));
             if first != entry.id {
-                let detail = format!("{} is committed where {first} was before", entry.id);
+                let detail = format!("{} was committed at the same index as {first}", entry.id);
                 return broken(Invariant::StateMachineSafety, detail);
             }
         }
         Ok(())
     }
 
-    /// What a node takes for committed behind `from` some leader has committed, and nothing else
-    /// there; also what its log begins behind.
+    /// Checks that every entry after `from` that `raft` considers committed was committed by a
+    /// leader. This includes the base of a compacted log.
     pub(super) fn check_committed(&self, raft: &Raft, from: Index) -> Result<(), Broken> {
         let base = raft.base();
         let begin = (base.index > from).then_some(base);
@@ -86,14 +88,16 @@ impl KnownLog {
             let known = self.committed(id.index);
             if known != Some(id) {
                 let node = raft.id();
-                let detail = format!("node {node} takes {id} for committed, which is {known:?}");
+                let detail = format!(
+                    "node {node} considers {id} committed, but the committed entry is {known:?}"
+                );
                 return broken(Invariant::StateMachineSafety, detail);
             }
         }
         Ok(())
     }
 
-    /// What was committed in a term is in the log of every leader of a later one.
+    /// Checks that the leader `raft` has every entry that was committed in an earlier term.
     pub(super) fn check_completeness(&self, raft: &Raft) -> Result<(), Broken> {
         let term = raft.term();
         let earlier = self.committed.iter().flatten();
@@ -103,7 +107,7 @@ impl KnownLog {
         };
         let leader = raft.id();
         let detail = format!(
-            "node {leader} leads term {term} without {id}, committed in term {committed_in}"
+            "leader {leader} of term {term} lacks {id}, which was committed in term {committed_in}"
         );
         broken(Invariant::LeaderCompleteness, detail)
     }

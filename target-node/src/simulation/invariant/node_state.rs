@@ -1,12 +1,12 @@
-//! What a node shows of itself: in which order its marks stand, and what never goes back.
+//! Checks on a single node: the order of its log indexes and the monotonicity of its state.
 
 use super::super::{Broken, Invariant};
 use super::broken;
 use super::log::holds;
-use super::promise::goes_back;
+use super::promise::regresses;
 use crate::raft::{HardState, Index, LogId, NodeId, Raft, Role, Term};
 
-/// All that is compared from one step to the next.
+/// The observable state of a node that is compared between steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NodeState {
     pub(super) role: Role,
@@ -36,14 +36,15 @@ impl NodeState {
         }
     }
 
-    pub(super) fn leads(&self) -> Option<Term> {
+    pub(super) fn leader_term(&self) -> Option<Term> {
         (self.role == Role::Leader).then_some(self.hard_state.term)
     }
 }
 
-/// From one step to the next of a life: what never goes back, and what may not change.
+/// Checks the transition of a node from `before` to `now` within one incarnation.
 ///
-/// Who asks may be told of a later term and ask again, but goes to no term that was none before.
+/// A pre-candidate may adopt a higher term from a peer, but must not exceed `latest`, the highest
+/// term that any node has reached.
 pub(super) fn check_steps(
     raft: &Raft,
     before: &NodeState,
@@ -52,29 +53,30 @@ pub(super) fn check_steps(
 ) -> Result<(), Broken> {
     let id = raft.id();
     if now.commit < before.commit || now.applied < before.applied {
-        let detail = format!("node {id} goes back from {before:?} to {now:?}");
+        let detail =
+            format!("the commit or applied index of node {id} decreased: {before:?} to {now:?}");
         return broken(Invariant::Order, detail);
     }
     let (was, is) = (before.hard_state, now.hard_state);
-    if goes_back(was, is) {
-        let detail = format!("node {id} goes from {was:?} to {is:?}");
+    if regresses(was, is) {
+        let detail = format!("the term or vote of node {id} regressed from {was:?} to {is:?}");
         return broken(Invariant::MonotonicTerm, detail);
     }
-    let learns = was.term < is.term && is.term <= latest && is.vote.is_none();
-    if now.role == Role::PreCandidate && was != is && !learns {
-        let detail = format!("node {id} asks, and goes from {was:?} to {is:?}");
+    let adopts_term = was.term < is.term && is.term <= latest && is.vote.is_none();
+    if now.role == Role::PreCandidate && was != is && !adopts_term {
+        let detail = format!("pre-candidate {id} changed from {was:?} to {is:?}");
         return broken(Invariant::PreVoteIsFree, detail);
     }
-    let leads_on = now.leads().is_some() && now.leads() == before.leads();
-    if leads_on && !holds(raft, before.last) {
-        let detail = format!("leader {id} dropped {}", before.last);
+    let is_still_leader = now.leader_term().is_some() && now.leader_term() == before.leader_term();
+    if is_still_leader && !holds(raft, before.last) {
+        let detail = format!("leader {id} removed {} from its log", before.last);
         return broken(Invariant::LeaderAppendOnly, detail);
     }
     Ok(())
 }
 
-/// `base <= snapshot <= applied <= commit <= last` and `applied <= durable <= last`; but a snapshot
-/// that has just come is applied only when it is durable.
+/// Checks `base <= snapshot <= applied <= commit <= last` and `applied <= durable <= last`. A
+/// received snapshot may be ahead of the applied index, because it is applied only once durable.
 pub(super) fn check_order(id: NodeId, now: &NodeState) -> Result<(), Broken> {
     let NodeState {
         commit,
@@ -94,5 +96,8 @@ pub(super) fn check_order(id: NodeId, now: &NodeState) -> Result<(), Broken> {
     if is_ordered {
         return Ok(());
     }
-    broken(Invariant::Order, format!("node {id} is at {now:?}"))
+    broken(
+        Invariant::Order,
+        format!("node {id} has indexes out of order: {now:?}"),
+    )
 }

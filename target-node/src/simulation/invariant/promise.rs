@@ -1,4 +1,4 @@
-//! What nodes have promised: votes and acknowledgements, which no crash may take back.
+//! Checks on votes and acknowledgements, which must survive crashes once they are sent.
 
 use std::collections::BTreeMap;
 
@@ -6,39 +6,39 @@ use super::super::{Broken, Invariant};
 use super::{Invariants, broken};
 use crate::raft::{AppendOutcome, Body, HardState, Message, NodeId, Raft, Recovered, Term};
 
-/// What has left nodes, and what their disks have shown.
+/// The votes that nodes have sent and the hard states observed on their disks.
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     votes: BTreeMap<(NodeId, Term), NodeId>,
-    /// The last term and vote that each disk was seen with.
+    /// The last term and vote observed on each node's disk.
     disks: BTreeMap<NodeId, HardState>,
 }
 
-/// True where a term falls, or a vote is changed or taken back within one.
-pub(super) fn goes_back(before: HardState, now: HardState) -> bool {
-    let is_taken_back = before.vote.is_some() && before.vote != now.vote;
-    now.term < before.term || now.term == before.term && is_taken_back
+/// Returns true if the term decreased, or if a vote was changed or cleared within a term.
+pub(super) fn regresses(before: HardState, now: HardState) -> bool {
+    let is_vote_changed = before.vote.is_some() && before.vote != now.vote;
+    now.term < before.term || now.term == before.term && is_vote_changed
 }
 
 impl Invariants {
-    /// What a node's disk is seen with now.
+    /// Records the term and vote on the disk of `node` and checks that they have not regressed.
     pub(in super::super) fn persisted(
         &mut self,
         node: NodeId,
         now: HardState,
     ) -> Result<(), Broken> {
         let before = self.promises.disks.insert(node, now);
-        if before.is_some_and(|before| goes_back(before, now)) {
-            let detail = format!("the disk of node {node} goes from {before:?} to {now:?}");
+        if before.is_some_and(|before| regresses(before, now)) {
+            let detail = format!("the disk of node {node} regressed from {before:?} to {now:?}");
             return broken(Invariant::MonotonicTerm, detail);
         }
         Ok(())
     }
 
-    /// A message leaves a node, whose disk has this for certain.
+    /// Checks an outgoing message against `disk`, the sender's synced state.
     ///
-    /// A vote that has left a node, also the candidate's own, is a vote for ever, and so on its
-    /// disk; an acknowledgement is of what is on the disk.
+    /// A vote is binding once it is sent, including a candidate's vote for itself, so it must be
+    /// durable. An acknowledgement must cover only durable entries.
     pub(in super::super) fn sent(
         &mut self,
         message: &Message,
@@ -50,17 +50,17 @@ impl Invariants {
             Body::Vote { .. } => self.voted(node, (term, node), disk),
             Body::VoteResponse { granted: true, .. } => self.voted(node, (term, message.to), disk),
             Body::AppendResponse(AppendOutcome::Accepted { matched }) => {
-                // As long as the node has not gone on, its log tells which entry is meant.
+                // If the node is still in the same term, its log identifies the acknowledged entry.
                 let same = raft.filter(|raft| raft.term() == term);
                 let entry = same.and_then(|raft| raft.entries(matched, matched).first());
-                let has_it = entry.is_none_or(|entry| disk.holds(entry.id));
-                if has_it && matched <= disk.last().index && term <= disk.hard_state.term {
+                let has_entry = entry.is_none_or(|entry| disk.holds(entry.id));
+                if has_entry && matched <= disk.last().index && term <= disk.hard_state.term {
                     return Ok(());
                 }
                 let last = disk.last();
                 let detail = format!(
-                    "node {node} acknowledges {matched} in term {term}; its disk ends with {last} \
-                     and {:?}",
+                    "node {node} acknowledged index {matched} in term {term}, but its disk has \
+                     last entry {last} and {:?}",
                     disk.hard_state
                 );
                 broken(Invariant::PersistBeforeSend, detail)
@@ -77,7 +77,8 @@ impl Invariants {
     ) -> Result<(), Broken> {
         let first = *self.promises.votes.entry((node, term)).or_insert(candidate);
         if first != candidate {
-            let detail = format!("node {node} voted for {first} and {candidate} in term {term}");
+            let detail =
+                format!("node {node} voted for both {first} and {candidate} in term {term}");
             return broken(Invariant::OneVote, detail);
         }
         let HardState { term: kept, vote } = disk.hard_state;
@@ -85,7 +86,7 @@ impl Invariants {
             return Ok(());
         }
         let detail = format!(
-            "node {node} votes for {candidate} in term {term}; its disk has {:?}",
+            "node {node} voted for {candidate} in term {term}, but its disk has {:?}",
             disk.hard_state
         );
         broken(Invariant::PersistBeforeSend, detail)

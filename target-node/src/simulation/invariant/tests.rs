@@ -1,4 +1,4 @@
-//! Each invariant is shown something that breaks it, made by hand.
+//! Tests that each invariant check detects a hand-built violation.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ const GRANTED: Body = Body::VoteResponse {
     committed: LogId::ZERO,
 };
 
-/// What is on a disk: the terms of the entries.
+/// Returns disk contents with one no-op entry for each element of `terms`.
 fn disk(hard_state: HardState, terms: &[Term]) -> Recovered {
     let entry = |(index, &term)| Entry {
         id: LogId::new(term, index),
@@ -36,7 +36,7 @@ fn follower(id: NodeId, recovered: Recovered) -> Raft {
     member(id, &[1, 2, 3], recovered)
 }
 
-/// Without leases nobody who has a past has to wait before its vote is free.
+/// Creates a node with leases disabled, so that it can vote immediately after a restart.
 fn member(id: NodeId, voters: &[NodeId], recovered: Recovered) -> Raft {
     let config = Config {
         leases: false,
@@ -45,13 +45,14 @@ fn member(id: NodeId, voters: &[NodeId], recovered: Recovered) -> Raft {
     Raft::new(config, recovered, ChaCha8Rng::seed_from_u64(id)).unwrap()
 }
 
-/// Makes everything durable that a node has handed out.
+/// Marks all pending writes of `raft` as durable.
 fn persist(raft: &mut Raft) {
     let barrier = raft.take_output().barrier;
     raft.persisted(barrier);
 }
 
-/// A node that leads the term after `term` alone, with one entry of its own behind these.
+/// Returns the leader of a single-node cluster in term `term + 1`. Its log has entries with the
+/// given `terms`, followed by one entry of its own term.
 fn lone_leader(id: NodeId, term: Term, terms: &[Term]) -> Raft {
     let mut raft = member(id, &[id], disk(in_term(term), terms));
     raft.campaign_with(false);
@@ -60,7 +61,7 @@ fn lone_leader(id: NodeId, term: Term, terms: &[Term]) -> Raft {
     raft
 }
 
-/// The same, with that entry committed.
+/// Returns a [`lone_leader`] that has committed its entire log.
 fn lone_committer(id: NodeId, term: Term, terms: &[Term]) -> Raft {
     let mut raft = lone_leader(id, term, terms);
     persist(&mut raft);
@@ -68,7 +69,8 @@ fn lone_committer(id: NodeId, term: Term, terms: &[Term]) -> Raft {
     raft
 }
 
-/// Shows nodes one after the other, each with a disk that has all of its log; what the last breaks.
+/// Checks `rafts` in order, each with a fully synced disk, and returns the invariant that the last
+/// one violates.
 fn broken_by(rafts: &[&Raft]) -> Option<Invariant> {
     let mut invariants = Invariants::new(3);
     let mut last = Ok(());
@@ -83,11 +85,11 @@ fn broken_by(rafts: &[&Raft]) -> Option<Invariant> {
     last.err().map(|broken| broken.invariant)
 }
 
-fn invariant(end: Result<(), Broken>) -> Option<Invariant> {
-    end.err().map(|broken| broken.invariant)
+fn invariant(result: Result<(), Broken>) -> Option<Invariant> {
+    result.err().map(|broken| broken.invariant)
 }
 
-fn said(from: NodeId, to: NodeId, term: Term, body: Body) -> Message {
+fn message_from(from: NodeId, to: NodeId, term: Term, body: Body) -> Message {
     Message {
         from,
         to,
@@ -97,20 +99,20 @@ fn said(from: NodeId, to: NodeId, term: Term, body: Body) -> Message {
 }
 
 #[test]
-fn two_leaders_of_a_term_are_seen() {
+fn detects_two_leaders_in_one_term() {
     let (one, two) = (lone_leader(1, 4, &[]), lone_leader(2, 4, &[]));
     assert_eq!(broken_by(&[&one, &two]), Some(Invariant::ElectionSafety));
     assert_eq!(broken_by(&[&one, &lone_leader(2, 5, &[])]), None);
 }
 
 #[test]
-fn a_second_vote_in_a_term_is_seen_also_after_a_crash() {
+fn detects_second_vote_after_a_crash() {
     let mut invariants = Invariants::new(3);
     let vote = |vote| HardState {
         term: 4,
         vote: Some(vote),
     };
-    let granted = |to| said(1, to, 4, GRANTED);
+    let granted = |to| message_from(1, to, 4, GRANTED);
     let first = invariants.sent(&granted(2), None, &disk(vote(2), &[]));
     assert_eq!(first, Ok(()));
     invariants.crashed(1);
@@ -119,7 +121,7 @@ fn a_second_vote_in_a_term_is_seen_also_after_a_crash() {
 }
 
 #[test]
-fn a_term_or_a_vote_that_is_taken_back_is_seen_on_the_disk_and_in_a_life() {
+fn detects_term_or_vote_regression() {
     let state = |term, vote| HardState { term, vote };
     let before = state(4, Some(2));
     for (now, is_broken) in [
@@ -134,13 +136,13 @@ fn a_term_or_a_vote_that_is_taken_back_is_seen_on_the_disk_and_in_a_life() {
         invariants.persisted(1, before).unwrap();
         invariants.crashed(1);
         assert_eq!(invariant(invariants.persisted(1, now)), expected, "{now:?}");
-        let lives = [before, now].map(|state| follower(1, disk(state, &[])));
-        assert_eq!(broken_by(&[&lives[0], &lives[1]]), expected, "{now:?}");
+        let [first, second] = [before, now].map(|state| follower(1, disk(state, &[])));
+        assert_eq!(broken_by(&[&first, &second]), expected, "{now:?}");
     }
 }
 
 #[test]
-fn a_promise_ahead_of_the_disk_is_seen() {
+fn detects_message_sent_before_persisting() {
     let accepted = Body::AppendResponse(AppendOutcome::Accepted { matched: 3 });
     let granted = GRANTED;
     let vote = Body::Vote {
@@ -161,7 +163,7 @@ fn a_promise_ahead_of_the_disk_is_seen() {
         (granted, disk(voted(2), &[]), disk(in_term(4), &[])),
         (vote, disk(voted(1), &[]), disk(in_term(3), &[])),
     ] {
-        let message = said(1, 2, 4, body);
+        let message = message_from(1, 2, 4, body);
         let sent = |disk| invariant(Invariants::new(3).sent(&message, None, disk));
         assert_eq!(sent(&has), None, "{message}");
         assert_eq!(
@@ -170,8 +172,8 @@ fn a_promise_ahead_of_the_disk_is_seen() {
             "{message}"
         );
     }
-    // As many entries, but not those of the log.
-    let message = said(1, 2, 4, accepted_to(2));
+    // The disk has the right number of entries, but they differ from the log's.
+    let message = message_from(1, 2, 4, accepted_to(2));
     let raft = follower(1, disk(in_term(4), &[1, 4]));
     let sent = Invariants::new(3).sent(&message, Some(&raft), &disk(in_term(4), &[1, 3]));
     assert_eq!(invariant(sent), Some(Invariant::PersistBeforeSend));
@@ -182,7 +184,7 @@ fn accepted_to(matched: Index) -> Body {
 }
 
 #[test]
-fn a_leader_that_drops_an_entry_of_its_own_is_seen() {
+fn detects_leader_truncating_its_log() {
     let (long, short) = (lone_leader(1, 4, &[1, 1]), lone_leader(1, 4, &[1]));
     let broken = broken_by(&[&long, &short]);
     assert_eq!(broken, Some(Invariant::LeaderAppendOnly));
@@ -190,7 +192,7 @@ fn a_leader_that_drops_an_entry_of_its_own_is_seen() {
 }
 
 #[test]
-fn one_name_for_two_entries_or_behind_two_others_is_seen() {
+fn detects_conflicting_payload_or_predecessor() {
     let mut other = disk(in_term(4), &[1, 1]);
     other.entries[1].payload = Payload::Command(Opaque::from(&b"x"[..]));
     let (one, two) = (follower(1, disk(in_term(4), &[1, 1])), follower(2, other));
@@ -203,7 +205,7 @@ fn one_name_for_two_entries_or_behind_two_others_is_seen() {
 }
 
 #[test]
-fn an_entry_that_is_changed_behind_what_was_checked_is_seen_on_the_whole_log() {
+fn full_log_check_detects_modified_old_entry() {
     let mut changed = disk(in_term(4), &[1, 1]);
     changed.entries[0].payload = Payload::Command(Opaque::from(&b"x"[..]));
     let mut invariants = Invariants::new(3);
@@ -215,14 +217,14 @@ fn an_entry_that_is_changed_behind_what_was_checked_is_seen_on_the_whole_log() {
 }
 
 #[test]
-fn another_entry_committed_at_an_index_is_seen() {
+fn detects_conflicting_commits_at_one_index() {
     let (one, two) = (lone_committer(1, 4, &[]), lone_committer(2, 3, &[]));
     let broken = broken_by(&[&one, &two]);
     assert_eq!(broken, Some(Invariant::StateMachineSafety));
 }
 
 #[test]
-fn a_leader_without_what_was_committed_before_its_term_is_seen() {
+fn detects_leader_missing_a_committed_entry() {
     let (one, two) = (lone_committer(1, 4, &[]), lone_leader(2, 5, &[]));
     let broken = broken_by(&[&one, &two]);
     assert_eq!(broken, Some(Invariant::LeaderCompleteness));
@@ -230,7 +232,7 @@ fn a_leader_without_what_was_committed_before_its_term_is_seen() {
 }
 
 #[test]
-fn another_state_a_gap_and_what_nobody_committed_are_seen() {
+fn detects_invalid_applies_and_snapshots() {
     let state = |index, state| StateHash {
         index,
         state: Digest(state),
@@ -248,28 +250,28 @@ fn another_state_a_gap_and_what_nobody_committed_are_seen() {
     assert_eq!(committed().applied(2, id(1), state(1, 7)), Ok(()));
     let bad = [(2, state(1, 8)), (3, state(2, 7)), (1, state(2, 7))];
     for (node, state) in bad {
-        let end = committed().applied(node, id(state.index), state);
+        let result = committed().applied(node, id(state.index), state);
         assert_eq!(
-            invariant(end),
+            invariant(result),
             Some(Invariant::StateMachineSafety),
             "{state:?}"
         );
     }
     let last = LogId::new(5, 1);
-    let right = Some(state(1, 7));
-    assert_eq!(committed().restored(2, last, right), Ok(()));
+    let valid = Some(state(1, 7));
+    assert_eq!(committed().restored(2, last, valid), Ok(()));
     for (last, hash) in [
         (last, Some(state(1, 8))),
-        (LogId::new(4, 1), right),
+        (LogId::new(4, 1), valid),
         (last, None),
     ] {
-        let end = committed().restored(2, last, hash);
-        assert_eq!(invariant(end), Some(Invariant::SnapshotEquality));
+        let result = committed().restored(2, last, hash);
+        assert_eq!(invariant(result), Some(Invariant::SnapshotEquality));
     }
 }
 
 #[test]
-fn a_commit_index_that_falls_within_a_life_is_seen() {
+fn detects_decreasing_commit_index() {
     let committed = lone_committer(1, 4, &[]);
     let fallen = follower(1, disk(in_term(6), &[5]));
     let broken = broken_by(&[&committed, &fallen]);
@@ -277,8 +279,8 @@ fn a_commit_index_that_falls_within_a_life_is_seen() {
 }
 
 #[test]
-fn marks_that_are_out_of_order_are_seen() {
-    let right = NodeState {
+fn detects_indexes_out_of_order() {
+    let valid = NodeState {
         role: Role::Follower,
         hard_state: in_term(4),
         base: LogId::new(1, 1),
@@ -288,38 +290,38 @@ fn marks_that_are_out_of_order_are_seen() {
         durable: 4,
         last: LogId::new(4, 5),
     };
-    assert_eq!(check_order(1, &right), Ok(()));
+    assert_eq!(check_order(1, &valid), Ok(()));
     let base = LogId::new(1, 3);
-    let wrong = [
-        NodeState { base, ..right },
+    let invalid = [
+        NodeState { base, ..valid },
         NodeState {
             snapshot: 4,
-            ..right
+            ..valid
         },
         NodeState {
             applied: 5,
-            ..right
+            ..valid
         },
-        NodeState { commit: 6, ..right },
+        NodeState { commit: 6, ..valid },
         NodeState {
             durable: 2,
-            ..right
+            ..valid
         },
         NodeState {
             durable: 6,
-            ..right
+            ..valid
         },
     ];
-    for state in wrong {
-        let end = check_order(1, &state);
-        assert_eq!(invariant(end), Some(Invariant::Order), "{state:?}");
+    for state in invalid {
+        let result = check_order(1, &state);
+        assert_eq!(invariant(result), Some(Invariant::Order), "{state:?}");
     }
 }
 
 #[test]
-fn a_question_that_makes_a_new_term_or_gives_a_vote_is_seen() {
+fn detects_pre_vote_changing_term_or_vote() {
     let raft = follower(1, disk(in_term(4), &[]));
-    let asking = |hard_state| NodeState {
+    let pre_candidate = |hard_state| NodeState {
         role: Role::PreCandidate,
         hard_state,
         ..NodeState::of(&raft)
@@ -328,57 +330,62 @@ fn a_question_that_makes_a_new_term_or_gives_a_vote_is_seen() {
         term: 5,
         vote: Some(1),
     };
-    let ends = [
+    let cases = [
         (in_term(4), None),
         (in_term(5), None),
         (in_term(6), Some(Invariant::PreVoteIsFree)),
         (voted, Some(Invariant::PreVoteIsFree)),
     ];
-    for (hard_state, expected) in ends {
-        let end = check_steps(&raft, &asking(in_term(4)), &asking(hard_state), 5);
-        assert_eq!(invariant(end), expected, "{hard_state:?}");
+    for (hard_state, expected) in cases {
+        let result = check_steps(
+            &raft,
+            &pre_candidate(in_term(4)),
+            &pre_candidate(hard_state),
+            5,
+        );
+        assert_eq!(invariant(result), expected, "{hard_state:?}");
     }
 }
 
-/// Leads three in term 5 by the votes of two; its own entry is on its own disk only.
+/// Returns the leader of a three-node cluster in term 5. Only the leader has persisted its entry.
 fn leader_of_three() -> Raft {
     let mut raft = follower(1, disk(in_term(4), &[]));
     raft.campaign_with(false);
     persist(&mut raft);
-    raft.step(said(2, 1, 5, GRANTED));
+    raft.step(message_from(2, 1, 5, GRANTED));
     persist(&mut raft);
     assert_eq!((raft.role(), raft.commit()), (Role::Leader, 0));
     raft
 }
 
 #[test]
-fn a_leader_that_counts_what_a_disk_has_not_is_seen() {
+fn detects_match_index_beyond_follower_disk() {
     let mut raft = leader_of_three();
     let (full, empty) = (disk(in_term(5), &[5]), disk(in_term(5), &[]));
     let mut invariants = Invariants::new(3);
     invariants.check_node(&raft, &|_| &empty).unwrap();
-    raft.step(said(3, 1, 5, accepted_to(1)));
-    // It is committed by it, and that is right as far as the disks of the others go.
+    raft.step(message_from(3, 1, 5, accepted_to(1)));
+    // The commit is valid, because nodes 1 and 2 have the entry. Node 3's match index is not.
     let disks = |id| if id == 3 { &empty } else { &full };
-    let end = invariants.check_node(&raft, &disks);
-    assert_eq!(invariant(end), Some(Invariant::MatchOnDisk));
+    let result = invariants.check_node(&raft, &disks);
+    assert_eq!(invariant(result), Some(Invariant::MatchOnDisk));
 }
 
 #[test]
-fn a_commit_that_no_quorum_has_on_its_disks_is_seen() {
+fn detects_commit_without_durable_quorum() {
     let mut raft = leader_of_three();
     let (full, empty) = (disk(in_term(5), &[5]), disk(in_term(5), &[]));
-    raft.step(said(2, 1, 5, accepted_to(1)));
+    raft.step(message_from(2, 1, 5, accepted_to(1)));
     assert_eq!(raft.commit(), 1);
     for (holders, expected) in [(&[1][..], Some(Invariant::CommitOnQuorum)), (&[1, 2], None)] {
         let disks = |id| if holders.contains(&id) { &full } else { &empty };
-        let end = Invariants::new(3).check_node(&raft, &disks);
-        assert_eq!(invariant(end), expected, "{holders:?}");
+        let result = Invariants::new(3).check_node(&raft, &disks);
+        assert_eq!(invariant(result), expected, "{holders:?}");
     }
 }
 
 #[test]
-fn a_quorum_is_a_majority_of_each_half_and_nobody_is_none() {
+fn quorum_requires_majority_of_each_voter_set() {
     let members = Members {
         voters: BTreeSet::from([3, 4, 5]),
         outgoing: BTreeSet::from([1, 2, 3]),

@@ -1,40 +1,41 @@
-//! What clients were told: of their writes, and of the state.
+//! Audits the responses to clients' reads and writes.
 
-use super::{Auditor, Invariant};
+use super::{Auditor, Invariant, describe};
 use crate::raft::{Index, LogId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A read begins: `to` is its number on this node.
+/// The record kind for the start of a read. `to` is the read's ID on the node.
 pub(crate) const QUESTION: &str = "question";
-/// It is answered with the state after `matched`.
+/// The record kind for the response to a read. `matched` is the index at which it was served.
 pub(crate) const ANSWER: &str = "answer";
-/// A client is told of its entry, which is of that term, at `matched`.
+/// The record kind for a successful write. `term` and `matched` identify the client's entry.
 pub(crate) const ACKNOWLEDGEMENT: &str = "acknowledgement";
-/// A client is told that its entry of that term, at `matched`, can never be committed.
+/// The record kind for a write reported as definitely failed. `term` and `matched` identify the
+/// client's entry, which must never be committed.
 pub(crate) const DENIAL: &str = "denial";
 
-/// The promises that are made to clients, and not to nodes.
+/// The kinds of [`Promise`](crate::trace::Event::Promise) records that concern clients, not peers.
 pub(super) const KINDS: [&str; 4] = [QUESTION, ANSWER, ACKNOWLEDGEMENT, DENIAL];
 
-/// So many reads without an answer are remembered: some never get one.
-const QUESTIONS_MAX: usize = 10_000;
-/// So many entries that can never be are remembered.
+/// The maximum number of pending reads that are tracked. Some reads never get a response.
+const PENDING_READS_MAX: usize = 10_000;
+/// The maximum number of definitely failed writes that are tracked.
 const DENIED_MAX: usize = 10_000;
 
-/// What clients were told so far.
+/// The state needed to audit responses to clients.
 #[derive(Debug, Default)]
 pub(super) struct ClientAudit {
-    /// The highest index that any node knew to be committed.
+    /// The highest commit index on any node.
     committed: Index,
-    /// By node, life and number, what was committed when a read was asked.
-    questions: BTreeMap<(NodeId, u64, u64), Index>,
+    /// The value of `committed` when each pending read started, by node, incarnation and read ID.
+    pending_reads: BTreeMap<(NodeId, u64, u64), Index>,
     denied: BTreeSet<LogId>,
 }
 
 impl ClientAudit {
-    /// Questions of a life that is over get no answer.
-    pub(super) fn forget(&mut self, node: NodeId) {
-        self.questions.retain(|(of, _, _), _| *of != node);
+    /// Discards the pending reads of `node` after it restarts.
+    pub(super) fn discard_reads(&mut self, node: NodeId) {
+        self.pending_reads.retain(|(of, _, _), _| *of != node);
     }
 
     pub(super) fn commit(&mut self, index: Index) {
@@ -43,25 +44,27 @@ impl ClientAudit {
 }
 
 impl Auditor {
-    pub(super) fn answer(&mut self, number: u64, kind: &str, entry: LogId) {
+    pub(super) fn check_client_record(&mut self, number: u64, kind: &str, entry: LogId) {
         let (boot, _) = self.at;
         let read = (self.node, boot, number);
         match kind {
             QUESTION => {
-                self.clients.questions.insert(read, self.clients.committed);
-                if self.clients.questions.len() > QUESTIONS_MAX {
-                    self.clients.questions.pop_first();
+                self.clients
+                    .pending_reads
+                    .insert(read, self.clients.committed);
+                if self.clients.pending_reads.len() > PENDING_READS_MAX {
+                    self.clients.pending_reads.pop_first();
                 }
             }
             ANSWER => {
-                let asked = self.clients.questions.remove(&read);
-                if let Some(committed) = asked.filter(|committed| entry.index < *committed) {
+                let floor = self.clients.pending_reads.remove(&read);
+                if let Some(committed) = floor.filter(|committed| entry.index < *committed) {
                     let detail = format!(
-                        "answers a read from its state after {}, and {committed} was committed \
-                         before that was asked",
+                        "serves a stale read at index {}, although index {committed} was \
+                         committed before the read started",
                         entry.index
                     );
-                    self.find(Invariant::FreshRead, detail);
+                    self.report(Invariant::FreshRead, detail);
                 }
             }
             ACKNOWLEDGEMENT => self.acknowledge(entry),
@@ -87,23 +90,29 @@ impl Auditor {
             .first_key_value()
             .map_or(0, |(index, _)| *index);
         if entry.index < oldest {
-            // It is forgotten by now.
+            // The audit has already discarded this entry.
             return;
         }
         let applied = self.applied.get(&entry.index).map(|(id, ..)| *id);
+        let write = describe::entry(entry);
         let detail = match applied {
             Some(id) if id == entry => return,
-            Some(id) => format!("tells the client of {entry} what became of {id}"),
-            None => format!("acknowledges {entry}, which nobody has applied"),
+            Some(id) => format!(
+                "responds to the write in {write} with the result of {}",
+                describe::entry(id)
+            ),
+            None => format!("acknowledges the write in {write}, which no node has applied"),
         };
-        self.find(Invariant::TrueAnswer, detail);
+        self.report(Invariant::TrueAnswer, detail);
     }
 
-    /// What a client was told can never be committed, is not applied.
+    /// Checks that the applied entry `id` was not reported to its client as definitely failed.
     pub(super) fn check_denied(&mut self, id: LogId) {
         if self.clients.denied.contains(&id) {
-            let detail = format!("has {id} applied, whose client was told that it never will be");
-            self.find(Invariant::TrueAnswer, detail);
+            let entry = describe::entry(id);
+            let detail =
+                format!("shows that {entry} was both applied and reported to its client as failed");
+            self.report(Invariant::TrueAnswer, detail);
         }
     }
 }

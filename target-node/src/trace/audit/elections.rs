@@ -1,120 +1,139 @@
-//! Who votes for whom, who wins by that, and what a winner may do at once.
+//! Audits votes, election results and membership changes.
 
-use super::{Auditor, Invariant, lacks_majority};
+use super::{Auditor, Invariant, describe, lacks_majority};
 use crate::raft::{NodeId, Term};
 use crate::trace::event::HardStateView;
 use std::collections::BTreeSet;
 
 impl Auditor {
-    /// A new life goes on with the term and the vote that were on the disk.
-    pub(super) fn check_memory(&mut self, found: HardStateView) {
+    /// Checks that a restarted node recovered the term and vote that it had persisted.
+    pub(super) fn check_recovered_state(&mut self, found: HardStateView) {
         let known = self.own().disk_state;
         let (term, vote) = (found.term, known.vote);
         if term < known.term {
             let detail = format!(
-                "begins in term {term}, and had term {} on its disk",
+                "restarts in term {term}, although it had persisted term {}",
                 known.term
             );
-            self.find(Invariant::Monotonic, detail);
+            self.report(Invariant::Monotonic, detail);
         } else if term == known.term && vote.is_some() && found.vote != vote {
             let known = vote.unwrap_or(0);
-            let detail = format!("has forgotten its vote in term {term}, which was for {known}");
-            self.find(Invariant::Monotonic, detail);
+            let detail =
+                format!("restarts without its persisted vote for node {known} in term {term}");
+            self.report(Invariant::Monotonic, detail);
         }
     }
 
-    /// Judged when the vote leaves: by then the voter has told what it cut from its log in the turn
-    /// in which it decided. What it got since does not count.
+    /// Checks that the log of `candidate` is at least as up to date as the voter's.
+    ///
+    /// This runs when the vote is sent. By then, the voter has traced any truncation from the step
+    /// in which it decided to vote. Entries that it received after the decision are ignored.
     fn check_ballot(&mut self, candidate: NodeId, term: Term) {
-        let (voter, asker) = (self.own(), self.nodes.get(&candidate));
-        let Some(asker) = asker.filter(|asker| asker.campaigns_in(term)) else {
+        let (voter, requester) = (self.own(), self.nodes.get(&candidate));
+        let Some(requester) = requester.filter(|requester| requester.campaigns_in(term)) else {
             return;
         };
         let own = voter.ballot(term).zip(voter.last_before(term));
         let own = own.map(|(then, now)| then.min(now));
-        if let (Some(own), Some(its)) = (own, asker.last_before(term))
-            && its < own
+        if let (Some(own), Some(candidate_last)) = (own, requester.last_before(term))
+            && candidate_last < own
         {
+            let [candidate_last, own] = [candidate_last, own].map(describe::entry);
             let detail = format!(
-                "votes for {candidate} in term {term}, whose log ends with {its}, and its own with \
-                 {own}"
+                "votes in term {term} for node {candidate}, whose log ends at {candidate_last}, \
+                 although its own log ends at the newer {own}"
             );
-            self.find(Invariant::VoteForComplete, detail);
+            self.report(Invariant::VoteForComplete, detail);
         }
     }
 
     pub(super) fn promise_vote(&mut self, candidate: NodeId, term: Term) {
         let disk = self.own().disk_state;
         if disk.term < term || disk.term == term && disk.vote != Some(candidate) {
-            let detail = format!("votes for {candidate} in term {term}, and its disk has {disk:?}");
-            self.find(Invariant::PersistBeforePromise, detail);
+            let disk = describe::hard_state(disk);
+            let detail = format!(
+                "sends a vote for node {candidate} in term {term} before persisting it (its disk \
+                 has {disk})"
+            );
+            self.report(Invariant::PersistBeforePromise, detail);
         }
         let first = *self.votes.entry((self.node, term)).or_insert(candidate);
         if first != candidate {
-            let detail = format!("votes for {candidate} in term {term}, and for {first} before");
-            self.find(Invariant::OneVote, detail);
+            let detail = format!(
+                "votes for node {candidate} in term {term} after voting for node {first} in that \
+                 term"
+            );
+            self.report(Invariant::OneVote, detail);
         }
         if candidate != self.node {
             self.check_ballot(candidate, term);
         }
     }
 
-    /// Votes are written down before they leave, so all that a leader counts are known here.
+    /// Checks that the new leader of `term` has votes from a majority. Votes are traced before they
+    /// are sent, so the audit has seen every vote that the leader counted.
     pub(super) fn check_majority(&mut self, term: Term) {
         let own = self.node;
         if !self.nodes[&own].has_campaigned(term) {
             return;
         }
         let votes = self.votes.range((0, 0)..);
-        let given = votes.filter(|((_, its), candidate)| *its == term && **candidate == own);
+        let given =
+            votes.filter(|((_, vote_term), candidate)| *vote_term == term && **candidate == own);
         let voters: BTreeSet<NodeId> = given.map(|((voter, _), _)| *voter).chain([own]).collect();
-        let halves: Vec<&[NodeId]> = self.nodes[&own].halves().collect();
-        let mut all = halves.iter().copied().flatten();
+        let voter_sets: Vec<&[NodeId]> = self.nodes[&own].voter_sets().collect();
+        let mut all = voter_sets.iter().copied().flatten();
         if all.any(|voter| !self.nodes.contains_key(voter)) {
-            // Whose trace is off may have voted.
+            // A voter without a trace may have cast the missing vote.
             return;
         }
-        let mut halves = halves.into_iter();
-        let lacking = halves.find_map(|half| lacks_majority(half, &voters));
+        let mut voter_sets = voter_sets.into_iter();
+        let lacking = voter_sets.find_map(|set| lacks_majority(set, &voters));
         if let Some((count, size)) = lacking {
-            let detail = format!("leads term {term} with {count} of {size} votes");
-            self.find(Invariant::ElectedByMajority, detail);
+            let detail =
+                format!("becomes the leader of term {term} with only {count} of {size} votes");
+            self.report(Invariant::ElectedByMajority, detail);
         }
     }
 
-    /// Without a joint configuration between them, two that differ in more than one voter may have
-    /// majorities that share no node.
+    /// Checks that a membership change without a joint configuration adds or removes at most one
+    /// voter. Otherwise the old and new majorities can be disjoint.
     pub(super) fn check_overlap(&mut self, voters: &[NodeId], outgoing: &[NodeId]) {
         let node = self.own();
-        let halves: Vec<&[NodeId]> = node.halves().collect();
-        let ([before], [], true) = (&halves[..], outgoing, node.leads() && !node.is_just_elected)
-        else {
+        let voter_sets: Vec<&[NodeId]> = node.voter_sets().collect();
+        let ([before], [], true) = (
+            &voter_sets[..],
+            outgoing,
+            node.is_leader() && !node.is_just_elected,
+        ) else {
             return;
         };
-        let turned = before
+        let changed = before
             .iter()
             .chain(voters)
             .filter(|id| before.contains(id) != voters.contains(id));
-        if turned.count() > 1 {
+        if changed.count() > 1 {
             let detail = format!(
-                "goes from the voters {before:?} to {voters:?} in one step, in term {}",
+                "changes the voters from {before:?} to {voters:?} in term {} without a joint \
+                 configuration",
                 node.term
             );
-            self.find(Invariant::MajoritiesOverlap, detail);
+            self.report(Invariant::MajoritiesOverlap, detail);
         }
     }
 
-    /// A leader that has committed nothing yet does not know which members are the last ones. It
-    /// may only end a change that its predecessor began.
+    /// Checks that a leader commits an entry of its own term before it starts a membership change.
+    /// Until then it cannot know the latest committed configuration, and may only complete a joint
+    /// change that its predecessor started.
     pub(super) fn check_change(&mut self) {
         let node = self.own();
-        let is_settled = node.halves().count() < 2;
-        if node.leads() && is_settled && !node.has_committed && !node.is_just_elected {
+        let is_settled = node.voter_sets().count() < 2;
+        if node.is_leader() && is_settled && !node.has_committed && !node.is_just_elected {
             let detail = format!(
-                "changes who votes before it has committed anything in term {}",
+                "changes the voters before committing an entry of its own term {}",
                 node.term
             );
-            self.find(Invariant::ChangeAfterCommit, detail);
+            self.report(Invariant::ChangeAfterCommit, detail);
         }
     }
 }

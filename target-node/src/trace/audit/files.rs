@@ -1,5 +1,5 @@
-//! The traces of a cluster, one file a node, merged while they are read: while the nodes still
-//! write them, too, so that neither memory nor disk has to hold a long run.
+//! Streams and merges the trace files of a cluster. The audit can run while the nodes are still
+//! writing, so that a long run does not have to fit in memory or on disk.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -14,52 +14,55 @@ use super::super::event::Record;
 use super::super::monotonic_ns;
 use super::{Activity, Audit, Auditor, Invariant, Violation};
 
-/// A longer line is no line of a trace.
+/// The maximum length of a trace line, in bytes. A longer line is treated as malformed.
 const LINE_BYTES_MAX: u64 = 64 << 20;
-/// Who has written nothing for so long will write nothing that is older. A node can be stopped
-/// between reading the clock and writing the line; whoever is stopped for longer is found out, and
-/// the trace proves nothing then.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// The same for a first look.
-const GLANCE: Duration = Duration::from_millis(500);
-/// So much of each trace stays on the disk before the newest line, or around the first finding.
+/// The time for which the audit waits for an idle node before it processes later records from other
+/// nodes. A node can be paused between reading the clock and writing a record. If it is paused for
+/// longer than this, the audit detects the late record and reports the trace as incomplete.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time for which a provisional audit waits for an idle node.
+const PROVISIONAL_IDLE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The number of bytes of each trace that are kept on disk before the latest record, or on each
+/// side of the first violation.
 const KEPT_BYTES: u64 = 16 << 20;
 
-/// Why traces cannot be judged.
+/// An error that prevents traces from being audited.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TraceError {
-    /// A file cannot be read.
-    #[error("cannot read the trace {path}: {source}", path = path.display())]
+    /// A trace file cannot be read.
+    #[error("cannot read trace {path}: {source}", path = path.display())]
     Unreadable {
-        /// Which.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
-    /// A line is none of a trace, as where a node was killed while it wrote one.
-    #[error("line {line} of the trace {path} is not whole: {source}", path = path.display())]
+    /// A line is not a valid record, for example because the node was killed while writing it.
+    #[error("line {line} of trace {path} is not a valid record: {source}", path = path.display())]
     Torn {
-        /// In which file.
+        /// The path of the file.
         path: PathBuf,
-        /// Which, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// Why.
+        /// The parse error.
         source: serde_json::Error,
     },
 }
 
-/// The traces of a cluster, each of one node and all of its lives, audited in the order of time.
+/// A streaming audit of a cluster's trace files. Each file holds all incarnations of one node, and
+/// records are audited in timestamp order.
 #[derive(Debug)]
 pub struct Traces {
     traces: Vec<Trace>,
     auditor: Auditor,
-    /// Who has written nothing for so long is not waited for.
-    silence: Duration,
+    /// The time for which the audit waits for an idle node.
+    idle_timeout: Duration,
 }
 
 impl Traces {
-    /// Of nodes that will write, or have written, these files. Who never writes one says nothing.
+    /// Creates an audit of the trace files at `paths`. They need not exist yet, and a file that is
+    /// never created is treated as empty.
     #[must_use]
     pub fn new(paths: Vec<PathBuf>) -> Self {
         Self {
@@ -68,21 +71,22 @@ impl Traces {
                 .map(|path| Trace::new(path, KEPT_BYTES))
                 .collect(),
             auditor: Auditor::default(),
-            silence: SILENCE_MAX,
+            idle_timeout: IDLE_TIMEOUT,
         }
     }
 
-    /// The same for a first look while the nodes write: it waits for nobody, so that what it finds
-    /// has to be looked at again in the end.
+    /// Creates a provisional audit for use while the nodes are running. It waits only briefly for
+    /// idle nodes, so a final audit must confirm its findings.
     #[must_use]
     pub fn at_first_sight(paths: Vec<PathBuf>) -> Self {
         Self {
-            silence: GLANCE,
+            idle_timeout: PROVISIONAL_IDLE_TIMEOUT,
             ..Self::new(paths)
         }
     }
 
-    /// What was found first so far; nothing where lines are missing, which could explain it.
+    /// Returns the first violation found so far. Returns `None` if a trace is incomplete, because
+    /// the missing records could explain the violation.
     #[must_use]
     pub fn first_violation(&self) -> Option<&Violation> {
         let violations = &self.auditor.violations;
@@ -92,17 +96,17 @@ impl Traces {
             .filter(|_| !violations.iter().any(is_gap))
     }
 
-    /// Audits what cannot be preceded any more by what is still to be written, and gives its room
-    /// on the disk back.
+    /// Audits the records that no future record can precede, and frees their disk space. A
+    /// provisional audit frees nothing.
     ///
     /// # Errors
-    /// If a trace cannot be read, or has a line that is none.
+    /// Returns an error if a trace cannot be read or contains a malformed line.
     pub fn read_on(&mut self) -> Result<(), TraceError> {
-        // Whatever is written from now on is later.
+        // Any record created after this point has a later timestamp.
         let now = monotonic_ns();
         self.audit_until(Some(now))?;
-        if self.silence < SILENCE_MAX {
-            // Others have yet to read it.
+        if self.idle_timeout < IDLE_TIMEOUT {
+            // The final audit still needs to read these records.
             return Ok(());
         }
         let is_found = !self.auditor.violations.is_empty();
@@ -112,31 +116,34 @@ impl Traces {
         Ok(())
     }
 
-    /// Audits what is left, once every node has ended; the files hold what stayed of them. Where
-    /// the disk has no room for that, they stay as they are, with zeros for what was given back:
-    /// what the audit says rests on what was read.
+    /// Audits the remaining records after all nodes have exited, and rewrites each file to contain
+    /// only its retained lines. If there is no disk space for the rewrite, the freed ranges stay in
+    /// the file as zeros, which does not affect the result.
     ///
     /// # Errors
-    /// If one of them cannot be read to its end: what it does not say could explain anything.
+    /// Returns an error if a trace cannot be read to its end, because the missing records could
+    /// explain any violation.
     pub fn finish(self) -> Result<Audit, TraceError> {
         self.conclude().map(|(audit, ..)| audit)
     }
 
-    /// The same, with each invariant that did not hold, and with what happened.
+    /// Finishes the audit as [`Traces::finish`] does, and also returns the violations by invariant
+    /// and the activity counts.
     ///
     /// # Errors
-    /// If one of them cannot be read to its end.
+    /// Returns an error if a trace cannot be read to its end.
     pub fn conclude(mut self) -> Result<(Audit, Vec<Violation>, Activity), TraceError> {
         self.audit_until(None)?;
-        self.traces.iter().for_each(Trace::close_up);
+        self.traces.iter().for_each(Trace::remove_holes);
         let activity = self.auditor.activity;
         let (audit, violations) = self.auditor.finish();
         Ok((audit, violations, activity))
     }
 
-    /// Until `now`, where the nodes go on.
+    /// Audits the records that are safe to process at time `now`, in nanoseconds, or all records if
+    /// `now` is `None` because the nodes have exited.
     fn audit_until(&mut self, now: Option<u64>) -> Result<(), TraceError> {
-        let silence_ns = u64::try_from(self.silence.as_nanos()).unwrap_or(u64::MAX);
+        let idle_timeout_ns = u64::try_from(self.idle_timeout.as_nanos()).unwrap_or(u64::MAX);
         loop {
             let mut is_awaited = false;
             for trace in &mut self.traces {
@@ -144,12 +151,12 @@ impl Traces {
                 is_awaited |= trace.head.is_none();
             }
             let heads = self.traces.iter_mut().filter(|trace| trace.head.is_some());
-            let Some(next) = heads.min_by_key(|trace| trace.head.as_ref().map(turn)) else {
+            let Some(next) = heads.min_by_key(|trace| trace.head.as_ref().map(sort_key)) else {
                 return Ok(());
             };
             let until = now.map(|now| {
                 if is_awaited {
-                    now.saturating_sub(silence_ns)
+                    now.saturating_sub(idle_timeout_ns)
                 } else {
                     now
                 }
@@ -163,29 +170,28 @@ impl Traces {
     }
 }
 
-/// What comes first is judged first.
-fn turn(record: &Record) -> (u64, u64, u64, u64) {
+/// Returns the key by which records are ordered for the audit.
+fn sort_key(record: &Record) -> (u64, u64, u64, u64) {
     (record.time_ns, record.node, record.boot, record.seq)
 }
 
-/// One file, line by line.
+/// An incremental reader of one trace file.
 #[derive(Debug)]
 struct Trace {
     path: PathBuf,
     file: Option<BufReader<File>>,
-    /// The next record.
+    /// The next record to audit.
     head: Option<Record>,
     line: u64,
-    /// What has been read of the next line.
-    text: Vec<u8>,
-    /// Behind the last byte that was read.
+    /// The bytes of the next line that have been read so far.
+    buffer: Vec<u8>,
+    /// The file offset after the last byte read.
     position: u64,
-    /// What the disk still has of what was read. It ends where something was found before, and
-    /// else never.
+    /// The byte range that is retained on disk. Its end is `u64::MAX` until a violation is found.
     kept: Range<u64>,
-    /// What was read behind that is given back up to here.
+    /// The offset up to which the bytes after `kept` have been freed.
     released: u64,
-    /// How much stays before the newest line.
+    /// The number of bytes to retain before the latest record, or on each side of a violation.
     keeps: u64,
 }
 
@@ -196,7 +202,7 @@ impl Trace {
             file: None,
             head: None,
             line: 0,
-            text: Vec::new(),
+            buffer: Vec::new(),
             position: 0,
             kept: 0..u64::MAX,
             released: 0,
@@ -209,9 +215,9 @@ impl Trace {
         TraceError::Unreadable { path, source }
     }
 
-    /// Has the next record at hand, where there is one. Of a node that still writes, the last line
-    /// may not be whole yet.
-    fn advance(&mut self, is_over: bool) -> Result<(), TraceError> {
+    /// Reads the next record into `head`, if one is available. Unless `has_exited` is true, a
+    /// partial last line is left for a later call, because the node may still be writing it.
+    fn advance(&mut self, has_exited: bool) -> Result<(), TraceError> {
         if self.head.is_some() {
             return Ok(());
         }
@@ -222,27 +228,28 @@ impl Trace {
                 Err(error) => return Err(self.unreadable(error)),
             };
         }
-        let file = self.file.as_mut().expect("it was opened above");
-        let mut rest = file.take(LINE_BYTES_MAX.saturating_sub(self.text.len() as u64));
-        let read = rest.read_until(b'\n', &mut self.text);
+        let file = self.file.as_mut().expect("the file was opened above");
+        let mut rest = file.take(LINE_BYTES_MAX.saturating_sub(self.buffer.len() as u64));
+        let read = rest.read_until(b'\n', &mut self.buffer);
         self.position += read.map_err(|error| self.unreadable(error))? as u64;
-        let is_whole = self.text.ends_with(b"\n") || self.text.len() as u64 == LINE_BYTES_MAX;
-        if self.text.is_empty() || !is_whole && !is_over {
+        let is_complete =
+            self.buffer.ends_with(b"\n") || self.buffer.len() as u64 == LINE_BYTES_MAX;
+        if self.buffer.is_empty() || !is_complete && !has_exited {
             return Ok(());
         }
         self.line += 1;
-        let record = serde_json::from_slice(&self.text).map_err(|source| TraceError::Torn {
+        let record = serde_json::from_slice(&self.buffer).map_err(|source| TraceError::Torn {
             path: self.path.clone(),
             line: self.line,
             source,
         })?;
-        self.text.clear();
+        self.buffer.clear();
         self.head = Some(record);
         Ok(())
     }
 
-    /// Gives back the room of what was read long ago, or, once something was found, of what is
-    /// neither before nor behind it.
+    /// Frees the disk space of old records. Once a violation has been found, keeps the records
+    /// around it and frees later ones instead.
     fn release(&mut self, is_found: bool) {
         if is_found && self.kept.end == u64::MAX {
             self.kept.end = self.position + self.keeps;
@@ -258,10 +265,10 @@ impl Trace {
         }
     }
 
-    /// Whether these bytes are gone from the disk. Where the file system cannot do that, they stay:
-    /// who runs out of room is told by whoever watches it.
+    /// Punches a hole over `bytes` and returns true on success. If the file system does not support
+    /// holes, the data stays, and it is up to the caller of the audit to monitor disk space.
     fn punch(&self, bytes: Range<u64>) -> bool {
-        // Little is not worth the call.
+        // Skip ranges that are too small to be worth a system call.
         if bytes.end < bytes.start + self.keeps / 16 {
             return false;
         }
@@ -274,23 +281,26 @@ impl Trace {
         file.is_ok_and(|file| fallocate(&file, flags, start, length).is_ok())
     }
 
-    /// Makes the file one of whole lines again, where parts of it were given back and there is room
-    /// for what is left.
-    fn close_up(&self) {
-        let is_whole = self.kept.start == 0 && self.released <= self.kept.end;
-        if is_whole || self.file.is_none() {
+    /// Rewrites a file with holes so that it contains only complete retained lines. Leaves the file
+    /// unchanged if the copy fails, for example because the disk is full.
+    fn remove_holes(&self) {
+        let is_complete = self.kept.start == 0 && self.released <= self.kept.end;
+        if is_complete || self.file.is_none() {
             return;
         }
-        let swap = self.path.with_extension("part");
-        let closed = copy_lines(&self.path, &self.kept, &swap);
-        if closed.and_then(|()| fs::rename(&swap, &self.path)).is_err() {
-            // Half a copy only takes room that others need.
-            drop(fs::remove_file(&swap));
+        let temporary = self.path.with_extension("part");
+        let copied = copy_lines(&self.path, &self.kept, &temporary);
+        if copied
+            .and_then(|()| fs::rename(&temporary, &self.path))
+            .is_err()
+        {
+            // Remove the partial copy to free its disk space.
+            drop(fs::remove_file(&temporary));
         }
     }
 }
 
-/// Copies the whole lines among these bytes.
+/// Copies the complete lines within the range `bytes` of the file `from` to a new file `to`.
 fn copy_lines(from: &Path, bytes: &Range<u64>, to: &Path) -> io::Result<()> {
     let mut from = BufReader::new(File::open(from)?);
     let mut position = from.seek(SeekFrom::Start(bytes.start))?;

@@ -1,21 +1,21 @@
-//! What an audit found: by [`Invariant`], and by the coarser [`Rule`].
+//! The results of an audit, classified by [`Invariant`] or by the coarser [`Rule`].
 
 use std::fmt;
 
 use crate::invariant::{Invariant, Rule};
 use crate::raft::NodeId;
 
-/// An invariant that did not hold.
+/// A violation of an [`Invariant`] in a node's trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Violation {
-    /// Which.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// On which node it showed.
+    /// The node whose trace shows the violation.
     pub node: NodeId,
-    /// The line: a life of the node, and a number in it.
+    /// The incarnation and sequence number of the record that shows the violation.
     pub at: (u64, u64),
-    /// How.
+    /// A description of the violation, phrased to follow the node's name.
     pub detail: String,
 }
 
@@ -30,16 +30,16 @@ impl From<&Violation> for Finding {
     }
 }
 
-/// A rule that was broken.
+/// A violation in a node's trace, classified by [`Rule`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Which.
+    /// The violated rule.
     pub rule: Rule,
-    /// On which node it showed.
+    /// The node whose trace shows the violation.
     pub node: NodeId,
-    /// The line: a life of the node, and a number in it.
+    /// The incarnation and sequence number of the record that shows the violation.
     pub at: (u64, u64),
-    /// How.
+    /// A description of the violation, phrased to follow the node's name.
     pub detail: String,
 }
 
@@ -53,7 +53,7 @@ impl fmt::Display for Finding {
         } = self;
         write!(
             f,
-            "{rule:?}, node {node}, life {boot}, line {seq}: {detail}"
+            "{rule:?}: node {node} {detail} (incarnation {boot}, record {seq})"
         )
     }
 }

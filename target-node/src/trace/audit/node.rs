@@ -1,4 +1,4 @@
-//! What one node has become, line by line.
+//! Reconstructs the state of one node from its trace records.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,17 @@ use super::super::event::{Event, HardStateView, Record, SnapshotSource};
 use crate::protocol::Role;
 use crate::raft::{Index, LogId, NodeId, Term};
 
-/// No batch has as many entries: a line that says so is taken for a gap in what was told.
+/// An upper bound on the number of entries in a batch. A record that exceeds it is treated as a gap
+/// in the trace.
 const BATCH_MAX: u64 = 100_000;
 
-/// What was said of earlier logs than so many has left long ago.
+/// The number of overwritten logs to track. Acknowledgements for older ones were sent long ago.
 const REPLACED_MAX: usize = 8;
 
-/// A log: the names of its entries, as far as they were told.
+/// The entry IDs of a log, as far as the trace reveals them.
 #[derive(Clone, Debug, Default)]
 struct TracedLog {
-    /// Everything up to here is there, but its names may be unknown.
+    /// The index up to which entries exist but may have unknown IDs.
     unknown_to: Index,
     entries: BTreeMap<Index, LogId>,
 }
@@ -26,14 +27,14 @@ impl TracedLog {
         self.unknown_to = self.unknown_to.min(from.saturating_sub(1));
     }
 
-    /// A snapshot stands for everything up to here, and nothing is behind it.
+    /// Replaces the entire log with a snapshot that ends at `last`.
     fn reset(&mut self, last: LogId) {
         self.entries.clear();
         self.unknown_to = last.index;
         self.entries.insert(last.index, last);
     }
 
-    /// What is before this is there, under names that are not known any more.
+    /// Discards the IDs of the entries before index `oldest`, but remembers that the entries exist.
     fn forget_before(&mut self, oldest: Index) {
         let kept = self.entries.split_off(&oldest);
         if let Some((&last, _)) = self.entries.last_key_value() {
@@ -55,7 +56,7 @@ impl TracedLog {
     }
 }
 
-/// What one node has become.
+/// The state of one node, reconstructed from its trace.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeTrace {
     boot: u64,
@@ -63,30 +64,32 @@ pub(super) struct NodeTrace {
     role: Option<Role>,
     pub(super) term: Term,
     voters: Vec<NodeId>,
-    /// The other half of a joint configuration; else empty.
+    /// The outgoing voters of a joint configuration. Empty otherwise.
     outgoing: Vec<NodeId>,
     log: TracedLog,
     disk: TracedLog,
-    /// By the term of its last entry, how far each log reached that the disk has replaced.
+    /// The last index of each log that was overwritten on disk, keyed by the term of its last
+    /// entry.
     replaced: BTreeMap<Term, Index>,
     pub(super) disk_state: HardStateView,
     applied: Option<Index>,
-    /// In which term it last acknowledged its leader's log, and how far.
+    /// The term and the highest index of the node's latest acknowledgements to a leader.
     acknowledged: (Term, Index),
-    /// It has just begun to lead, and appended nothing yet: its lines until then are of one moment.
+    /// Whether the node has become leader and has not appended an entry yet. Records up to that
+    /// append belong to the same step as the election.
     pub(super) is_just_elected: bool,
-    /// Since it leads, an entry of its own term was committed.
+    /// Whether the node has committed an entry of its own term since it became leader.
     pub(super) has_committed: bool,
-    /// The first lines are over, which tell what the node was when its trace began.
-    pub(super) is_introduced: bool,
-    /// The last term in which it wanted to lead.
+    /// Whether the initial records, which describe the node's state when tracing began, have ended.
+    pub(super) is_initialized: bool,
+    /// The last term in which the node was a candidate.
     campaigned: Term,
-    /// In which term it last voted for another, and how its own log ended then.
+    /// The term of the node's last vote for another node, and its own last entry at that time.
     ballot: Option<(Term, LogId)>,
 }
 
 impl NodeTrace {
-    /// Whether a line follows the one before.
+    /// Checks that `record` directly follows the node's previous record.
     pub(super) fn follow(&mut self, record: &Record) -> Result<(), String> {
         let expected = if record.boot == self.boot {
             self.seq.saturating_add(1)
@@ -98,13 +101,13 @@ impl NodeTrace {
         if is_next {
             Ok(())
         } else {
-            Err(format!("line {expected} is missing"))
+            Err(format!("is missing record {expected} from its trace"))
         }
     }
 
-    /// Takes in what a line says.
+    /// Updates the reconstructed state with `record`.
     pub(super) fn update(&mut self, record: &Record) {
-        // What it learned with the last vote stands in the same turn, which its first entry ends.
+        // The election step includes the effects of the last vote and ends with the first append.
         self.is_just_elected &= !matches!(record.event, Event::Append { .. });
         match &record.event {
             Event::Start {
@@ -115,7 +118,7 @@ impl NodeTrace {
                 ..
             } => self.start(*hard_state, *base, *last, voters),
             Event::Role { role, term, .. } => {
-                self.is_just_elected = *role == Role::Leader && !self.leads();
+                self.is_just_elected = *role == Role::Leader && !self.is_leader();
                 self.has_committed &= !self.is_just_elected;
                 (self.role, self.term) = (Some(*role), *term);
             }
@@ -148,7 +151,7 @@ impl NodeTrace {
             Event::Configuration { voters, outgoing } => {
                 self.voters.clone_from(voters);
                 self.outgoing.clone_from(outgoing);
-                self.is_introduced = true;
+                self.is_initialized = true;
             }
             Event::Commit { index } => {
                 let entry = self.entry_at(*index);
@@ -160,7 +163,7 @@ impl NodeTrace {
                 matched: Some(matched),
                 ..
             } if kind == "append_response" => self.acknowledge(*term, *matched),
-            Event::Vote { term, candidate } if self.is_introduced => {
+            Event::Vote { term, candidate } if self.is_initialized => {
                 if *candidate == record.node {
                     self.campaigned = *term;
                 } else {
@@ -171,16 +174,16 @@ impl NodeTrace {
         }
     }
 
-    /// The last entry behind `index` that its disk has, and that was not to be cut.
+    /// Returns the last persisted entry after `index` that is not about to be truncated.
     pub(super) fn last_durable_after(&self, index: Index) -> Option<LogId> {
-        let behind = self.disk.entries.range(index.saturating_add(1)..);
-        let stands = |id: &&LogId| id.term > 0 && self.log.entries.get(&id.index) == Some(*id);
-        behind.map(|(_, id)| id).rfind(stands).copied()
+        let later = self.disk.entries.range(index.saturating_add(1)..);
+        let is_retained = |id: &&LogId| id.term > 0 && self.log.entries.get(&id.index) == Some(*id);
+        later.map(|(_, id)| id).rfind(is_retained).copied()
     }
 
     fn acknowledge(&mut self, term: Term, matched: Index) {
-        let (of, upto) = self.acknowledged;
-        let upto = if of == term {
+        let (acknowledged_term, upto) = self.acknowledged;
+        let upto = if acknowledged_term == term {
             upto.max(matched)
         } else {
             matched
@@ -188,9 +191,9 @@ impl NodeTrace {
         self.acknowledged = (term, upto);
     }
 
-    /// A new life, or a trace that begins within one.
+    /// Resets the state when the process restarts, or when tracing is enabled in a running process.
     fn start(&mut self, state: HardStateView, base: LogId, last: LogId, voters: &[NodeId]) {
-        (self.role, self.is_introduced, self.ballot) = (None, false, None);
+        (self.role, self.is_initialized, self.ballot) = (None, false, None);
         self.term = state.term;
         self.disk_state = state;
         self.voters = voters.to_vec();
@@ -202,19 +205,19 @@ impl NodeTrace {
         self.disk = found;
     }
 
-    /// The names of the log that a new life found, which ends with `last`: those on the disk, and
-    /// behind them what was written and not yet told to be durable; or what the log had become, if
-    /// all of that was written. Of a log that was never told, only that it is there.
+    /// Infers the entry IDs of a recovered log that ends at `last`. The log is either the previous
+    /// in-memory log, if all of it was written, or the durable log followed by entries that were
+    /// written but not yet traced as durable. If neither matches, only its length is known.
     fn recover(&self, last: LogId) -> TracedLog {
         let mut disk = self.disk.clone();
         let written = self.log.entries.range(disk.end().saturating_add(1)..);
         disk.entries
             .extend(written.map(|(&index, &id)| (index, id)));
-        // If the log ends so, all before that is what it had become.
-        for mut names in [self.log.clone(), disk] {
-            names.cut(last.index.saturating_add(1));
-            if names.end() == last.index && names.may_hold(last) {
-                return names;
+        // By Log Matching, a candidate that contains `last` also has the right earlier entries.
+        for mut candidate_log in [self.log.clone(), disk] {
+            candidate_log.cut(last.index.saturating_add(1));
+            if candidate_log.end() == last.index && candidate_log.may_hold(last) {
+                return candidate_log;
             }
         }
         TracedLog {
@@ -241,17 +244,17 @@ impl NodeTrace {
             self.disk.reset(last);
         }
         let Some(last) = last else { return };
-        // The log may have been cut since, but not before what is on the disk now was written:
-        // names that it no longer has were told when they were appended.
+        // Take the IDs of the persisted entries from the in-memory log, which has the traced
+        // appends. That log may have been truncated since the batch was written.
         let next = self.disk.end().saturating_add(1);
         if last.index.saturating_sub(next) > BATCH_MAX {
             self.disk.unknown_to = last.index;
         }
-        // What stands there now may have come later.
-        let is_told = self.log.entries.get(&last.index) == Some(&last);
+        // If the in-memory log lacks `last`, its entries may be newer than the batch.
+        let is_traced = self.log.entries.get(&last.index) == Some(&last);
         for index in next.max(self.disk.unknown_to)..=last.index {
-            let told = self.log.entries.get(&index).copied();
-            let id = told.filter(|_| is_told).unwrap_or(LogId::new(0, index));
+            let traced = self.log.entries.get(&index).copied();
+            let id = traced.filter(|_| is_traced).unwrap_or(LogId::new(0, index));
             self.disk.entries.insert(index, id);
         }
         self.disk.entries.insert(last.index, last);
@@ -267,27 +270,27 @@ impl NodeTrace {
         }
     }
 
-    /// Forgets the names of entries before this one.
+    /// Discards the IDs of the entries before index `oldest`.
     pub(super) fn forget_before(&mut self, oldest: Index) {
         self.log.forget_before(oldest);
         self.disk.forget_before(oldest);
     }
 
-    pub(super) fn leads(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         self.role == Some(Role::Leader)
     }
 
-    /// Each group of which a majority has to agree.
-    pub(super) fn halves(&self) -> impl Iterator<Item = &[NodeId]> {
-        let halves = [&self.voters[..], &self.outgoing[..]];
-        halves.into_iter().filter(|half| !half.is_empty())
+    /// Returns the voter sets that each require a majority: two in a joint configuration, else one.
+    pub(super) fn voter_sets(&self) -> impl Iterator<Item = &[NodeId]> {
+        let voter_sets = [&self.voters[..], &self.outgoing[..]];
+        voter_sets.into_iter().filter(|voters| !voters.is_empty())
     }
 
     pub(super) fn entry_at(&self, index: Index) -> Option<LogId> {
         self.log.entries.get(&index).copied()
     }
 
-    /// The last entry of its log that is of an earlier term than that, where its name is known.
+    /// Returns the last log entry with a term lower than `term`, or `None` if its ID is unknown.
     pub(super) fn last_before(&self, term: Term) -> Option<LogId> {
         let mut entries = self.log.entries.values().rev();
         let last = entries.find(|id| id.term < term);
@@ -297,50 +300,51 @@ impl NodeTrace {
         }
     }
 
-    /// Up to where it has acknowledged its log in the term that it is in.
+    /// Returns the highest index that the node has acknowledged in its current term.
     pub(super) fn acknowledged(&self) -> Option<Index> {
         let (term, upto) = self.acknowledged;
         (term == self.term).then_some(upto)
     }
 
-    /// True while it wants to lead in that term, or does: its log stays as it was when it asked.
+    /// Returns true if the node is a candidate or the leader in `term`. Its entries from earlier
+    /// terms are then the same as when it requested votes.
     pub(super) fn campaigns_in(&self, term: Term) -> bool {
-        let is_it = matches!(self.role, Some(Role::Candidate | Role::Leader));
-        is_it && self.term == term
+        let is_campaigning = matches!(self.role, Some(Role::Candidate | Role::Leader));
+        is_campaigning && self.term == term
     }
 
-    /// How its log ended when it voted for another in that term.
+    /// Returns the node's last log entry at the time when it voted for another node in `term`.
     pub(super) fn ballot(&self, term: Term) -> Option<LogId> {
         self.ballot
-            .filter(|(of, _)| *of == term)
+            .filter(|(acknowledged_term, _)| *acknowledged_term == term)
             .map(|(_, last)| last)
     }
 
-    /// True where its trace tells of its campaign in that term.
+    /// Returns true if the trace includes the node's campaign in `term`.
     pub(super) fn has_campaigned(&self, term: Term) -> bool {
         self.campaigned == term
     }
 
-    /// False where the log certainly does not have the entry.
+    /// Returns true unless the log is known not to contain `id`.
     pub(super) fn may_hold(&self, id: LogId) -> bool {
         self.log.may_hold(id)
     }
 
-    /// True where the disk has something at this index.
+    /// Returns true if the node has persisted an entry at `index`.
     pub(super) fn has_durable(&self, index: Index) -> bool {
         index <= self.disk.end()
     }
 
-    /// True where the disk had something at this index before a later leader's log replaced it.
+    /// Returns true if the node had persisted `upto` before a later leader overwrote it.
     ///
-    /// An acknowledgement waits until the disk has its batch, and goes out in the node's next turn.
-    /// The disk does not wait for that, and may have written the next batch by then.
+    /// An acknowledgement is sent in the step after its batch becomes durable. The log writer does
+    /// not wait for that step, so it may already have written a batch that truncates the entry.
     pub(super) fn had_durable(&self, upto: LogId) -> bool {
         let mut replaced = self.replaced.range(..=upto.term);
         upto.term < self.term && replaced.any(|(_, end)| upto.index <= *end)
     }
 
-    /// True where the disk has this entry, as far as its name was told.
+    /// Returns true if the node has persisted `id`, or an entry with an unknown ID at that index.
     pub(super) fn has_on_disk(&self, id: LogId) -> bool {
         let found = self.disk.entries.get(&id.index);
         found.map_or(id.index <= self.disk.unknown_to, |found| {
@@ -348,7 +352,7 @@ impl NodeTrace {
         })
     }
 
-    /// The index that has to be applied next, where one was applied in this life.
+    /// Returns the next index to apply, or `None` if this incarnation has not applied anything yet.
     pub(super) fn next_to_apply(&self) -> Option<Index> {
         self.applied.map(|applied| applied.saturating_add(1))
     }

@@ -1,11 +1,12 @@
-//! Forged traces: each breaks one rule, and one that breaks none.
+//! Tests the audit on a valid synthetic trace and on variations that each violate one rule.
 
 mod invariants;
+mod messages;
 
 use super::*;
 use crate::trace::{HardStateView, SnapshotSource, TracedEntry};
 
-/// Lines of several nodes, each told a nanosecond after the one before.
+/// Builds a trace of several nodes, with records one nanosecond apart.
 #[derive(Default)]
 struct TraceBuilder {
     records: Vec<Record>,
@@ -13,7 +14,7 @@ struct TraceBuilder {
 }
 
 impl TraceBuilder {
-    fn say(&mut self, node: NodeId, event: Event) -> &mut Self {
+    fn push(&mut self, node: NodeId, event: Event) -> &mut Self {
         let seq = self.seqs.entry(node).or_default();
         *seq += 1;
         let record = Record {
@@ -27,12 +28,12 @@ impl TraceBuilder {
         self
     }
 
-    fn broken(&self) -> Vec<Rule> {
+    fn violated_rules(&self) -> Vec<Rule> {
         let findings = audit(self.records.clone()).findings;
         findings.iter().map(|finding| finding.rule).collect()
     }
 
-    /// The same, invariant by invariant.
+    /// Returns the invariants that the trace violates, in order.
     fn violated(&self) -> Vec<Invariant> {
         let mut auditor = Auditor::default();
         self.records.iter().for_each(|record| auditor.take(record));
@@ -109,35 +110,35 @@ fn apply(id: LogId, state: u64) -> Event {
     }
 }
 
-/// Three nodes that elect the first, which commits an entry.
-fn good() -> TraceBuilder {
+/// Returns a valid trace in which three nodes elect node 1, which then commits one entry.
+fn valid_trace() -> TraceBuilder {
     let mut trace = TraceBuilder::default();
     let first = LogId::new(1, 1);
     for node in 1..=3 {
-        trace.say(node, start());
+        trace.push(node, start());
     }
     trace
-        .say(1, Event::Term { term: 1 })
-        .say(1, persisted(1, Some(1), None))
-        .say(1, promise("vote", 2, 1, None))
-        .say(2, persisted(1, Some(1), None))
-        .say(2, promise("vote_response", 1, 1, None))
-        .say(1, lead(1))
-        .say(1, append(LogId::ZERO, 1, 7))
-        .say(2, append(LogId::ZERO, 1, 7))
-        .say(2, persisted(1, Some(1), Some(first)))
-        .say(2, promise("append_response", 1, 1, Some(1)))
-        .say(1, persisted(1, Some(1), Some(first)))
-        .say(1, Event::Commit { index: 1 })
-        .say(1, apply(first, 5))
-        .say(2, Event::Term { term: 1 })
-        .say(2, apply(first, 5));
+        .push(1, Event::Term { term: 1 })
+        .push(1, persisted(1, Some(1), None))
+        .push(1, promise("vote", 2, 1, None))
+        .push(2, persisted(1, Some(1), None))
+        .push(2, promise("vote_response", 1, 1, None))
+        .push(1, lead(1))
+        .push(1, append(LogId::ZERO, 1, 7))
+        .push(2, append(LogId::ZERO, 1, 7))
+        .push(2, persisted(1, Some(1), Some(first)))
+        .push(2, promise("append_response", 1, 1, Some(1)))
+        .push(1, persisted(1, Some(1), Some(first)))
+        .push(1, Event::Commit { index: 1 })
+        .push(1, apply(first, 5))
+        .push(2, Event::Term { term: 1 })
+        .push(2, apply(first, 5));
     trace
 }
 
 #[test]
-fn a_good_trace_is_read_to_the_end_and_nothing_is_found() {
-    let audit = audit(good().records);
+fn valid_trace_has_no_findings() {
+    let audit = audit(valid_trace().records);
     assert_eq!(audit.findings, []);
     let counts = (audit.lives, audit.leaders, audit.commits, audit.applied);
     assert_eq!(counts, (3, 1, 1, 2));
@@ -145,23 +146,28 @@ fn a_good_trace_is_read_to_the_end_and_nothing_is_found() {
 }
 
 #[test]
-fn a_second_leader_of_a_term_and_a_second_vote_are_found() {
-    assert_eq!(good().say(3, lead(1)).broken(), [Rule::ElectionSafety]);
-    let votes = good().say(2, promise("vote_response", 3, 1, None)).broken();
+fn detects_second_leader_and_second_vote() {
+    assert_eq!(
+        valid_trace().push(3, lead(1)).violated_rules(),
+        [Rule::ElectionSafety]
+    );
+    let votes = valid_trace()
+        .push(2, promise("vote_response", 3, 1, None))
+        .violated_rules();
     assert_eq!(votes, [Rule::PersistBeforePromise, Rule::OneVote]);
 }
 
 #[test]
-fn a_promise_that_runs_ahead_of_the_disk_is_found() {
-    let ahead = good()
-        .say(3, append(LogId::ZERO, 1, 7))
-        .say(3, promise("append_response", 1, 1, Some(1)))
-        .broken();
+fn detects_acknowledgement_before_persisting() {
+    let ahead = valid_trace()
+        .push(3, append(LogId::ZERO, 1, 7))
+        .push(3, promise("append_response", 1, 1, Some(1)))
+        .violated_rules();
     assert_eq!(ahead, [Rule::PersistBeforePromise]);
 }
 
 #[test]
-fn an_acknowledgement_may_leave_when_the_disk_is_at_the_next_log_already() {
+fn allows_late_acknowledgement_of_overwritten_entry() {
     let late = |term| {
         let replaced = Event::Persisted {
             batch: 3,
@@ -170,71 +176,84 @@ fn an_acknowledgement_may_leave_when_the_disk_is_at_the_next_log_already() {
             installed: None,
             last: None,
         };
-        good()
-            .say(2, append(LogId::new(1, 1), 1, 8))
-            .say(2, Event::Term { term: 2 })
-            .say(2, persisted(2, None, Some(LogId::new(1, 2))))
-            .say(2, Event::Truncate { from: 2 })
-            .say(2, replaced)
-            .say(2, promise("append_response", 1, term, Some(2)))
-            .broken()
+        valid_trace()
+            .push(2, append(LogId::new(1, 1), 1, 8))
+            .push(2, Event::Term { term: 2 })
+            .push(2, persisted(2, None, Some(LogId::new(1, 2))))
+            .push(2, Event::Truncate { from: 2 })
+            .push(2, replaced)
+            .push(2, promise("append_response", 1, term, Some(2)))
+            .violated_rules()
     };
     assert_eq!(late(1), []);
     assert_eq!(late(2), [Rule::PersistBeforePromise]);
 }
 
 #[test]
-fn a_log_that_differs_before_an_equal_entry_is_found() {
-    let other = good().say(3, append(LogId::ZERO, 1, 8)).broken();
+fn detects_log_mismatch() {
+    let other = valid_trace()
+        .push(3, append(LogId::ZERO, 1, 8))
+        .violated_rules();
     assert_eq!(other, [Rule::LogMatching]);
 }
 
 #[test]
-fn a_later_leader_without_what_was_committed_is_found() {
-    let lost = good().say(3, lead(2)).broken();
+fn detects_leader_missing_a_committed_entry() {
+    let lost = valid_trace().push(3, lead(2)).violated_rules();
     assert_eq!(lost, [Rule::LeaderCompleteness]);
-    let fine = good().say(2, lead(2)).broken();
+    let fine = valid_trace().push(2, lead(2)).violated_rules();
     assert_eq!(fine, []);
 }
 
 #[test]
-fn another_entry_another_state_and_a_gap_are_found() {
-    let good = || {
-        let mut trace = good();
+fn detects_divergent_or_out_of_order_applies() {
+    let valid_trace = || {
+        let mut trace = valid_trace();
         for node in 2..=3 {
-            trace.say(node, persisted(1, Some(1), Some(LogId::new(1, 5))));
+            trace.push(node, persisted(1, Some(1), Some(LogId::new(1, 5))));
         }
         trace
     };
-    let entry = good().say(3, apply(LogId::new(2, 1), 5)).broken();
+    let entry = valid_trace()
+        .push(3, apply(LogId::new(2, 1), 5))
+        .violated_rules();
     assert_eq!(entry, [Rule::StateMachineSafety]);
-    let state = good().say(3, apply(LogId::new(1, 1), 6)).broken();
+    let state = valid_trace()
+        .push(3, apply(LogId::new(1, 1), 6))
+        .violated_rules();
     assert_eq!(state, [Rule::StateMachineSafety]);
-    let gap = good().say(2, apply(LogId::new(1, 3), 5)).broken();
+    let gap = valid_trace()
+        .push(2, apply(LogId::new(1, 3), 5))
+        .violated_rules();
     assert_eq!(gap, [Rule::StateMachineSafety]);
     let snapshot = Event::Snapshot {
         last: LogId::new(1, 1),
         source: SnapshotSource::Restored,
         state: Some(StateHash::default()),
     };
-    assert_eq!(good().say(3, snapshot).broken(), [Rule::StateMachineSafety]);
+    assert_eq!(
+        valid_trace().push(3, snapshot).violated_rules(),
+        [Rule::StateMachineSafety]
+    );
 }
 
 #[test]
-fn a_leader_that_commits_alone_or_cuts_its_log_is_found() {
-    let alone = good()
-        .say(1, append(LogId::new(1, 1), 1, 9))
-        .say(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
-        .say(1, Event::Commit { index: 2 })
-        .say(1, Event::Term { term: 1 })
-        .broken();
+fn detects_leader_committing_alone_or_truncating() {
+    let alone = valid_trace()
+        .push(1, append(LogId::new(1, 1), 1, 9))
+        .push(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
+        .push(1, Event::Commit { index: 2 })
+        .push(1, Event::Term { term: 1 })
+        .violated_rules();
     assert_eq!(alone, [Rule::CommitOnQuorum]);
-    let cut = good().say(1, Event::Truncate { from: 1 }).broken();
+    let cut = valid_trace()
+        .push(1, Event::Truncate { from: 1 })
+        .violated_rules();
     assert_eq!(cut, [Rule::LeaderAppendOnly]);
 }
 
 #[test]
-fn a_commit_may_be_allowed_by_the_configuration_that_it_brings_into_effect() {
+fn allows_commit_under_the_configuration_it_activates() {
     let commits = |voters: &[NodeId]| {
         let next = Event::Configuration {
             voters: voters.to_vec(),
@@ -244,33 +263,35 @@ fn a_commit_may_be_allowed_by_the_configuration_that_it_brings_into_effect() {
             voters: voters.to_vec(),
             outgoing: vec![1, 2, 3],
         };
-        let mut trace = good();
+        let mut trace = valid_trace();
         trace
-            .say(1, joint)
-            .say(1, append(LogId::new(1, 1), 1, 9))
-            .say(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
-            .say(1, Event::Commit { index: 2 })
-            .say(1, next);
-        trace.broken()
+            .push(1, joint)
+            .push(1, append(LogId::new(1, 1), 1, 9))
+            .push(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
+            .push(1, Event::Commit { index: 2 })
+            .push(1, next);
+        trace.violated_rules()
     };
     assert_eq!(commits(&[1]), []);
     assert_eq!(commits(&[1, 2]), [Rule::CommitOnQuorum]);
 }
 
 #[test]
-fn a_disk_that_goes_back_and_a_line_that_is_missing_are_found() {
-    let back = good().say(1, persisted(1, Some(2), None)).broken();
+fn detects_changed_vote_and_missing_record() {
+    let back = valid_trace()
+        .push(1, persisted(1, Some(2), None))
+        .violated_rules();
     assert_eq!(back, [Rule::Monotonic]);
-    let mut trace = good();
+    let mut trace = valid_trace();
     trace.records.remove(5);
-    assert!(trace.broken().contains(&Rule::Complete));
+    assert!(trace.violated_rules().contains(&Rule::Complete));
 }
 
 #[test]
-fn a_disk_that_has_lost_part_of_its_log_is_found() {
+fn detects_persisted_entries_lost_on_restart() {
     let again = |last| {
-        let mut trace = good();
-        trace.say(
+        let mut trace = valid_trace();
+        trace.push(
             2,
             Event::Start {
                 cluster: "c".to_owned(),
@@ -290,32 +311,32 @@ fn a_disk_that_has_lost_part_of_its_log_is_found() {
     assert_eq!(again(LogId::ZERO), [Invariant::DurableStays]);
 }
 
-/// Two nodes that have so many entries, and have applied them.
-fn long(entries: u64) -> TraceBuilder {
-    let mut trace = good();
+/// Returns a valid trace in which nodes 1 and 2 persist and apply `entries` entries.
+fn long_trace(entries: u64) -> TraceBuilder {
+    let mut trace = valid_trace();
     for index in 2..=entries {
         let id = LogId::new(1, index);
         for node in 1..=2 {
             trace
-                .say(node, append(LogId::new(1, index - 1), 1, 7))
-                .say(node, persisted(1, Some(1), Some(id)))
-                .say(node, apply(id, 5));
+                .push(node, append(LogId::new(1, index - 1), 1, 7))
+                .push(node, persisted(1, Some(1), Some(id)))
+                .push(node, apply(id, 5));
         }
     }
     trace
 }
 
 #[test]
-fn old_entries_are_forgotten_and_newer_ones_are_still_compared() {
+fn audit_still_works_after_discarding_old_entries() {
     let entries = 2 * ENTRIES_MAX + 10;
-    let mut trace = long(entries);
+    let mut trace = long_trace(entries);
     let mut auditor = Auditor::default();
     trace.records.iter().for_each(|record| auditor.take(record));
     assert_eq!(auditor.audit.findings, []);
     let kept = (auditor.applied.len() as u64, auditor.entries.len() as u64);
     assert!(kept.0 < entries && kept.1 < entries, "{kept:?}");
 
-    // Who has all of it may lead, and apply it again from the beginning.
+    // A node with the full log can replay it from the start and become leader.
     let again = Event::Start {
         cluster: "c".to_owned(),
         hard_state: HardStateView {
@@ -327,26 +348,29 @@ fn old_entries_are_forgotten_and_newer_ones_are_still_compared() {
         voters: vec![1, 2, 3],
         defects: Vec::new(),
     };
-    trace.say(2, again);
+    trace.push(2, again);
     for index in 1..=entries {
-        trace.say(2, apply(LogId::new(1, index), 5));
+        trace.push(2, apply(LogId::new(1, index), 5));
     }
-    assert_eq!(trace.say(2, lead(2)).broken(), []);
-    // Who has nothing may not.
-    assert_eq!(trace.say(3, lead(3)).broken(), [Rule::LeaderCompleteness]);
+    assert_eq!(trace.push(2, lead(2)).violated_rules(), []);
+    // A node with an empty log cannot become leader.
+    assert_eq!(
+        trace.push(3, lead(3)).violated_rules(),
+        [Rule::LeaderCompleteness]
+    );
 }
 
-/// As in a line of which a byte has changed.
+/// A corrupted record can contain such numbers.
 #[test]
-fn numbers_at_the_end_of_their_range_are_gaps_and_no_work() {
-    let mut trace = good();
+fn extreme_numbers_are_reported_as_gaps() {
+    let mut trace = valid_trace();
     let far = LogId::new(1, Index::MAX);
     trace
-        .say(2, persisted(1, Some(1), Some(far)))
-        .say(2, apply(far, 5))
-        .say(2, Event::Commit { index: 2 });
+        .push(2, persisted(1, Some(1), Some(far)))
+        .push(2, apply(far, 5))
+        .push(2, Event::Commit { index: 2 });
     let last = trace.records.last_mut().unwrap();
     last.seq = u64::MAX;
-    trace.say(2, start());
-    assert!(trace.broken().contains(&Rule::Complete));
+    trace.push(2, start());
+    assert!(trace.violated_rules().contains(&Rule::Complete));
 }

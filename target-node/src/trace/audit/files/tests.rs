@@ -1,4 +1,4 @@
-//! Traces that are written while they are read.
+//! Tests for auditing trace files while they are being written.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -7,12 +7,12 @@ use super::*;
 use crate::raft::{NodeId, Term};
 use crate::trace::{Event, Tracer};
 
-/// Writers of two nodes, and who reads them and keeps so many bytes.
-fn two(folder: &Path, keeps: u64) -> ([Tracer; 2], Traces) {
-    let paths = [1, 2].map(|node: NodeId| folder.join(node.to_string()));
-    let tracers = [0, 1].map(|place| {
-        let tracer = Tracer::new(place as NodeId + 1, 1);
-        tracer.start(Some(&paths[place])).unwrap();
+/// Returns the tracers of two nodes and an audit of their files that retains `keeps` bytes of each.
+fn two_nodes(dir: &Path, keeps: u64) -> ([Tracer; 2], Traces) {
+    let paths = [1, 2].map(|node: NodeId| dir.join(node.to_string()));
+    let tracers = [0, 1].map(|index| {
+        let tracer = Tracer::new(index as NodeId + 1, 1);
+        tracer.start(Some(&paths[index])).unwrap();
         tracer
     });
     let mut traces = Traces::new(paths.into());
@@ -22,15 +22,15 @@ fn two(folder: &Path, keeps: u64) -> ([Tracer; 2], Traces) {
     (tracers, traces)
 }
 
-fn say(tracer: &Tracer, term: Term) {
+fn emit(tracer: &Tracer, term: Term) {
     tracer.emit(|| Event::Term { term });
 }
 
-/// A thousand lines of each.
-fn say_much(tracers: &[Tracer], round: Term) {
+/// Writes 1,000 records with each tracer.
+fn emit_many(tracers: &[Tracer], round: Term) {
     for line in 0..1000 {
         for tracer in tracers {
-            say(tracer, round * 1000 + line);
+            emit(tracer, round * 1000 + line);
         }
     }
 }
@@ -43,8 +43,8 @@ fn lead(tracer: &Tracer, term: Term) {
     });
 }
 
-/// What a file takes on the disk.
-fn taken(path: &Path) -> u64 {
+/// Returns the disk space allocated to the file at `path`, in bytes.
+fn disk_usage(path: &Path) -> u64 {
     path.metadata().unwrap().blocks() * 512
 }
 
@@ -57,14 +57,14 @@ fn lines(path: &Path) -> Vec<Record> {
 }
 
 #[test]
-fn what_was_audited_while_it_was_written_gives_its_room_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let (tracers, mut traces) = two(folder.path(), 64 << 10);
+fn streaming_audit_frees_disk_space() {
+    let dir = tempfile::tempdir().unwrap();
+    let (tracers, mut traces) = two_nodes(dir.path(), 64 << 10);
     for round in 1..=40 {
-        say_much(&tracers, round);
+        emit_many(&tracers, round);
         traces.read_on().unwrap();
         assert!(
-            taken(&traces.traces[0].path) < 512 << 10,
+            disk_usage(&traces.traces[0].path) < 512 << 10,
             "in round {round}"
         );
     }
@@ -78,39 +78,39 @@ fn what_was_audited_while_it_was_written_gives_its_room_back() {
 }
 
 #[test]
-fn the_lines_around_the_first_finding_stay() {
-    let folder = tempfile::tempdir().unwrap();
-    let (tracers, mut traces) = two(folder.path(), 64 << 10);
+fn records_around_first_violation_are_retained() {
+    let dir = tempfile::tempdir().unwrap();
+    let (tracers, mut traces) = two_nodes(dir.path(), 64 << 10);
     for round in 1..=40 {
-        say_much(&tracers, round);
+        emit_many(&tracers, round);
         if round == 20 {
             tracers.iter().for_each(|tracer| lead(tracer, 7));
         }
         traces.read_on().unwrap();
     }
     let path = traces.traces[1].path.clone();
-    assert!(taken(&path) < 512 << 10);
+    assert!(disk_usage(&path) < 512 << 10);
     let audit = traces.finish().unwrap();
     let [found] = &audit.findings[..] else {
         panic!("{:?}", audit.findings);
     };
     assert_eq!((found.rule, found.node), (Rule::ElectionSafety, 2));
     let kept = lines(&path);
-    let place = kept.iter().position(|record| record.seq == found.at.1);
-    let place = place.expect("the line of the finding is there");
-    assert!(place > 300 && kept.len() - place > 300);
+    let position = kept.iter().position(|record| record.seq == found.at.1);
+    let position = position.expect("the violating record is retained");
+    assert!(position > 300 && kept.len() - position > 300);
 }
 
 #[test]
-fn a_finding_stands_where_the_lines_around_it_find_no_room() {
-    let folder = tempfile::tempdir().unwrap();
-    let (tracers, mut traces) = two(folder.path(), 64 << 10);
+fn violation_is_reported_if_rewrite_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let (tracers, mut traces) = two_nodes(dir.path(), 64 << 10);
     tracers.iter().for_each(|tracer| lead(tracer, 7));
     for round in 1..=10 {
-        say_much(&tracers, round);
+        emit_many(&tracers, round);
         traces.read_on().unwrap();
     }
-    // Nothing can be written there.
+    // A directory at the temporary path makes the rewrite fail.
     let swap = traces.traces[0].path.with_extension("part");
     fs::create_dir(&swap).unwrap();
     let audit = traces.finish().unwrap();
@@ -119,26 +119,26 @@ fn a_finding_stands_where_the_lines_around_it_find_no_room() {
 }
 
 #[test]
-fn nothing_is_judged_before_what_may_precede_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let ([one, two], mut traces) = two(folder.path(), KEPT_BYTES);
-    say(&one, 1);
-    say(&two, 1);
-    say(&one, 2);
+fn audit_waits_for_possibly_earlier_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let ([one, two], mut traces) = two_nodes(dir.path(), KEPT_BYTES);
+    emit(&one, 1);
+    emit(&two, 1);
+    emit(&one, 2);
     traces.read_on().unwrap();
-    // The second node may have read the clock already for what it has not written.
+    // Node 2 may already have taken the timestamp of a record that it has not written yet.
     assert_eq!(traces.auditor.audit.records, 2);
-    say(&two, 2);
+    emit(&two, 2);
     traces.read_on().unwrap();
     assert_eq!(traces.auditor.audit.records, 3);
     assert_eq!(traces.finish().unwrap().records, 4);
 }
 
 #[test]
-fn half_a_line_is_awaited_and_an_error_in_the_end() {
-    let folder = tempfile::tempdir().unwrap();
-    let ([one, _], mut traces) = two(folder.path(), KEPT_BYTES);
-    say(&one, 1);
+fn partial_line_is_an_error_only_at_finish() {
+    let dir = tempfile::tempdir().unwrap();
+    let ([one, _], mut traces) = two_nodes(dir.path(), KEPT_BYTES);
+    emit(&one, 1);
     let mut file = OpenOptions::new()
         .append(true)
         .open(&traces.traces[0].path)
@@ -153,6 +153,6 @@ fn half_a_line_is_awaited_and_an_error_in_the_end() {
     traces.audit_until(Some(u64::MAX)).unwrap();
     assert_eq!(traces.auditor.audit.records, 2);
     file.write_all(half.as_bytes()).unwrap();
-    let error = traces.finish().unwrap_err().to_string();
-    assert!(error.contains("line 3 of the trace"), "{error}");
+    let error = traces.finish().unwrap_err();
+    assert!(matches!(error, TraceError::Torn { line: 3, .. }), "{error}");
 }
