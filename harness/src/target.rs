@@ -16,6 +16,7 @@ pub use reply::Reply;
 pub use system::{System, SystemError};
 
 pub use ordeal_checker::history::{Outcome, Reason};
+#[allow(deprecated, reason = "released path")]
 pub use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 pub use ordeal_nemesis::FaultClass;
 pub use ordeal_workloads::{Key, Kind, Request, WorkloadName};
@@ -326,6 +327,7 @@ pub trait Auditor: Send {
 
     /// Returns the finding for the complete traces, or `None` if the nodes wrote none. Called after
     /// all nodes have exited. A reported violation must be certain, because it fails the run.
+    #[allow(deprecated, reason = "released signature")]
     fn conclude(self: Box<Self>) -> Option<Finding>;
 
     /// Returns the result of [`conclude`](Auditor::conclude) as a typed finding. The harness calls
