@@ -98,10 +98,7 @@ fn every_command_has_a_man_page() {
     assert_eq!(found, pages);
     let run = fs::read_to_string(man.join("ordeal-run.1")).unwrap();
     assert!(run.contains("seed") && run.contains("nemesis"));
-    assert!(
-        !run.contains("a hidden flag is documented"),
-        "a hidden flag is told"
-    );
+    assert!(!run.contains("parent"), "a hidden flag is documented");
 }
 
 #[test]

@@ -74,9 +74,9 @@ fn run_cell(mode: &str, workload: &str) -> &'static str {
     }
 }
 
-/// Regenerates the table in `target-node/MODES.md` if `ORDEAL_MODES` is set. With `1`, it runs
-/// every cell, which takes several minutes. With a comma-separated list of workloads, it runs their
-/// rows, one cluster at a time.
+/// Measures the table in `target-node/MODES.md` if `ORDEAL_MODES` is set. With `1`, it runs every
+/// cell, which takes several minutes. With a comma-separated list of workloads, it runs their rows,
+/// one cluster at a time. `INSTA_UPDATE=always` writes the results to the table.
 #[test]
 fn each_mode_provides_its_expected_guarantees() {
     let Ok(selection) = std::env::var("ORDEAL_MODES") else {
@@ -124,7 +124,9 @@ fn each_mode_provides_its_expected_guarantees() {
     let rows = rows.map(|(workload, cells)| format!("| `{workload}` | {} |\n", cells.join(" | ")));
     let text = head + &rows.collect::<String>();
     let manual = format!("{before}<!-- tried -->\n{text}<!-- end -->{after}");
-    fs::write(TABLE, manual).unwrap();
+    if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
+        fs::write(TABLE, manual).unwrap();
+    }
     for (column, mode) in MODES.into_iter().enumerate() {
         let is_broken = table.iter().any(|cells| cells[column] == "**broken**");
         let is_weak = ["semisync", "async"].contains(&mode);
