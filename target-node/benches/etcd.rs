@@ -1,30 +1,32 @@
-//! How the node compares with etcd 3.4.23 on this machine: three nodes each, on loopback, with
-//! their logs synced, in the same file system, asked by the same client.
+//! Compares the node's throughput and latency with etcd 3.4.23. Each runs as three nodes on
+//! loopback, syncs its log to the same file system, and is driven by the same client.
 //!
 //! ```sh
-//! cargo bench -p target-node --bench etcd                     # 5 rounds of 2 s for each cell
+//! cargo bench -p target-node --bench etcd                     # 5 rounds of 2 s per case
 //! cargo bench -p target-node --bench etcd -- --rounds 3 --period-ms 1000 --only get
 //! ```
 //!
-//! Both clusters run all the time, and take turns cell by cell, so that whatever else the machine
-//! does hits both. Told are medians over the rounds, and of the ratios within each round.
+//! Both clusters run throughout and are measured alternately, so background load affects both. The
+//! output shows medians over the rounds, and the median of the per-round ratios.
 //!
-//! What makes it fair, or rather: what is done in favour of etcd.
-//! - It is asked over gRPC, its native protocol, with headers compressed as its own client does,
-//!   by a client that costs no more than ours for HTTP/1.1. Its JSON gateway, which is what we
-//!   offer too, is measured with `--gateway`: it costs etcd more.
-//! - Both have heartbeats every 100 ms, elections after 1 s, and otherwise their defaults.
-//! - Clients spread over all nodes, the leader first: a single client asks the leader.
-//! - One connection a client, one request at a time; puts of 100 bytes to 1,000 keys.
+//! The setup avoids putting etcd at a disadvantage:
+//! - etcd is accessed over gRPC, its native protocol, with the same header compression as its own
+//!   client. The gRPC client costs no more than the HTTP/1.1 client. `--gateway` measures etcd's
+//!   JSON gateway instead, which is closer to the node's API but slower.
+//! - Both use a 100 ms heartbeat interval, a 1 s election timeout, and otherwise their defaults.
+//! - Clients are spread over all nodes, starting with the leader, so a single client uses the
+//!   leader.
+//! - Each client has one connection and one request in flight. Puts write 100 bytes to one of 1,000
+//!   keys.
 //!
-//! etcd comes from `PATH`, or else from Debian's package, which is unpacked below the target
-//! directory and not installed.
+//! etcd is taken from `PATH`. If it is not there, Debian's package is unpacked into Cargo's target
+//! directory, without being installed.
 
-#![allow(clippy::unwrap_used, reason = "a bench stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "benchmarks panic on unexpected errors")]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "a bench takes times and starts processes"
+    reason = "benchmarks measure time and start processes"
 )]
 
 #[path = "load/client.rs"]
@@ -35,7 +37,7 @@ mod cluster;
 mod grpc;
 #[path = "load/http.rs"]
 mod http;
-#[allow(dead_code, reason = "the tests of whole nodes need more of this file")]
+#[allow(dead_code, reason = "the cluster tests use the rest of this module")]
 #[path = "../tests/cluster/process.rs"]
 mod process;
 #[path = "etcd/table.rs"]
@@ -46,7 +48,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use client::{Dialect, Load, Operation};
+use client::{Load, Operation, Protocol};
 use cluster::Etcd;
 use process::Cluster;
 use table::{Cell, Sample, Table};
@@ -55,68 +57,68 @@ const CLIENTS: [usize; 3] = [1, 16, 64];
 
 #[derive(Debug, Parser)]
 struct Args {
-    /// How often every cell is measured
+    /// Number of measurements per case
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// For how long each time
+    /// Duration of each measurement, in milliseconds
     #[arg(long, default_value_t = 2000)]
     period_ms: u64,
-    /// Only this operation
+    /// Measure only this operation
     #[arg(long, value_enum)]
     only: Option<Operation>,
-    /// Only with so many clients
+    /// Measure only this number of clients (1, 16 or 64)
     #[arg(long)]
     clients: Option<usize>,
-    /// Ask etcd through its JSON gateway instead of gRPC
+    /// Access etcd through its JSON gateway instead of gRPC
     #[arg(long)]
     gateway: bool,
-    /// Measure only our own node
+    /// Measure only the bundled node
     #[arg(long)]
     alone: bool,
-    /// `cargo bench` says so
+    /// Ignored; passed by `cargo bench`
     #[arg(long, hide = true)]
     bench: bool,
 }
 
-/// A running cluster and how to talk to it; the leader comes first.
+/// A running cluster to measure: its protocol and client addresses, with the leader first.
 struct Subject {
-    dialect: Dialect,
+    protocol: Protocol,
     nodes: Vec<SocketAddr>,
 }
 
 fn main() {
     let args = Args::parse();
-    let ours = Cluster::start(3, &["--profile", "etcd"]);
+    let bundled = Cluster::start(3, &["--profile", "etcd"]);
     let etcd = (!args.alone).then(Etcd::start);
-    let mut subjects = vec![subject_of_ours(&ours)];
+    let mut subjects = vec![bundled_subject(&bundled)];
     if let Some(etcd) = &etcd {
-        let dialect = if args.gateway {
-            Dialect::Gateway
+        let protocol = if args.gateway {
+            Protocol::Gateway
         } else {
-            Dialect::Grpc
+            Protocol::Grpc
         };
         subjects.push(Subject {
-            dialect,
+            protocol,
             nodes: etcd.nodes(),
         });
-        println!("etcd {} over {dialect:?}", etcd.version);
+        println!("etcd {} over {protocol:?}", etcd.version);
     }
     for subject in &subjects {
-        client::fill(subject.dialect, subject.nodes[0]);
+        client::fill(subject.protocol, subject.nodes[0]);
     }
     println!("{}", measure(&args, &subjects));
 }
 
-fn subject_of_ours(cluster: &Cluster) -> Subject {
+fn bundled_subject(cluster: &Cluster) -> Subject {
     let leader = cluster.leader() - 1;
-    let nodes = (0..3).map(|turn| cluster.nodes[(leader + turn) % 3].client);
+    let nodes = (0..3).map(|offset| cluster.nodes[(leader + offset) % 3].client);
     Subject {
-        dialect: Dialect::Ours,
+        protocol: Protocol::Bundled,
         nodes: nodes.collect(),
     }
 }
 
-/// Measures all cells as often as there are rounds.
+/// Measures each selected combination of operation and client count once per round.
 fn measure(args: &Args, subjects: &[Subject]) -> Table {
     let mut table = Table::default();
     let period = Duration::from_millis(args.period_ms);
@@ -133,17 +135,17 @@ fn measure(args: &Args, subjects: &[Subject]) -> Table {
                 if round % 2 == 1 {
                     order.reverse();
                 }
-                for which in order {
-                    let Subject { dialect, nodes } = &subjects[which];
+                for subject in order {
+                    let Subject { protocol, nodes } = &subjects[subject];
                     let load = Load {
                         operation,
                         clients,
                         period,
-                        dialect: *dialect,
+                        protocol: *protocol,
                         nodes,
                     };
                     let sample = Sample::new(load.run(), period);
-                    table.add(Cell { operation, clients }, which, sample);
+                    table.add(Cell { operation, clients }, subject, sample);
                 }
             }
         }

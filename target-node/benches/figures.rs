@@ -1,23 +1,22 @@
-//! The figures that the node promises: how soon it can be written to, how long a lost leader is
-//! missed, how fast it restarts, how little it needs.
+//! Measures the node's startup time, failover time, restart time, memory use and catch-up time.
 //!
 //! ```sh
-//! cargo bench -p target-node --bench figures                 # all of them, about two minutes
-//! cargo bench -p target-node --bench figures -- failover     # one of them
+//! cargo bench -p target-node --bench figures                 # all, in about two minutes
+//! cargo bench -p target-node --bench figures -- failover     # one measurement
 //! ```
 //!
-//! Real processes in the profile `fast` (ticks of 10 ms, election time-out 300 ms), timed from
-//! outside. Told are the median, the worst, and the bound that the median is held against.
+//! The nodes are real processes with the `fast` profile (10 ms ticks, 300 ms election timeout),
+//! timed externally. The output shows the median, the worst value, and the limit for the median.
 
-#![allow(clippy::unwrap_used, reason = "a bench stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "benchmarks panic on unexpected errors")]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "a bench takes times and starts processes"
+    reason = "benchmarks measure time and start processes"
 )]
 #![allow(
     dead_code,
-    reason = "the other benches and tests need more of the shared files"
+    reason = "other benchmarks and tests use the rest of the shared modules"
 )]
 
 #[path = "load/client.rs"]
@@ -36,51 +35,51 @@ use std::time::{Duration, Instant};
 use clap::{Parser, ValueEnum};
 use serde_json::json;
 
-use client::Dialect;
+use client::Protocol;
 use process::{Cluster, exchange};
 
-/// How often a request that failed is made again: the resolution of what is timed.
+/// The delay before retrying a failed request, which limits the resolution of the timings.
 const RETRY: Duration = Duration::from_millis(2);
 
-/// The election time-out of the profile.
+/// The minimum election timeout of the `fast` profile, in milliseconds.
 const ELECTION_MS: f64 = 300.0;
 
 #[derive(Debug, Parser)]
 struct Args {
-    /// Only these figures
+    /// Measurements to run (default: all)
     #[arg(value_enum)]
     only: Vec<Figure>,
-    /// `cargo bench` says so
+    /// Ignored; passed by `cargo bench`
     #[arg(long, hide = true)]
     bench: bool,
 }
 
-/// What is measured.
+/// A quantity to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Figure {
-    /// From the start of three processes to the first acknowledged write
+    /// Time from starting three nodes to the first acknowledged write
     Start,
-    /// From SIGKILL of the leader to the next acknowledged write
+    /// Time from killing the leader to the next acknowledged write
     Failover,
-    /// From the start of a node with a million entries behind it to its first read
+    /// Time from restarting a node that has written a million entries to its first read
     Restart,
     /// Resident memory of an idle node
     Memory,
-    /// From the start of a follower that needs a snapshot until it has applied everything
+    /// Time from starting a follower that needs a snapshot until it has caught up
     CatchUp,
 }
 
 impl Figure {
-    /// Prints its lines of the table.
+    /// Runs this measurement and prints its table rows.
     fn measure(self) {
         match self {
             Self::Start => start(),
             Self::Failover => failover(),
             Self::Restart => {
-                let what = "restart, 1,000,000 entries, default snapshots";
-                row(what, "ms", Some(3000.0), restarts(&[]));
-                let what = "restart, 1,000,000 entries, no snapshot";
-                row(what, "ms", None, restarts(WITHOUT_SNAPSHOTS));
+                let label = "restart, 1,000,000 entries, default snapshots";
+                row(label, "ms", Some(3000.0), restarts(&[]));
+                let label = "restart, 1,000,000 entries, no snapshot";
+                row(label, "ms", None, restarts(WITHOUT_SNAPSHOTS));
             }
             Self::Memory => memory(),
             Self::CatchUp => catch_up(),
@@ -92,7 +91,7 @@ const WITHOUT_SNAPSHOTS: &[&str] = &["--snapshot-entries", "100000000"];
 
 fn main() {
     let args = Args::parse();
-    println!("| figure | runs | median | worst | bound |");
+    println!("| measurement | runs | median | worst | limit |");
     println!("|---|---:|---:|---:|---:|");
     for figure in Figure::value_variants() {
         if args.only.is_empty() || args.only.contains(figure) {
@@ -101,13 +100,13 @@ fn main() {
     }
 }
 
-/// Prints one line of the table; `bound` is what the median must be below, where that is promised.
-fn row(what: &str, unit: &str, bound: Option<f64>, mut values: Vec<f64>) {
+/// Prints one table row. `bound` is the documented limit for the median, if there is one.
+fn row(label: &str, unit: &str, bound: Option<f64>, mut values: Vec<f64>) {
     values.sort_by(f64::total_cmp);
     let runs = values.len();
     let (median, worst) = (values[runs / 2], values[runs - 1]);
     let bound = bound.map_or_else(String::new, |bound| format!("{bound:.0} {unit}"));
-    println!("| {what} | {runs} | {median:.1} {unit} | {worst:.1} {unit} | {bound} |");
+    println!("| {label} | {runs} | {median:.1} {unit} | {worst:.1} {unit} | {bound} |");
 }
 
 fn start() {
@@ -127,7 +126,8 @@ fn start() {
     );
 }
 
-/// A restarted node draws its time-outs as it did before, so each cluster has its own seed.
+/// Measures failover time. Each cluster gets its own seed, because a restarted node repeats its
+/// sequence of random election timeouts.
 fn failover() {
     let values = (0..10).flat_map(|seed| {
         let mut cluster = Cluster::start(3, &["--seed", &seed.to_string()]);
@@ -144,9 +144,9 @@ fn lose_leader(cluster: &mut Cluster) -> f64 {
     cluster.kill(leader);
     let begin = Instant::now();
     first_write(&others);
-    let taken = milliseconds(begin);
+    let elapsed = milliseconds(begin);
     cluster.restart(leader);
-    taken
+    elapsed
 }
 
 fn restarts(flags: &[&str]) -> Vec<f64> {
@@ -154,7 +154,7 @@ fn restarts(flags: &[&str]) -> Vec<f64> {
     let mut cluster = Cluster::start(1, flags);
     cluster.leader();
     let node = cluster.node(1).client;
-    client::put_many(Dialect::Ours, &[node], ENTRIES, 256);
+    client::put_many(Protocol::Bundled, &[node], ENTRIES, 256);
     let mut run = || {
         cluster.kill(1);
         let begin = Instant::now();
@@ -170,7 +170,7 @@ fn memory() {
     let cluster = Cluster::start(3, &[]);
     cluster.leader();
     let nodes: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.client).collect();
-    client::fill(Dialect::Ours, nodes[0]);
+    client::fill(Protocol::Bundled, nodes[0]);
     let values = cluster.nodes.iter().map(|node| {
         let pid = node.status().unwrap()["pid"].as_u64().unwrap();
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
@@ -181,41 +181,39 @@ fn memory() {
         let kilobytes: f64 = line.trim().trim_end_matches(" kB").parse().unwrap();
         kilobytes / 1024.0
     });
-    let what = "idle node, 1,000 keys, resident";
-    row(what, "MiB", Some(30.0), values.collect());
+    let label = "idle node, 1,000 keys, resident";
+    row(label, "MiB", Some(30.0), values.collect());
 }
 
 fn catch_up() {
     const MISSED: usize = 30_000;
     let mut cluster = Cluster::start(3, &[]);
     let mut run = || {
-        let away = cluster.follower();
-        cluster.kill(away);
+        let lagging = cluster.follower();
+        cluster.kill(lagging);
         let leader = cluster.node(cluster.leader()).client;
-        client::put_many(Dialect::Ours, &[leader], MISSED, 256);
+        client::put_many(Protocol::Bundled, &[leader], MISSED, 256);
         let applied = cluster.node(cluster.leader()).status().unwrap()["applied"].as_u64();
-        let before = snapshots_taken(&cluster, away);
         let begin = Instant::now();
-        cluster.restart(away);
+        cluster.restart(lagging);
         wait(|| {
             cluster
-                .node(away)
+                .node(lagging)
                 .status()
-                .is_some_and(|view| view["applied"].as_u64() >= applied)
+                .is_some_and(|status| status["applied"].as_u64() >= applied)
         });
-        let taken = milliseconds(begin);
-        let installed = snapshots_taken(&cluster, away);
-        assert!(installed > before, "it came without a snapshot");
-        taken
+        let elapsed = milliseconds(begin);
+        let status = cluster.node(lagging).status().unwrap();
+        let installed = status["installed"].as_u64();
+        assert!(
+            installed > Some(0),
+            "the follower caught up without a snapshot"
+        );
+        elapsed
     };
     let values = (0..5).map(|_| run()).collect();
-    let what = "follower 30,000 entries behind, by snapshot";
-    row(what, "ms", None, values);
-}
-
-fn snapshots_taken(cluster: &Cluster, id: usize) -> usize {
-    let log = cluster.log(id);
-    log.matches("takes the leader's snapshot").count()
+    let label = "follower 30,000 entries behind, by snapshot";
+    row(label, "ms", None, values);
 }
 
 fn first_write(nodes: &[SocketAddr]) {
@@ -226,20 +224,20 @@ fn first_write(nodes: &[SocketAddr]) {
     );
 }
 
-/// Asks one node after the other until one answers with success.
+/// Sends a request to each of `nodes` in turn until one succeeds.
 fn until_ok(nodes: &[SocketAddr], path: &str, body: &str) {
-    let mut turn = nodes.iter().cycle();
+    let mut rotation = nodes.iter().cycle();
     wait(|| {
-        let node = *turn.next().unwrap();
-        let answer = exchange(node, "POST", path, body.as_bytes(), Duration::from_secs(1));
-        answer.is_ok_and(|answer| answer.status == 200)
+        let node = *rotation.next().unwrap();
+        let response = exchange(node, "POST", path, body.as_bytes(), Duration::from_secs(1));
+        response.is_ok_and(|response| response.status == 200)
     });
 }
 
-fn wait(mut is_so: impl FnMut() -> bool) {
+fn wait(mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not within a minute");
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out after 60 s");
         thread::sleep(RETRY);
     }
 }

@@ -1,32 +1,36 @@
-//! The node's own disk: an identity, a lock, and a write-ahead log.
+//! The node's data directory: an identity file, a lock file, a write-ahead log and snapshots.
 //!
 //! ```text
 //! data/
-//!   identity              whose data this is; written once, checked at every start
-//!   lock                  held by the process that uses the directory
+//!   identity              the cluster and node ID; checked at every startup
+//!   lock                  locked by the process that uses the directory
 //!   wal/0000000000000001.wal, …
-//!   snap/…                the newest snapshot, and the one before it, which would do in its place
+//!   snap/…                the latest snapshot, and the previous one as a fallback
 //! ```
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`identity`] | which cluster and node the directory belongs to |
-//! | [`record`] | one record of the log as bytes: pure |
-//! | [`segment`] | the head of a log file: pure |
-//! | [`recover`] | bytes of all segments in, log and hard state or a refusal out: pure |
-//! | [`rewrite`] | what was read back and may be on no disk, written anew |
-//! | [`wal`] | the files: append, sync, rotate, purge |
-//! | [`snapshot`] | snapshots: written whole or not at all |
-//! | [`mod@inspect`] | all of it told as JSON, changing nothing |
-//! | [`vfs`] | the seam to the file system, and one in memory that forgets what was not synced |
-//! | [`simulated`] | all of it but the thread, for a node that is simulated |
-//! | [`writer`] | the thread that owns them, so that no tick waits for a disk |
+//! | [`identity`] | Records which cluster and node own the directory |
+//! | [`record`] | Encodes and decodes log records, without I/O |
+//! | [`segment`] | Encodes and decodes segment headers, without I/O |
+//! | [`recover`] | Rebuilds the log and hard state from segment contents, without I/O |
+//! | [`rewrite`] | Rewrites recovered data that may exist only in the page cache |
+//! | [`wal`] | Appends to, syncs, rotates and purges segments |
+//! | [`snapshot`] | Writes snapshots atomically and reads them |
+//! | [`mod@inspect`] | Produces a read-only JSON report of a data directory |
+//! | [`vfs`] | Abstracts the file system, with real and in-memory implementations |
+//! | [`simulated`] | Runs the storage on the in-memory file system for the simulation |
+//! | [`writer`] | Writes the log on its own thread, so that ticks never wait for the disk |
 //!
-//! Every error of the log is final: after a failed sync nobody knows what is on the disk, and
-//! trying again could only pretend.
+//! Every log error is fatal. After a failed sync the disk's contents are unknown, and a retry could
+//! report success without having written the data.
 
-#![allow(clippy::disallowed_types, reason = "the storage is what touches files")]
+#![allow(
+    clippy::disallowed_types,
+    reason = "the storage layer performs file I/O"
+)]
 
+mod defects;
 mod identity;
 mod inspect;
 mod record;
@@ -35,7 +39,6 @@ mod rewrite;
 mod segment;
 mod simulated;
 mod snapshot;
-mod unsound;
 mod vfs;
 mod wal;
 mod writer;
@@ -64,61 +67,61 @@ use snapshot::SnapshotStore;
 use vfs::{Direct, Files, Vfs};
 use wal::Wal;
 
-/// Why the storage cannot be used.
+/// The damage reported for a non-empty log without an identity file.
+const MISSING_IDENTITY: &str = "the log exists, but the identity file is missing";
+
+/// The damage reported for an identity file without a log.
+const MISSING_LOG: &str = "all log segments are missing";
+
+/// An error that makes the storage unusable.
 #[derive(Debug, Error)]
 pub(crate) enum StorageError {
-    /// The operating system refused.
-    #[error("cannot {doing} {}: {source}", path.display())]
+    /// A file system operation failed.
+    #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried, as a verb.
-        doing: &'static str,
-        /// On which file.
+        /// The operation that failed, as a verb such as "sync".
+        action: &'static str,
         path: PathBuf,
-        /// What the system said.
         source: io::Error,
     },
-    /// What was known to be on the disk is not there, or not what it was.
+    /// Data that was known to be durable is missing or has changed.
     #[error(
-        "{} is corrupt at byte {}: {}; refusing to start, because entries that this \
-         node has acknowledged may be missing: restore the file, or remove the node",
+        "{} is corrupt at byte {}: {}; acknowledged entries may be missing, so restore the file \
+         or remove the node from the cluster",
         .0.file.display(), .0.offset, .0.reason
     )]
     Corrupt(Damage),
-    /// The directory belongs to someone else.
-    #[error("{} {reason}; give this node a data directory of its own", path.display())]
+    /// The directory is not this node's data directory.
+    #[error("{} {reason}; each node needs its own data directory", path.display())]
     Foreign {
-        /// The directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The rest of a sentence that starts with the path, such as "belongs to node 2".
         reason: String,
     },
-    /// There is no room left.
+    /// The disk is full or the quota is exceeded.
     #[error(
-        "cannot {doing} {}: the disk is full; nothing that was acknowledged is lost, so make room \
-         and start again",
+        "cannot {action} {}: {source}; no acknowledged write was lost, so free some disk space \
+         and restart the node",
         path.display()
     )]
     Full {
-        /// What was tried, as a verb.
-        doing: &'static str,
-        /// On which file.
+        /// The operation that failed, as a verb such as "sync".
+        action: &'static str,
         path: PathBuf,
+        source: io::Error,
     },
-    /// Another process uses the directory.
-    #[error("{} is in use by another process; stop it first", path.display())]
-    Locked {
-        /// The directory.
-        path: PathBuf,
-    },
+    /// Another process holds the directory's lock.
+    #[error("{} is in use by another process; stop that process first", path.display())]
+    Locked { path: PathBuf },
 }
 
-/// A place in a file at which something is wrong.
+/// The location and description of corrupt data in a file.
 #[derive(Debug, Serialize)]
 pub(crate) struct Damage {
     file: PathBuf,
-    /// The byte.
+    /// The byte offset in the file.
     offset: u64,
-    /// What is wrong there.
+    /// A human-readable description of the corruption.
     reason: String,
 }
 
@@ -137,12 +140,16 @@ impl StorageError {
         Self::Corrupt(Damage::new(path, offset, reason))
     }
 
-    fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| match source.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full { doing, path },
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full {
+                action,
+                path,
+                source,
+            },
             _ => Self::Io {
-                doing,
+                action,
                 path,
                 source,
             },
@@ -150,18 +157,18 @@ impl StorageError {
     }
 }
 
-/// An opened data directory.
+/// An open data directory.
 #[derive(Debug)]
 pub(crate) struct Storage {
     wal: Wal,
-    /// Held until the process ends; none where the file system is a process's own.
+    /// The directory's lock file, which stays locked until the log is closed.
     lock: Option<File>,
     founders: BTreeSet<NodeId>,
 }
 
 impl Storage {
-    /// Opens the data directory of `identity`, making it where there is none, and reads back what
-    /// is in it.
+    /// Opens the data directory `dir` for the node `identity` and recovers its contents. Creates
+    /// the directory if it does not exist.
     pub(crate) fn open(
         dir: &Path,
         identity: &Identity,
@@ -186,12 +193,12 @@ impl Storage {
         Ok((storage, recovered, repair))
     }
 
-    /// Who voted at first, as the first start said.
+    /// Returns the initial voters that were stored when the data directory was created.
     pub(crate) fn founders(&self) -> &BTreeSet<NodeId> {
         &self.founders
     }
 
-    /// Hands the log to a thread of its own; see [`Writer`].
+    /// Moves the log to a dedicated writer thread. See [`Writer`].
     pub(crate) fn into_writer(
         self,
         tracer: Tracer,
@@ -201,7 +208,8 @@ impl Storage {
     }
 }
 
-/// Reads what is in a data directory, and claims it where it is nobody's.
+/// Recovers the log and snapshot from `dir`. If the directory has no identity yet, writes
+/// `identity` to it.
 fn load(
     files: &Files,
     dir: &Path,
@@ -216,16 +224,16 @@ fn load(
         Wal::open(&wal_dir, store, identity.owner(), is_new, capacity)?;
     if is_new {
         if recovered != Recovered::default() {
-            let reason = "there is a log, but nothing tells whose it is";
+            let reason = MISSING_IDENTITY;
             return Err(StorageError::corrupt(&wal_dir, 0, reason));
         }
         identity.claim(&**files, dir)?;
-    } else if let Some(found) = found.filter(|_| repair.is_identity_doubtful) {
-        // Read back, like the log, and perhaps on no disk.
+    } else if let Some(found) = found.filter(|_| repair.is_identity_unconfirmed) {
+        // The identity was read back, but like the log it may exist only in the page cache.
         found.claim(&**files, dir)?;
     }
-    if is_new || repair.doubtful_bytes > 0 {
-        wal.prove()?;
+    if is_new || repair.rewritten_bytes > 0 {
+        wal.mark_durable()?;
     }
     Ok((wal, recovered, repair))
 }
@@ -247,26 +255,28 @@ fn lock(dir: &Path) -> Result<File, StorageError> {
     }
 }
 
-/// Makes a directory and those above it, and makes their names durable.
+/// Creates `dir` and any missing ancestors, and makes their directory entries durable.
 fn make_dir(files: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
     let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let above = parent.unwrap_or(Path::new("."));
+    let parent_or_cwd = parent.unwrap_or(Path::new("."));
     if files.is_dir(dir) {
-        // Whoever made it may have ended before its name was durable, unless that was somebody who
-        // may do more there than this process.
-        return match files.sync_dir(above) {
+        // The process that created the directory may have exited before syncing its parent. If this
+        // process may not open the parent, a more privileged user created the directory.
+        return match files.sync_dir(parent_or_cwd) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
-            synced => synced.map_err(StorageError::io("sync directory", above)),
+            synced => synced.map_err(StorageError::io("sync directory", parent_or_cwd)),
         };
     }
     if let Some(parent) = parent {
         make_dir(files, parent)?;
     }
-    files.make_dir(dir).map_err(StorageError::io("make", dir))?;
-    sync_dir(files, above)
+    files
+        .make_dir(dir)
+        .map_err(StorageError::io("create", dir))?;
+    sync_dir(files, parent_or_cwd)
 }
 
-/// Makes the names in a directory durable: a new file is not safe before.
+/// Makes the entries of `dir` durable. Until then, a crash can lose a newly created file.
 fn sync_dir(files: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
     let synced = files.sync_dir(dir);
     synced.map_err(StorageError::io("sync directory", dir))

@@ -1,10 +1,10 @@
-//! Nodes as real processes with real sockets and files, killed for real.
+//! Integration tests that run the node as real processes, with real sockets, files and signals.
 
-#![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "these tests look at processes from outside, and ask again until they answer"
+    reason = "these tests start processes and poll them"
 )]
 
 #[path = "cluster/admin.rs"]
@@ -42,7 +42,7 @@ use process::{Cluster, eventually, exchange};
 use serde_json::{Value, json};
 
 #[test]
-fn an_acknowledged_write_survives_its_leader_and_the_leader_catches_up() {
+fn acknowledged_write_survives_leader_crash() {
     let mut cluster = Cluster::start(3, &[]);
     let first = cluster.leader();
     let written = cluster.node(first).put("x", &json!("kept")).ok();
@@ -56,11 +56,11 @@ fn an_acknowledged_write_survives_its_leader_and_the_leader_catches_up() {
         (&read["value"], &read["mod_index"]),
         (&json!("kept"), &written["meta"]["index"])
     );
-    let while_away = cluster.node(second).put("y", &json!("missed")).ok();
+    let missed = cluster.node(second).put("y", &json!("missed")).ok();
 
     cluster.restart(first);
-    let index = while_away["meta"]["index"].as_u64();
-    eventually("the old leader has what it missed", || {
+    let index = missed["meta"]["index"].as_u64();
+    eventually("the old leader catches up", || {
         (cluster.node(first).status()?["applied"].as_u64() >= index).then_some(())
     });
     let local = json!({"key": "y", "consistency": "local"});
@@ -69,7 +69,7 @@ fn an_acknowledged_write_survives_its_leader_and_the_leader_catches_up() {
 }
 
 #[test]
-fn everything_acknowledged_is_there_after_all_nodes_were_killed_at_once() {
+fn acknowledged_writes_survive_crash_of_all_nodes() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     for number in 0..50 {
@@ -96,16 +96,16 @@ fn everything_acknowledged_is_there_after_all_nodes_were_killed_at_once() {
 }
 
 #[test]
-fn every_node_takes_writes_and_serves_fresh_reads() {
+fn every_node_accepts_writes_and_serves_fresh_reads() {
     let cluster = Cluster::start(3, &[]);
     cluster.leader();
-    for turn in 0..30 {
-        let (writer, reader) = (turn % 3 + 1, (turn + 1) % 3 + 1);
-        cluster.node(writer).put("x", &json!(turn)).ok();
+    for round in 0..30 {
+        let (writer, reader) = (round % 3 + 1, (round + 1) % 3 + 1);
+        cluster.node(writer).put("x", &json!(round)).ok();
         let read = cluster.node(reader).get("x").ok();
         assert_eq!(
             (&read["value"], &read["meta"]["node"]),
-            (&json!(turn), &json!(reader))
+            (&json!(round), &json!(reader))
         );
     }
     let cas = |node: usize, expect: Value, value: i32| {
@@ -127,23 +127,23 @@ fn every_node_takes_writes_and_serves_fresh_reads() {
 }
 
 #[test]
-fn without_a_majority_there_is_no_leader_and_nothing_is_acknowledged() {
+fn minority_has_no_leader_and_rejects_requests() {
     let mut cluster = Cluster::start(3, &[]);
     let survivor = cluster.follower();
     for id in (1..=3).filter(|&id| id != survivor) {
         cluster.kill(id);
     }
     let node = cluster.node(survivor);
-    eventually("the survivor forgets its leader", || {
+    eventually("the surviving node reports no leader", || {
         node.status()?.get("leader").is_none().then_some(())
     });
     assert_eq!(node.put("x", &json!(1)).error(), (503, "NO_LEADER", true));
     assert_eq!(node.get("x").error(), (503, "NO_LEADER", true));
 }
 
-/// A leader that has lost both its followers but does not know, because it never checks: does it
-/// acknowledge a write, and answer a read, within a second?
-fn lonely_leader_answers(extra: &[&str]) -> (bool, bool) {
+/// Kills both followers of a leader that runs without check-quorum. Returns whether the leader
+/// acknowledges a write, and whether it serves a read, within one second each.
+fn isolated_leader_responds(extra: &[&str]) -> (bool, bool) {
     let flags = [&["--check-quorum", "off"], extra].concat();
     let mut cluster = Cluster::start(3, &flags);
     let leader = cluster.leader();
@@ -152,32 +152,32 @@ fn lonely_leader_answers(extra: &[&str]) -> (bool, bool) {
         cluster.kill(id);
     }
     let address = cluster.node(leader).client;
-    let patience = Duration::from_secs(1);
-    let ask = |path: &str, body: Value| {
-        let answer = exchange(address, "POST", path, body.to_string().as_bytes(), patience);
-        answer.is_ok_and(|answer| answer.status == 200)
+    let timeout = Duration::from_secs(1);
+    let succeeds = |path: &str, body: Value| {
+        let response = exchange(address, "POST", path, body.to_string().as_bytes(), timeout);
+        response.is_ok_and(|response| response.status == 200)
     };
-    let write = ask("/v1/kv/put", json!({"key": "x", "value": 1}));
-    (write, ask("/v1/kv/get", json!({"key": "x"})))
+    let write = succeeds("/v1/kv/put", json!({"key": "x", "value": 1}));
+    (write, succeeds("/v1/kv/get", json!({"key": "x"})))
 }
 
 #[test]
-fn a_leader_alone_acknowledges_nothing_unless_a_defect_makes_it() {
-    assert_eq!(lonely_leader_answers(&[]), (false, false));
+fn isolated_leader_serves_nothing_without_a_defect() {
+    assert_eq!(isolated_leader_responds(&[]), (false, false));
     if target_node::defect::Defects::COMPILED_IN {
         assert_eq!(
-            lonely_leader_answers(&["--defect", "ack_on_append"]),
+            isolated_leader_responds(&["--defect", "ack_on_append"]),
             (true, false)
         );
         assert_eq!(
-            lonely_leader_answers(&["--defect", "read_leader_local"]),
+            isolated_leader_responds(&["--defect", "read_leader_local"]),
             (false, true)
         );
     }
 }
 
 #[test]
-fn the_status_tells_who_the_node_is_and_what_is_wrong_with_it() {
+fn status_reports_identity_role_and_defects() {
     let defect = ["--defect", "read_leader_local"];
     let has_defects = target_node::defect::Defects::COMPILED_IN;
     let cluster = Cluster::start(1, if has_defects { &defect } else { &[] });
@@ -193,6 +193,6 @@ fn the_status_tells_who_the_node_is_and_what_is_wrong_with_it() {
     );
     if has_defects {
         assert_eq!(status["defects"], json!(["read_leader_local"]));
-        assert!(cluster.log(1).contains("defects: read_leader_local"));
+        assert!(cluster.log(1).contains("read_leader_local"));
     }
 }

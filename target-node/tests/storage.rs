@@ -1,14 +1,14 @@
-//! Data directories as a person finds them: inspected, damaged, foreign, on a full disk.
+//! Tests of `inspect` and of node startup on intact, corrupt, foreign and full data directories.
 
-#![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
+#![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 #![allow(
     clippy::disallowed_types,
     clippy::disallowed_methods,
-    reason = "these tests look at processes and files from outside"
+    reason = "these tests start processes and modify their files"
 )]
 #![allow(
     dead_code,
-    reason = "the other tests of whole nodes need more of this file"
+    reason = "the cluster tests use the rest of the shared module"
 )]
 
 #[path = "cluster/process.rs"]
@@ -24,7 +24,7 @@ use std::process::{Command, Output};
 use process::{Cluster, eventually, exchange, free_addresses, node_command};
 use serde_json::{Value, json};
 
-/// Exit code, and what `inspect` says on standard output.
+/// Runs `inspect` on `dir`, and returns its exit code and JSON report.
 fn inspect(dir: &Path, extra: &[&str]) -> (i32, Value) {
     let mut command = node_command();
     command.stdout(std::process::Stdio::piped());
@@ -41,7 +41,7 @@ fn inspect(dir: &Path, extra: &[&str]) -> (i32, Value) {
     )
 }
 
-/// Every file of a directory with its bytes.
+/// Returns the contents of every file under `dir`, by path.
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let entries = fs::read_dir(dir)
         .unwrap()
@@ -57,7 +57,8 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         .collect()
 }
 
-/// A stopped node that has written so much.
+/// Starts a single node, sends it `writes` puts and kills it. Returns the cluster and the node's
+/// data directory.
 fn stopped(writes: usize, flags: &[&str]) -> (Cluster, PathBuf) {
     let mut cluster = Cluster::start(1, flags);
     cluster.leader();
@@ -72,16 +73,25 @@ fn stopped(writes: usize, flags: &[&str]) -> (Cluster, PathBuf) {
     (cluster, data)
 }
 
-/// Starts the node again and waits for its end: exit code and message.
-fn refusal(cluster: &mut Cluster) -> (i32, String) {
+/// Restarts the node, waits for it to exit, and returns its exit code and new log output.
+fn failed_startup(cluster: &mut Cluster) -> (i32, String) {
     let before = cluster.log(1).len();
     cluster.restart(1);
     let status = cluster.wait(1);
     (status.code().unwrap(), cluster.log(1)[before..].to_owned())
 }
 
+/// Checks that the node exits with 65 and logs the reason for the first damage in `report`.
+/// Returns the log output.
+fn check_startup_reports_damage(cluster: &mut Cluster, report: &Value) -> String {
+    let reason = report["damage"][0]["reason"].as_str().unwrap();
+    let (code, message) = failed_startup(cluster);
+    assert!(code == 65 && message.contains(reason), "{code} {message}");
+    message
+}
+
 #[test]
-fn a_directory_is_told_without_being_changed_and_the_node_starts_as_told() {
+fn inspect_reports_a_sound_directory_without_modifying_it() {
     let (mut cluster, data) = stopped(30, &["--snapshot-entries", "10"]);
     let before = contents(&data);
     let (code, report) = inspect(&data, &["--entries"]);
@@ -113,7 +123,7 @@ fn a_directory_is_told_without_being_changed_and_the_node_starts_as_told() {
     assert_eq!(
         report["snapshots"].as_array().unwrap().len(),
         2,
-        "the newest and one before it"
+        "the latest snapshot and its fallback should be kept"
     );
 
     cluster.restart(1);
@@ -123,50 +133,47 @@ fn a_directory_is_told_without_being_changed_and_the_node_starts_as_told() {
 }
 
 #[test]
-fn a_changed_byte_is_found_where_it_is_and_the_node_refuses_with_its_own_code() {
+fn corruption_is_located_and_exits_with_65() {
     let (mut cluster, data) = stopped(20, &[]);
     let wal = data.join("wal/0000000000000001.wal");
     let good = fs::read(&wal).unwrap();
-    let place = 64 + 8 * 40;
+    let position = 64 + 8 * 40;
     let file = fs::OpenOptions::new().write(true).open(&wal).unwrap();
-    file.write_all_at(&[good[place] ^ 0x20], place as u64)
+    file.write_all_at(&[good[position] ^ 0x20], position as u64)
         .unwrap();
     let (code, report) = inspect(&data, &[]);
     assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
     let damage = &report["damage"][0];
     assert_eq!(damage["file"], "wal/0000000000000001.wal");
     let offset = damage["offset"].as_u64().unwrap();
-    assert!((place as u64).abs_diff(offset) < 200, "{damage}");
-    let (code, message) = refusal(&mut cluster);
+    assert!((position as u64).abs_diff(offset) < 200, "{damage}");
+    let message = check_startup_reports_damage(&mut cluster, &report);
+    let mut numbers = message.split(|character: char| !character.is_ascii_digit());
     assert!(
-        code == 65 && message.contains(&format!("corrupt at byte {offset}")),
+        numbers.any(|number| number == offset.to_string()),
         "{message}"
     );
 
-    file.write_all_at(&good[place..=place], place as u64)
+    file.write_all_at(&good[position..=position], position as u64)
         .unwrap();
     file.set_len(good.len() as u64 - 4096).unwrap();
-    let (code, message) = refusal(&mut cluster);
-    assert!(
-        code == 65 && message.contains("has not the size"),
-        "{code} {message}"
-    );
+    let (_, report) = inspect(&data, &[]);
+    check_startup_reports_damage(&mut cluster, &report);
+    insta::assert_snapshot!("truncated_segment", report["damage"].to_string());
 
-    fs::write(data.join("identity"), "who knows").unwrap();
+    fs::write(data.join("identity"), "garbage").unwrap();
     let (code, report) = inspect(&data, &[]);
     assert_eq!(
         (code, &report["damage"][0]["file"]),
         (65, &json!("identity"))
     );
-    let (code, message) = refusal(&mut cluster);
-    assert!(
-        code == 65 && message.contains("identity"),
-        "{code} {message}"
-    );
+    let message = check_startup_reports_damage(&mut cluster, &report);
+    let identity = data.join("identity");
+    assert!(message.contains(identity.to_str().unwrap()), "{message}");
 }
 
 #[test]
-fn a_log_whose_end_is_gone_is_refused_where_a_snapshot_shows_that_it_was_there() {
+fn snapshot_reveals_a_lost_log_suffix() {
     let (mut cluster, data) = stopped(35, &["--snapshot-entries", "10"]);
     let wal = data.join("wal/0000000000000001.wal");
     let mut bytes = fs::read(&wal).unwrap();
@@ -174,25 +181,24 @@ fn a_log_whose_end_is_gone_is_refused_where_a_snapshot_shows_that_it_was_there()
     fs::write(&wal, bytes).unwrap();
     let (code, report) = inspect(&data, &[]);
     assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
+    check_startup_reports_damage(&mut cluster, &report);
     let reason = report["damage"][0]["reason"].as_str().unwrap();
-    assert!(reason.contains("durable up to entry"), "{reason}");
-    let (code, message) = refusal(&mut cluster);
-    assert!(code == 65 && message.contains(reason), "{code} {message}");
+    insta::assert_snapshot!(process::mask_numbers(reason));
 }
 
-/// A parser of JSON gives up at some depth: what a client may write must stay far from it, also
-/// within a list, a snapshot, and another node's question.
+/// JSON parsers have a recursion limit. The deepest value that a client may write must stay well
+/// below it, even when wrapped in a list, a snapshot or a peer message.
 #[test]
-fn what_is_nested_as_deep_as_it_may_be_survives_a_snapshot_and_a_restart() {
+fn most_deeply_nested_value_survives_snapshot_and_restart() {
     let mut cluster = Cluster::start(1, &[]);
     cluster.leader();
     let nested = |levels| (0..levels).fold(json!("x"), |inner, _| json!([inner]));
     let node = cluster.node(1);
     let append = |levels| json!({"key": "deep", "element": nested(levels)});
     node.post("/v1/kv/append", &append(63)).ok();
-    let refused = node.post("/v1/kv/append", &append(64));
-    assert_eq!(refused.error(), (400, "INVALID", true));
-    node.order("/v1/admin/snapshot", &Value::Null).ok();
+    let rejected = node.post("/v1/kv/append", &append(64));
+    assert_eq!(rejected.error(), (400, "INVALID", true));
+    node.admin_post("/v1/admin/snapshot", &Value::Null).ok();
     cluster.stop(1);
     cluster.restart(1);
     cluster.leader();
@@ -201,21 +207,18 @@ fn what_is_nested_as_deep_as_it_may_be_survives_a_snapshot_and_a_restart() {
 }
 
 #[test]
-fn a_log_without_an_identity_is_refused_and_told_so() {
+fn log_without_identity_is_rejected() {
     let (mut cluster, data) = stopped(5, &[]);
     fs::remove_file(data.join("identity")).unwrap();
     let (code, report) = inspect(&data, &[]);
     assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
     assert_eq!(report["damage"][0]["file"], "identity");
-    let (code, message) = refusal(&mut cluster);
-    assert!(
-        code == 65 && message.contains("nothing tells whose it is"),
-        "{code} {message}"
-    );
+    check_startup_reports_damage(&mut cluster, &report);
+    insta::assert_snapshot!(report["damage"].to_string());
 }
 
 #[test]
-fn a_damaged_snapshot_costs_nothing_while_the_one_before_it_can_be_read() {
+fn corrupt_snapshot_falls_back_without_data_loss() {
     let (mut cluster, data) = stopped(35, &["--snapshot-entries", "10"]);
     let (_, report) = inspect(&data, &[]);
     let files: Vec<PathBuf> = report["snapshots"]
@@ -249,7 +252,7 @@ fn a_damaged_snapshot_costs_nothing_while_the_one_before_it_can_be_read() {
             json!(last)
         );
     }
-    assert!(cluster.log(1).contains("set it aside"));
+    assert!(files[1].with_extension("snap.broken").exists());
     cluster.kill(1);
 
     let (_, report) = inspect(&data, &[]);
@@ -259,15 +262,12 @@ fn a_damaged_snapshot_costs_nothing_while_the_one_before_it_can_be_read() {
             damage(&path);
         }
     }
-    let (code, message) = refusal(&mut cluster);
-    assert!(
-        code == 65 && message.contains(".snap is corrupt at byte"),
-        "{code} {message}"
-    );
+    let (code, message) = failed_startup(&mut cluster);
+    assert!(code == 65 && message.contains(".snap"), "{code} {message}");
 }
 
 #[test]
-fn what_was_never_a_data_directory_is_told_apart_from_a_damaged_one() {
+fn foreign_directory_exits_with_66() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(inspect(dir.path(), &[]).0, 66);
     fs::write(dir.path().join("thesis.tex"), "").unwrap();
@@ -296,24 +296,24 @@ fn what_was_never_a_data_directory_is_told_apart_from_a_damaged_one() {
     assert_eq!(node_command().output().unwrap().status.code(), Some(64));
 }
 
-/// Writes a value that begins with a number and is long; true where that is acknowledged.
+/// Writes a 200 kB value that starts with `number`. Returns true if the write is acknowledged.
 fn put_large(client: SocketAddr, number: u64) -> bool {
     let value = format!("{number} {}", "x".repeat(200_000));
     let body = json!({"key": "k", "value": value}).to_string();
-    let answer = exchange(
+    let response = exchange(
         client,
         "POST",
         "/v1/kv/put",
         body.as_bytes(),
-        process::PATIENCE,
+        process::TIMEOUT,
     );
-    answer.is_ok_and(|answer| answer.status == 200)
+    response.is_ok_and(|response| response.status == 200)
 }
 
-/// A small file system in a mount namespace of its own: the node fills it, is told so, and goes on
-/// with more room. Nothing of it is seen outside, and nothing stays.
+/// Runs the node on a small tmpfs in a private mount namespace, which leaves nothing behind. The
+/// node fills it and exits, and then recovers after the tmpfs is enlarged.
 #[test]
-fn a_full_disk_ends_the_node_with_its_own_code_and_loses_nothing() {
+fn full_file_system_exits_with_73_without_data_loss() {
     let dir = tempfile::tempdir().unwrap();
     let [peer, client] = free_addresses(2)[..] else {
         unreachable!()
@@ -322,7 +322,7 @@ fn a_full_disk_ends_the_node_with_its_own_code_and_loses_nothing() {
         "{} --id 1 --cluster test --peer 1={peer} --listen-client {client} --data-dir data",
         env!("CARGO_BIN_EXE_target-node")
     );
-    // One file of the log fits, a second does not.
+    // One log segment fits, but two do not.
     let script = format!(
         "mkdir small && mount -t tmpfs -o size=20m tmpfs small && cd small || exit 1\n\
          {node}; echo $? > ../code\n\
@@ -343,29 +343,30 @@ fn a_full_disk_ends_the_node_with_its_own_code_and_loses_nothing() {
         .spawn()
         .unwrap();
     let is_ok = |number| put_large(client, number);
-    eventually("the node takes writes", || is_ok(0).then_some(()));
+    eventually("the node accepts writes", || is_ok(0).then_some(()));
     let acknowledged = (1..1000)
         .take_while(|&number| is_ok(number))
         .last()
         .unwrap();
     assert!(acknowledged > 20, "{acknowledged}");
     let code = dir.path().join("code");
-    let code = eventually("the node ends", || {
+    let code = eventually("the node exits", || {
         fs::read_to_string(&code).ok().filter(|c| !c.is_empty())
     });
     let log = fs::read_to_string(dir.path().join("log")).unwrap();
     assert_eq!(code.trim(), "73", "{log}");
-    assert!(log.contains("the disk is full"), "{log}");
-    let value = eventually("the node is back", || {
+    // The harness recognizes a full disk by the operating system's error text.
+    assert!(log.contains("(os error 28)"), "{log}");
+    let value = eventually("the node restarts", || {
         let get = exchange(
             client,
             "POST",
             "/v1/kv/get",
             br#"{"key":"k"}"#,
-            process::PATIENCE,
+            process::TIMEOUT,
         );
-        let answer = get.ok().filter(|answer| answer.status == 200)?;
-        answer.body["value"]
+        let response = get.ok().filter(|response| response.status == 200)?;
+        response.body["value"]
             .as_str()
             .map(|value| value.split(' ').next().unwrap().to_owned())
     });

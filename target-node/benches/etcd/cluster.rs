@@ -1,4 +1,4 @@
-//! Three etcd nodes on loopback, as processes of our own.
+//! A three-node etcd cluster on loopback, run as child processes.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -8,11 +8,11 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::process::{PATIENCE, eventually, exchange, free_addresses};
+use crate::process::{TIMEOUT, eventually, exchange, free_addresses};
 
 const VERSION: &str = "3.4.23";
 
-/// A cluster whose data lives as long as this value; its processes never outlive it.
+/// A running etcd cluster. Dropping it kills the processes and deletes their data.
 pub(crate) struct Etcd {
     pub(crate) version: String,
     clients: Vec<SocketAddr>,
@@ -22,21 +22,21 @@ pub(crate) struct Etcd {
 
 impl Etcd {
     pub(crate) fn start() -> Self {
-        let program = find();
-        let version = version(&program).expect("an etcd that tells its version");
+        let executable = find();
+        let version = version(&executable).expect("etcd --version should print a version");
         if version != VERSION {
-            println!("NOTE: etcd {version}, where {VERSION} was asked for");
+            println!("warning: using etcd {version}, but this benchmark was written for {VERSION}");
         }
         let dir = tempfile::tempdir().unwrap();
         let (peers, clients) = (free_addresses(3), free_addresses(3));
         let members: Vec<String> = (0..3)
-            .map(|place| format!("n{place}=http://{}", peers[place]))
+            .map(|index| format!("n{index}=http://{}", peers[index]))
             .collect();
-        let children = (0..3).map(|place| {
-            let (name, peer) = (format!("n{place}"), format!("http://{}", peers[place]));
-            let client = format!("http://{}", clients[place]);
+        let children = (0..3).map(|index| {
+            let (name, peer) = (format!("n{index}"), format!("http://{}", peers[index]));
+            let client = format!("http://{}", clients[index]);
             let data = dir.path().join(&name);
-            Command::new(&program)
+            Command::new(&executable)
                 .args(["--name", &name, "--data-dir", data.to_str().unwrap()])
                 .args(["--listen-peer-urls", &peer])
                 .args(["--initial-advertise-peer-urls", &peer])
@@ -60,20 +60,21 @@ impl Etcd {
         }
     }
 
-    /// The clients' addresses, the leader's first; waits until all agree on it.
+    /// Waits until all nodes agree on a leader, and returns their client addresses, leader first.
     pub(crate) fn nodes(&self) -> Vec<SocketAddr> {
-        let leader = eventually("a leader of etcd", || {
-            let views: Option<Vec<Value>> = self.clients.iter().map(|&node| status(node)).collect();
-            let views = views?;
-            let leader = views[0]["leader"].as_str()?;
-            let is_common = views.iter().all(|view| view["leader"] == leader);
-            let place = views
+        let leader = eventually("etcd elects a leader", || {
+            let statuses: Option<Vec<Value>> =
+                self.clients.iter().map(|&node| status(node)).collect();
+            let statuses = statuses?;
+            let leader = statuses[0]["leader"].as_str()?;
+            let all_agree = statuses.iter().all(|status| status["leader"] == leader);
+            let index = statuses
                 .iter()
-                .position(|view| view["header"]["member_id"] == leader)?;
-            is_common.then_some(place)
+                .position(|status| status["header"]["member_id"] == leader)?;
+            all_agree.then_some(index)
         });
         (0..3)
-            .map(|turn| self.clients[(leader + turn) % 3])
+            .map(|offset| self.clients[(leader + offset) % 3])
             .collect()
     }
 }
@@ -88,45 +89,47 @@ impl Drop for Etcd {
 }
 
 fn status(node: SocketAddr) -> Option<Value> {
-    let answer = exchange(node, "POST", "/v3/maintenance/status", b"{}", PATIENCE).ok()?;
-    (answer.status == 200).then_some(answer.body)
+    let response = exchange(node, "POST", "/v3/maintenance/status", b"{}", TIMEOUT).ok()?;
+    (response.status == 200).then_some(response.body)
 }
 
-/// The program: from `PATH`, or from Debian's package.
+/// Returns the etcd executable from `PATH`, or else from Debian's package, downloading it if
+/// needed.
 fn find() -> PathBuf {
     let installed = PathBuf::from("etcd");
     if version(&installed).is_some() {
         return installed;
     }
-    let home = Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-server");
-    let unpacked = home.join("usr/bin/etcd");
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-server");
+    let unpacked = dir.join("usr/bin/etcd");
     if version(&unpacked).is_none() {
-        unpack(&home);
+        unpack(&dir);
     }
     unpacked
 }
 
-/// Downloads the package and unpacks it, which needs no rights and starts no service.
-fn unpack(home: &Path) {
+/// Downloads Debian's etcd package and unpacks it into `dir`. Needs no privileges and starts no
+/// service.
+fn unpack(dir: &Path) {
     println!(
-        "etcd is not installed: unpacking Debian's etcd-server below {}",
-        home.display()
+        "etcd is not installed; unpacking Debian's etcd-server package into {}",
+        dir.display()
     );
-    fs::create_dir_all(home).unwrap();
+    fs::create_dir_all(dir).unwrap();
     run(Command::new("apt-get")
         .args(["download", "etcd-server"])
-        .current_dir(home));
-    let package = fs::read_dir(home).unwrap().find_map(|entry| {
+        .current_dir(dir));
+    let package = fs::read_dir(dir).unwrap().find_map(|entry| {
         let path = entry.unwrap().path();
         path.extension()
             .is_some_and(|end| end == "deb")
             .then_some(path)
     });
-    let package = package.expect("apt-get has left a package");
+    let package = package.expect("apt-get should have downloaded a .deb file");
     run(Command::new("dpkg-deb")
         .arg("--extract")
         .arg(package)
-        .arg(home));
+        .arg(dir));
 }
 
 fn run(command: &mut Command) {
@@ -137,8 +140,8 @@ fn run(command: &mut Command) {
     );
 }
 
-fn version(program: &Path) -> Option<String> {
-    let output = Command::new(program).arg("--version").output().ok()?;
+fn version(executable: &Path) -> Option<String> {
+    let output = Command::new(executable).arg("--version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     text.lines()
         .next()?

@@ -1,4 +1,4 @@
-//! From latencies to a table.
+//! Summarizes latency measurements as a Markdown table.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use crate::client::Operation;
 
-/// What is asked, and by how many.
+/// A benchmark case: an operation and a number of concurrent clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cell {
     pub(crate) operation: Operation,
     pub(crate) clients: usize,
 }
 
-/// One measurement of one cell of one cluster.
+/// The throughput and latency percentiles from one measurement of one cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample {
     per_second: f64,
@@ -26,14 +26,14 @@ impl Sample {
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         clippy::cast_precision_loss,
-        reason = "a place in a list of a few hundred thousand"
+        reason = "the index is at most a few hundred thousand"
     )]
     pub(crate) fn new(mut latencies: Vec<Duration>, period: Duration) -> Self {
         latencies.sort_unstable();
         let count = latencies.len();
         let at = |share: f64| {
-            let place = (count as f64 * share) as usize;
-            latencies[place.min(count - 1)].as_secs_f64() * 1e6
+            let index = (count as f64 * share) as usize;
+            latencies[index.min(count - 1)].as_secs_f64() * 1e6
         };
         Self {
             per_second: count as f64 / period.as_secs_f64(),
@@ -43,22 +43,22 @@ impl Sample {
     }
 }
 
-/// All measurements: of ours first, and of etcd second.
+/// The samples for each case: those of the bundled node first, then those of etcd.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     cells: BTreeMap<Cell, [Vec<Sample>; 2]>,
 }
 
 impl Table {
-    pub(crate) fn add(&mut self, cell: Cell, which: usize, sample: Sample) {
-        self.cells.entry(cell).or_default()[which].push(sample);
+    pub(crate) fn add(&mut self, cell: Cell, subject: usize, sample: Sample) {
+        self.cells.entry(cell).or_default()[subject].push(sample);
     }
 }
 
-/// What of a sample is compared, and whether more of it is better.
-type Measure = (&'static str, fn(&Sample) -> f64, bool);
+/// A metric's name, its accessor, and whether higher values are better.
+type Metric = (&'static str, fn(&Sample) -> f64, bool);
 
-const MEASURES: [Measure; 3] = [
+const METRICS: [Metric; 3] = [
     ("per second", |sample| sample.per_second, true),
     ("p50 µs", |sample| sample.p50_us, false),
     ("p99 µs", |sample| sample.p99_us, false),
@@ -68,27 +68,27 @@ impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "| operation | clients | measure | target-node | etcd | times as good |"
+            "| operation | clients | metric | target-node | etcd | speedup |"
         )?;
         writeln!(f, "|---|---:|---|---:|---:|---:|")?;
-        for (Cell { operation, clients }, [ours, theirs]) in &self.cells {
-            for (name, of, is_more_better) in MEASURES {
-                let us = median(ours.iter().map(of));
-                write!(f, "| {operation:?} | {clients} | {name} | {us:.0} |")?;
-                if theirs.is_empty() {
+        for (Cell { operation, clients }, [node_samples, etcd_samples]) in &self.cells {
+            for (name, value_of, is_higher_better) in METRICS {
+                let node = median(node_samples.iter().map(value_of));
+                write!(f, "| {operation:?} | {clients} | {name} | {node:.0} |")?;
+                if etcd_samples.is_empty() {
                     writeln!(f, " | |")?;
                     continue;
                 }
-                let them = median(theirs.iter().map(of));
-                let ratios = ours.iter().zip(theirs).map(|(us, them)| {
-                    if is_more_better {
-                        of(us) / of(them)
+                let etcd = median(etcd_samples.iter().map(value_of));
+                let ratios = node_samples.iter().zip(etcd_samples).map(|(node, etcd)| {
+                    if is_higher_better {
+                        value_of(node) / value_of(etcd)
                     } else {
-                        of(them) / of(us)
+                        value_of(etcd) / value_of(node)
                     }
                 });
                 let ratio = median(ratios);
-                writeln!(f, " {them:.0} | {ratio:.2} |")?;
+                writeln!(f, " {etcd:.0} | {ratio:.2} |")?;
             }
         }
         Ok(())

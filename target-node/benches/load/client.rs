@@ -1,4 +1,4 @@
-//! The load: closed-loop clients, all in one thread, each with a kept connection.
+//! A closed-loop load generator. All clients run on one thread, each with a persistent connection.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -9,13 +9,13 @@ use tokio::task::JoinSet;
 
 use crate::{grpc, http};
 
-/// How many keys are used.
+/// The number of distinct keys.
 pub(crate) const KEYS: usize = 1000;
 
-/// How long a value is.
+/// The size of each value in bytes.
 const VALUE_BYTES: usize = 100;
 
-/// What is asked.
+/// The type of request to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Operation {
     /// A write.
@@ -24,67 +24,69 @@ pub(crate) enum Operation {
     Get,
 }
 
-/// How it is asked.
+/// The wire protocol of the system being measured.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Dialect {
-    /// Our JSON over HTTP/1.1.
-    Ours,
-    /// etcd's gRPC over HTTP/2.
+pub(crate) enum Protocol {
+    /// The bundled node's JSON API over HTTP/1.1.
+    Bundled,
+    /// etcd's gRPC API over HTTP/2.
     Grpc,
-    /// etcd's JSON over HTTP/1.1.
+    /// etcd's JSON gateway over HTTP/1.1.
     Gateway,
 }
 
-/// One connection.
+/// A client's persistent connection to one node.
 enum Connection {
     Http(http::Connection),
     Grpc(grpc::Connection),
 }
 
 impl Connection {
-    async fn open(dialect: Dialect, address: SocketAddr, operation: Operation) -> Self {
+    async fn open(protocol: Protocol, address: SocketAddr, operation: Operation) -> Self {
         let stream = TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
-        match dialect {
-            Dialect::Ours => Self::Http(http::Connection::new(stream, http::Api::Ours, operation)),
-            Dialect::Gateway => {
+        match protocol {
+            Protocol::Bundled => {
+                Self::Http(http::Connection::new(stream, http::Api::Bundled, operation))
+            }
+            Protocol::Gateway => {
                 Self::Http(http::Connection::new(stream, http::Api::Gateway, operation))
             }
-            Dialect::Grpc => Self::Grpc(grpc::Connection::open(stream, operation).await),
+            Protocol::Grpc => Self::Grpc(grpc::Connection::open(stream, operation).await),
         }
     }
 
-    /// One request and its answer; panics where it is not a success.
-    async fn ask(&mut self, key: &str, value: &str) {
+    /// Sends one request and waits for the response. Panics if the request fails.
+    async fn call(&mut self, key: &str, value: &str) {
         match self {
-            Self::Http(connection) => connection.ask(key, value).await,
-            Self::Grpc(connection) => connection.ask(key, value).await,
+            Self::Http(connection) => connection.call(key, value).await,
+            Self::Grpc(connection) => connection.call(key, value).await,
         }
     }
 }
 
-/// What one cell of the table asks of one cluster.
+/// The parameters of one measurement of one cluster.
 pub(crate) struct Load<'a> {
     pub(crate) operation: Operation,
     pub(crate) clients: usize,
     pub(crate) period: Duration,
-    pub(crate) dialect: Dialect,
+    pub(crate) protocol: Protocol,
     pub(crate) nodes: &'a [SocketAddr],
 }
 
 impl Load<'_> {
-    /// The latency of every request that the clients could make.
+    /// Runs the clients for `period` and returns the latency of every request.
     pub(crate) fn run(&self) -> Vec<Duration> {
         let deadline = Instant::now() + self.period;
-        let latencies = side_by_side(self.nodes, self.clients, |client, address| {
-            work(self.dialect, address, self.operation, client, deadline)
+        let latencies = run_clients(self.nodes, self.clients, |client, address| {
+            run_client(self.protocol, address, self.operation, client, deadline)
         });
         latencies.concat()
     }
 }
 
-/// Runs so many clients, which spread over the nodes, each to its end.
-fn side_by_side<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+/// Runs `clients` concurrent clients to completion, assigned to `nodes` round-robin.
+fn run_clients<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     nodes: &[SocketAddr],
     clients: usize,
     client: impl Fn(usize, SocketAddr) -> F,
@@ -94,40 +96,40 @@ fn side_by_side<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     runtime.block_on(async { clients.collect::<JoinSet<T>>().join_all().await })
 }
 
-async fn work(
-    dialect: Dialect,
+async fn run_client(
+    protocol: Protocol,
     address: SocketAddr,
     operation: Operation,
     client: usize,
     deadline: Instant,
 ) -> Vec<Duration> {
-    let mut connection = Connection::open(dialect, address, operation).await;
+    let mut connection = Connection::open(protocol, address, operation).await;
     let value = "v".repeat(VALUE_BYTES);
     let mut latencies = Vec::new();
-    // A prime stride: the clients wander over the keys without walking in step.
-    let mut place = client * 61;
+    // Prime offsets and strides keep the clients from accessing the same keys in lockstep.
+    let mut index = client * 61;
     while Instant::now() < deadline {
-        place = (place + 7) % KEYS;
-        let key = format!("key-{place:04}");
+        index = (index + 7) % KEYS;
+        let key = format!("key-{index:04}");
         let start = Instant::now();
-        connection.ask(&key, &value).await;
+        connection.call(&key, &value).await;
         latencies.push(start.elapsed());
     }
     latencies
 }
 
-/// Writes every key once, so that each read finds something.
-pub(crate) fn fill(dialect: Dialect, address: SocketAddr) {
-    put_many(dialect, &[address], KEYS, 50);
+/// Writes every key once, so that every read returns a value.
+pub(crate) fn fill(protocol: Protocol, address: SocketAddr) {
+    put_many(protocol, &[address], KEYS, 50);
 }
 
-/// Makes so many puts, over so many connections.
-pub(crate) fn put_many(dialect: Dialect, nodes: &[SocketAddr], puts: usize, lanes: usize) {
-    side_by_side(nodes, lanes, |lane, address| async move {
-        let mut connection = Connection::open(dialect, address, Operation::Put).await;
-        for place in (lane..puts).step_by(lanes) {
-            let key = format!("key-{:04}", place % KEYS);
-            connection.ask(&key, &"v".repeat(VALUE_BYTES)).await;
+/// Sends `puts` put requests over `connections` concurrent connections.
+pub(crate) fn put_many(protocol: Protocol, nodes: &[SocketAddr], puts: usize, connections: usize) {
+    run_clients(nodes, connections, |first, address| async move {
+        let mut connection = Connection::open(protocol, address, Operation::Put).await;
+        for index in (first..puts).step_by(connections) {
+            let key = format!("key-{:04}", index % KEYS);
+            connection.call(&key, &"v".repeat(VALUE_BYTES)).await;
         }
     });
 }

@@ -1,8 +1,9 @@
-//! Just enough gRPC for etcd's `Put` and `Range`: HTTP/2 (RFC 9113) with one stream at a time.
+//! A minimal gRPC client for etcd's `Put` and `Range`, over HTTP/2 (RFC 9113) with one stream at a
+//! time.
 //!
-//! The first request puts its headers into the server's table (HPACK, RFC 7541), later ones name
-//! them by six bytes, as etcd's own client does. Answers are taken by their DATA frames; a server
-//! that fails sends none, so nothing of its headers has to be understood.
+//! The first request adds its headers to the server's HPACK table (RFC 7541). Later requests refer
+//! to them in six bytes, as etcd's own client does. Only the DATA frames of a response are read. A
+//! failed request has none, so response headers need not be decoded.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -24,16 +25,16 @@ const END_STREAM: u8 = 1;
 const ACK: u8 = 1;
 const END_HEADERS: u8 = 4;
 
-/// More than a run can fill: the connection's window is opened once, and never again.
+/// The connection's flow-control window. It exceeds the traffic of a run, so it is set only once.
 const WINDOW_BYTES: u32 = 1 << 30;
 
-/// A kept connection.
+/// A persistent gRPC connection to etcd.
 pub(crate) struct Connection {
     stream: TcpStream,
     operation: Operation,
     next_id: u32,
     incoming: Vec<u8>,
-    taken: usize,
+    consumed: usize,
     outgoing: Vec<u8>,
 }
 
@@ -48,13 +49,13 @@ impl Connection {
             0,
             &WINDOW_BYTES.to_be_bytes(),
         );
-        let (incoming, taken, next_id) = (Vec::new(), 0, 1);
+        let (incoming, consumed, next_id) = (Vec::new(), 0, 1);
         let mut connection = Self {
             stream,
             operation,
             next_id,
             incoming,
-            taken,
+            consumed,
             outgoing,
         };
         connection.send().await;
@@ -66,12 +67,12 @@ impl Connection {
         self.outgoing.clear();
     }
 
-    pub(crate) async fn ask(&mut self, key: &str, value: &str) {
+    pub(crate) async fn call(&mut self, key: &str, value: &str) {
         let id = self.next_id;
         self.next_id += 2;
         let head = match id {
             1 => self.first_headers(),
-            // POST, http, and what the first request has put into the table.
+            // POST, http, and the four headers that the first request added to the HPACK table.
             _ => vec![0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe],
         };
         frame(&mut self.outgoing, HEADERS, END_HEADERS, id, &head);
@@ -81,15 +82,16 @@ impl Connection {
         body.extend_from_slice(&message);
         frame(&mut self.outgoing, DATA, END_STREAM, id, &body);
         self.send().await;
-        let answer = self.answer(id).await;
-        let is_sound = match self.operation {
-            Operation::Put => answer.len() > 5,
-            Operation::Get => contains(&answer, value.as_bytes()),
+        let response = self.read_response(id).await;
+        let is_valid = match self.operation {
+            Operation::Put => response.len() > 5,
+            Operation::Get => contains(&response, value.as_bytes()),
         };
-        assert!(is_sound, "{answer:?}");
+        assert!(is_valid, "{response:?}");
     }
 
-    /// Literals that the server keeps; after these four, `te` is 62 and the path 65.
+    /// Encodes the first request's headers as four literals that the server indexes. Afterward,
+    /// `te` has index 62 and the path has index 65.
     fn first_headers(&self) -> Vec<u8> {
         let path = match self.operation {
             Operation::Put => "/etcdserverpb.KV/Put",
@@ -108,7 +110,7 @@ impl Connection {
         head
     }
 
-    /// `PutRequest` and `RangeRequest` both have the key as field 1; the value is field 2.
+    /// Encodes a `PutRequest` or `RangeRequest`. The key is field 1, and a put's value is field 2.
     fn message(&self, key: &str, value: &str) -> Vec<u8> {
         let mut message = Vec::new();
         let mut field = |tag: u8, bytes: &[u8]| {
@@ -122,12 +124,12 @@ impl Connection {
         message
     }
 
-    /// The data of the answer on a stream, up to its end.
-    async fn answer(&mut self, id: u32) -> Vec<u8> {
+    /// Reads frames until stream `id` ends, and returns that stream's data.
+    async fn read_response(&mut self, id: u32) -> Vec<u8> {
         let mut data = Vec::new();
         loop {
             let (kind, flags, stream, length) = self.next_frame().await;
-            let payload = &self.incoming[self.taken - length..self.taken];
+            let payload = &self.incoming[self.consumed - length..self.consumed];
             match kind {
                 DATA if stream == id => data.extend_from_slice(payload),
                 SETTINGS if flags & ACK == 0 => frame(&mut self.outgoing, SETTINGS, ACK, 0, &[]),
@@ -135,35 +137,36 @@ impl Connection {
                     let payload = payload.to_vec();
                     frame(&mut self.outgoing, PING, ACK, 0, &payload);
                 }
-                RST_STREAM | GO_AWAY => panic!("etcd gave up: {payload:?}"),
+                RST_STREAM | GO_AWAY => panic!("etcd reset the stream or connection: {payload:?}"),
                 _ => {}
             }
             if !self.outgoing.is_empty() {
                 self.send().await;
             }
             if stream == id && matches!(kind, DATA | HEADERS) && flags & END_STREAM != 0 {
-                assert!(!data.is_empty(), "etcd refused the request");
+                assert!(!data.is_empty(), "etcd rejected the request");
                 return data;
             }
         }
     }
 
-    /// Kind, flags, stream and length of the next frame; its payload ends at `taken`.
+    /// Reads the next frame and returns its type, flags, stream ID and payload length. The payload
+    /// ends at offset `consumed` of `incoming`.
     async fn next_frame(&mut self) -> (u8, u8, u32, usize) {
         const HEAD: usize = 9;
         loop {
-            let rest = &self.incoming[self.taken..];
+            let rest = &self.incoming[self.consumed..];
             if let Some(head) = rest.first_chunk::<HEAD>() {
                 let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
                 let stream = u32::from_be_bytes([head[5], head[6], head[7], head[8]]);
                 let (kind, flags) = (head[3], head[4]);
                 if rest.len() >= HEAD + length {
-                    self.taken += HEAD + length;
+                    self.consumed += HEAD + length;
                     return (kind, flags, stream, length);
                 }
             }
-            self.incoming.drain(..self.taken);
-            self.taken = 0;
+            self.incoming.drain(..self.consumed);
+            self.consumed = 0;
             let read = self.stream.read_buf(&mut self.incoming).await.unwrap();
             assert!(read > 0, "etcd closed the connection");
         }

@@ -1,4 +1,4 @@
-//! Just enough HTTP/1.1: one request, one answer with a length.
+//! A minimal HTTP/1.1 client: one request at a time, and responses must have a `Content-Length`.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -9,25 +9,25 @@ use tokio::net::TcpStream;
 
 use crate::client::Operation;
 
-/// Whose API is spoken.
+/// The JSON API to use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Api {
-    Ours,
-    /// etcd's, with keys and values in base 64.
+    Bundled,
+    /// etcd's JSON gateway, which takes keys and values in base64.
     Gateway,
 }
 
 impl Api {
-    /// A key or a value as it stands in a request.
+    /// Encodes a key or value for a request body.
     fn encode(self, text: &str) -> Cow<'_, str> {
         match self {
-            Self::Ours => text.into(),
+            Self::Bundled => text.into(),
             Self::Gateway => BASE64_STANDARD.encode(text).into(),
         }
     }
 }
 
-/// A kept connection.
+/// A persistent HTTP/1.1 connection.
 pub(crate) struct Connection {
     stream: TcpStream,
     api: Api,
@@ -45,23 +45,23 @@ impl Connection {
         }
     }
 
-    pub(crate) async fn ask(&mut self, key: &str, value: &str) {
+    pub(crate) async fn call(&mut self, key: &str, value: &str) {
         let request = self.request(key, value);
         self.stream.write_all(request.as_bytes()).await.unwrap();
-        let body = self.answer().await;
-        let is_sound = match (self.api, self.operation) {
-            (Api::Ours, Operation::Put) => contains(&body, b"\"index\":"),
-            (Api::Ours, Operation::Get) => contains(&body, value.as_bytes()),
+        let body = self.read_response().await;
+        let is_valid = match (self.api, self.operation) {
+            (Api::Bundled, Operation::Put) => contains(&body, b"\"index\":"),
+            (Api::Bundled, Operation::Get) => contains(&body, value.as_bytes()),
             (Api::Gateway, Operation::Put) => contains(&body, b"\"revision\":"),
             (Api::Gateway, Operation::Get) => contains(&body, b"\"value\":"),
         };
-        assert!(is_sound, "{}", String::from_utf8_lossy(&body));
+        assert!(is_valid, "{}", String::from_utf8_lossy(&body));
     }
 
     fn request(&self, key: &str, value: &str) -> String {
         let path = match (self.api, self.operation) {
-            (Api::Ours, Operation::Put) => "/v1/kv/put",
-            (Api::Ours, Operation::Get) => "/v1/kv/get",
+            (Api::Bundled, Operation::Put) => "/v1/kv/put",
+            (Api::Bundled, Operation::Get) => "/v1/kv/get",
             (Api::Gateway, Operation::Put) => "/v3/kv/put",
             (Api::Gateway, Operation::Get) => "/v3/kv/range",
         };
@@ -81,8 +81,8 @@ impl Connection {
         request
     }
 
-    /// The body of a success.
-    async fn answer(&mut self) -> Vec<u8> {
+    /// Reads a response and returns its body. Panics unless the status is 200.
+    async fn read_response(&mut self) -> Vec<u8> {
         self.buffer.clear();
         loop {
             let read = self.stream.read_buf(&mut self.buffer).await.unwrap();
@@ -92,7 +92,10 @@ impl Connection {
             };
             let text = std::str::from_utf8(&self.buffer[..head]).unwrap();
             assert!(text.starts_with("HTTP/1.1 200 "), "{text}");
-            let length = text.lines().find_map(content_length).expect("a length");
+            let length = text
+                .lines()
+                .find_map(content_length)
+                .expect("the response should have a Content-Length header");
             let body = head + 4;
             while self.buffer.len() < body + length {
                 let read = self.stream.read_buf(&mut self.buffer).await.unwrap();
@@ -109,13 +112,13 @@ fn content_length(line: &str) -> Option<usize> {
         .then(|| value.parse().unwrap())
 }
 
-fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
     bytes
-        .windows(wanted.len())
-        .position(|window| window == wanted)
+        .windows(needle.len())
+        .position(|window| window == needle)
 }
 
-/// True where `wanted` stands somewhere in `bytes`.
-pub(crate) fn contains(bytes: &[u8], wanted: &[u8]) -> bool {
-    find(bytes, wanted).is_some()
+/// Returns true if `bytes` contains `needle` as a contiguous subsequence.
+pub(crate) fn contains(bytes: &[u8], needle: &[u8]) -> bool {
+    find(bytes, needle).is_some()
 }

@@ -1,6 +1,8 @@
-//! Whose data a directory holds. A node on the data of another would vote twice, or forget what
-//! it has promised; so every directory says to whom it belongs, and who voted at first: as
-//! long as the log says nothing of it, other flags at a later start must not change that.
+//! The identity file, which records the cluster and node that own a data directory.
+//!
+//! A node that ran on another node's data could vote twice in a term or lose entries that it had
+//! acknowledged. The file also stores the initial voters, so that restarting with different flags
+//! cannot change the configuration before the log contains one.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,24 +14,25 @@ use crate::raft::NodeId;
 
 const NAME: &str = "identity";
 
-/// One node of one cluster.
+/// The cluster name, node ID and initial voters of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) cluster: String,
     pub(crate) node: NodeId,
-    /// Who votes before the log says so; empty for a node that waits to be taken in.
+    /// The voters until the log contains a configuration. Empty for a node that joins an existing
+    /// cluster.
     pub(crate) founders: BTreeSet<NodeId>,
 }
 
 impl Identity {
-    /// A number that stands in every segment of the log, so that a file copied from another node
-    /// is noticed. Never 0.
+    /// Returns a nonzero ID derived from the cluster name and node ID. Every log segment and
+    /// snapshot contains it, so that a file copied from another node is detected.
     pub(crate) fn owner(&self) -> u64 {
         let hash = crc32fast::hash(self.cluster.as_bytes());
         (u64::from(hash) << 32) ^ self.node.wrapping_add(1)
     }
 
-    /// What a directory says; none where it says nothing.
+    /// Reads the identity file in `dir`. Returns `None` if the file does not exist.
     pub(super) fn read(files: &dyn Vfs, dir: &Path) -> Result<Option<Self>, StorageError> {
         let path = dir.join(NAME);
         let bytes = match files.read(&path) {
@@ -38,11 +41,18 @@ impl Identity {
             Err(error) => return Err(StorageError::io("read", &path)(error)),
         };
         let identity = str::from_utf8(&bytes).ok().and_then(Self::parse);
-        let corrupt = || StorageError::corrupt(&path, 0, "the identity is not what was written");
+        let corrupt = || {
+            StorageError::corrupt(
+                &path,
+                0,
+                "the identity file is malformed or fails its checksum",
+            )
+        };
         identity.map(Some).ok_or_else(corrupt)
     }
 
-    /// Checks that the directory is this node's, or nobody's; returns what it says, if anything.
+    /// Returns the identity stored in `dir`, or `None` if the directory is unclaimed. Fails if the
+    /// directory belongs to another node, or has no identity and contains unrelated files.
     pub(super) fn find(&self, files: &dyn Vfs, dir: &Path) -> Result<Option<Self>, StorageError> {
         let foreign = |reason| {
             let path = dir.to_owned();
@@ -56,23 +66,25 @@ impl Identity {
                 "belongs to node {node} of cluster {cluster:?}, not to node {} of cluster {:?}",
                 self.node, self.cluster
             )),
-            None => match stranger_in(files, dir)? {
-                Some(stranger) => foreign(format!("has no identity, but holds {stranger:?}")),
+            None => match find_unrelated_file(files, dir)? {
+                Some(name) => foreign(format!(
+                    "has no identity file, but contains the unrelated file {name:?}"
+                )),
                 None => Ok(None),
             },
         }
     }
 
-    /// Makes the directory this node's. The log is made before: an identity without a log then
-    /// means that the log was lost, and not that the first start was cut short.
+    /// Writes this identity to `dir` atomically. The caller must create the log first, so that an
+    /// identity without a log always indicates a lost log and never an interrupted first startup.
     pub(super) fn claim(&self, files: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
         let path = dir.join(NAME);
-        let draft = dir.join("identity.tmp");
+        let temporary = dir.join("identity.tmp");
         let write = || {
-            let file = files.create(&draft)?;
+            let file = files.create(&temporary)?;
             file.write_at(self.text().as_bytes(), 0)?;
             file.sync_all()?;
-            files.rename(&draft, &path)
+            files.rename(&temporary, &path)
         };
         write().map_err(StorageError::io("write", &path))?;
         sync_dir(files, dir)
@@ -105,11 +117,11 @@ impl Identity {
     }
 }
 
-/// A file that no data directory has before its identity is written.
-fn stranger_in(files: &dyn Vfs, dir: &Path) -> Result<Option<String>, StorageError> {
+/// Returns the name of a file in `dir` that a node would not have created before its identity file.
+fn find_unrelated_file(files: &dyn Vfs, dir: &Path) -> Result<Option<String>, StorageError> {
     let names = files.list(dir).map_err(StorageError::io("list", dir))?;
-    let is_ours = |name: &String| matches!(&**name, "lock" | "identity.tmp" | "wal" | "snap");
-    Ok(names.into_iter().find(|name| !is_ours(name)))
+    let is_expected = |name: &String| matches!(&**name, "lock" | "identity.tmp" | "wal" | "snap");
+    Ok(names.into_iter().find(|name| !is_expected(name)))
 }
 
 #[cfg(test)]
@@ -128,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn who_voted_at_first_is_kept_whatever_later_starts_say() {
+    fn stored_initial_voters_override_later_flags() {
         let dir = tempfile::tempdir().unwrap();
         node(1).claim(&Direct::default(), dir.path()).unwrap();
         let later = Identity {
@@ -149,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_claimed_once_and_then_refused_to_others() {
+    fn claimed_directory_rejects_other_nodes() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(node(1).find(&Direct::default(), dir.path()).unwrap(), None);
         node(1).claim(&Direct::default(), dir.path()).unwrap();
@@ -157,33 +169,34 @@ mod tests {
             node(1).find(&Direct::default(), dir.path()).unwrap(),
             Some(node(1))
         );
-        let refusal = node(2).find(&Direct::default(), dir.path()).unwrap_err();
-        assert!(matches!(refusal, StorageError::Foreign { .. }), "{refusal}");
+        let error = node(2).find(&Direct::default(), dir.path()).unwrap_err();
+        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
     }
 
     #[test]
-    fn a_changed_identity_is_corrupt_whatever_byte_changed() {
+    fn any_changed_byte_is_reported_as_corruption() {
         let dir = tempfile::tempdir().unwrap();
         node(1).claim(&Direct::default(), dir.path()).unwrap();
         let path = dir.path().join(NAME);
         let good = fs::read(&path).unwrap();
-        for place in 0..good.len() {
+        for offset in 0..good.len() {
             let mut bad = good.clone();
-            bad[place] ^= 0x80;
+            bad[offset] ^= 0x80;
             fs::write(&path, &bad).unwrap();
-            let refusal = node(1).find(&Direct::default(), dir.path()).unwrap_err();
+            let error = node(1).find(&Direct::default(), dir.path()).unwrap_err();
             assert!(
-                matches!(refusal, StorageError::Corrupt { .. }),
-                "byte {place}: {refusal}"
+                matches!(error, StorageError::Corrupt { .. }),
+                "byte {offset}: {error}"
             );
         }
     }
 
     #[test]
-    fn a_directory_with_other_peoples_files_is_not_taken() {
+    fn directory_with_unrelated_files_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "").unwrap();
-        let refusal = node(1).find(&Direct::default(), dir.path()).unwrap_err();
-        assert!(refusal.to_string().contains("thesis.tex"), "{refusal}");
+        let error = node(1).find(&Direct::default(), dir.path()).unwrap_err();
+        assert!(matches!(error, StorageError::Foreign { .. }), "{error}");
+        assert!(error.to_string().contains("thesis.tex"), "{error}");
     }
 }

@@ -1,7 +1,7 @@
-//! What is in a data directory, told as JSON without changing a byte of it.
+//! The `inspect` command: a read-only JSON report of a data directory.
 //!
-//! It works on the directory of a node that is stopped, killed or refuses to start, and says what
-//! the next start would find. Of a running node's directory it may see a write in its middle.
+//! The report predicts how the node's next startup would go, whether the node was stopped, was
+//! killed or fails to start. If the node is running, the report may reflect a partial write.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,94 +15,94 @@ use super::segment::{self, SegmentHeader};
 use super::snapshot::SnapshotStore;
 use super::vfs;
 use super::wal::{self, Segments};
-use super::{Damage, StorageError};
+use super::{Damage, MISSING_IDENTITY, MISSING_LOG, StorageError};
 use crate::raft::{Entry, HardState, LogId, Payload, Recovered};
 
-/// What the next start would make of the directory.
+/// The predicted outcome of starting a node on the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Condition {
-    /// It would start, with everything that was written.
+    /// The node would recover everything that was written.
     Sound,
-    /// It would start, and drop the end of a write that a crash cut short.
+    /// The node would start after discarding a final write that a crash interrupted.
     TornTail,
-    /// It would start from an older snapshot, and lose nothing.
+    /// The node would recover from an older snapshot and the log, without losing data.
     SnapshotUnreadable,
-    /// It would refuse to start.
+    /// The node would fail to start.
     Corrupt,
 }
 
-/// A file of the log.
+/// A summary of one log segment.
 #[derive(Debug, Serialize)]
 struct SegmentReport {
     file: PathBuf,
     sequence: u64,
-    /// Where the log ended when the file was begun.
+    /// The log's last index when the segment was created.
     base: u64,
     bytes: u64,
 }
 
-/// A snapshot's file.
+/// A summary of one snapshot file.
 #[derive(Debug, Serialize)]
 struct SnapshotReport {
     file: PathBuf,
     last: LogId,
-    /// How long its state is; none where it cannot be read.
+    /// The size of the state machine's data in bytes, or `None` if the file is unreadable.
     state_bytes: Option<usize>,
-    /// The log says that it can be relied on.
+    /// Whether the log references this snapshot. Recovery uses only referenced snapshots.
     is_named: bool,
 }
 
-/// An entry.
+/// A summary of one log entry.
 #[derive(Debug, Serialize)]
 struct EntryReport {
     index: u64,
     term: u64,
     kind: &'static str,
-    /// A command, as text where it is text, and in hexadecimal digits otherwise.
+    /// The entry's command or configuration. A command that is not UTF-8 is shown in hexadecimal.
     #[serde(skip_serializing_if = "Option::is_none")]
     command: Option<String>,
 }
 
-/// Everything about a directory.
+/// The result of inspecting a data directory.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     dir: PathBuf,
     condition: Condition,
-    /// A process has the directory open.
+    /// Whether a process holds the directory's lock.
     is_in_use: bool,
     cluster: Option<String>,
     node: Option<u64>,
-    /// Who voted at first; empty for a node that waited to be taken in.
+    /// The initial voters. Empty for a node that joined an existing cluster.
     founders: Option<BTreeSet<u64>>,
     hard_state: HardState,
-    /// The entry before the first.
+    /// The ID of the entry that precedes the first entry in the log.
     base: LogId,
     last: LogId,
     entry_count: usize,
-    /// The last snapshot that the log names.
+    /// The latest snapshot that the log references.
     snapshot: Option<LogId>,
-    /// Bytes of a write that a crash cut short.
+    /// The size in bytes of a final write that a crash interrupted.
     torn_bytes: usize,
     segments: Vec<SegmentReport>,
     snapshots: Vec<SnapshotReport>,
-    /// With files named from the data directory on.
+    /// All corruption found. Paths are relative to the data directory.
     damage: Vec<Damage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     entries: Option<Vec<EntryReport>>,
 }
 
 impl Report {
-    /// What the next start would make of it.
+    /// Returns the predicted outcome of the node's next startup.
     pub(crate) fn condition(&self) -> Condition {
         self.condition
     }
 }
 
-/// Reads a data directory.
+/// Inspects the data directory `dir`. If `with_entries` is true, the report lists every log entry.
 ///
 /// # Errors
-/// Where it cannot be read, or was never a node's.
+/// Returns an error if `dir` cannot be read or is not a data directory.
 pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageError> {
     let (files, wal_dir) = (vfs::direct(), dir.join("wal"));
     let mut damage = Vec::new();
@@ -110,7 +110,7 @@ pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageE
         Ok(Some(identity)) => Some(identity),
         Ok(None) if wal::sequences(&*files, &wal_dir).is_ok_and(|all| !all.is_empty()) => None,
         Ok(None) => {
-            let reason = "is no data directory: it has no identity".to_owned();
+            let reason = "is not a data directory: it has no identity file".to_owned();
             return Err(StorageError::Foreign {
                 path: dir.to_owned(),
                 reason,
@@ -123,13 +123,17 @@ pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageE
     };
     let segments = wal::read_segments(&*files, &wal_dir, &wal::sequences(&*files, &wal_dir)?)?;
     let owner = owner(&segments, identity.as_ref());
-    let (replay, corruption) = recover::survey(&segments, owner, false);
-    damage.extend(corruption.map(in_log));
-    damage.extend(log_gone(&segments, identity.as_ref()));
-    damage.extend(identity_gone(&replay, identity.as_ref(), damage.is_empty()));
+    let (replay, corruption) = recover::replay_prefix(&segments, owner, false);
+    damage.extend(corruption.map(log_damage));
+    damage.extend(missing_log(&segments, identity.as_ref()));
+    damage.extend(missing_identity(
+        &replay,
+        identity.as_ref(),
+        damage.is_empty(),
+    ));
     let store = SnapshotStore::at(&files, dir.join("snap"), owner);
     if damage.is_empty() {
-        damage.extend(store.lost_end(&replay)?.map(in_log));
+        damage.extend(store.detect_lost_suffix(&replay)?.map(log_damage));
     }
     let is_log_corrupt = !damage.is_empty();
     let snapshots = read_snapshots(&store, dir, &replay, &mut damage)?;
@@ -177,30 +181,37 @@ fn condition(replay: &Replay, snapshots: &[SnapshotReport], is_log_corrupt: bool
     }
 }
 
-fn in_log(corruption: Corruption) -> Damage {
+fn log_damage(corruption: Corruption) -> Damage {
     corruption.in_dir(Path::new("wal"))
 }
 
-/// A log is somebody's, unless the first start was cut short before the identity was written.
-fn identity_gone(replay: &Replay, identity: Option<&Identity>, is_sound: bool) -> Option<Damage> {
+/// Reports a missing identity file, unless other damage was already found. An empty log without an
+/// identity is not damage: the first startup was interrupted before it wrote the file.
+fn missing_identity(
+    replay: &Replay,
+    identity: Option<&Identity>,
+    is_undamaged: bool,
+) -> Option<Damage> {
     let is_new = replay.recovered == Recovered::default();
-    let reason = "there is a log, but nothing tells whose it is";
-    let is_gone = identity.is_none() && is_sound && !is_new;
-    is_gone.then(|| Damage::new(Path::new("identity"), 0, reason))
+    let is_missing = identity.is_none() && is_undamaged && !is_new;
+    is_missing.then(|| Damage::new(Path::new("identity"), 0, MISSING_IDENTITY))
 }
 
-/// A directory that is somebody's has a log.
-fn log_gone(segments: &Segments, identity: Option<&Identity>) -> Option<Damage> {
-    let is_gone = segments.is_empty() && identity.is_some();
-    is_gone.then(|| Damage::new(Path::new("wal"), 0, "the log is gone"))
+/// Reports a missing log if the directory has an identity but no segments.
+fn missing_log(segments: &Segments, identity: Option<&Identity>) -> Option<Damage> {
+    let is_missing = segments.is_empty() && identity.is_some();
+    is_missing.then(|| Damage::new(Path::new("wal"), 0, MISSING_LOG))
 }
 
-/// The number of the log's owner: where the identity is damaged or gone, the one that the first of
-/// its files tells.
+/// Returns the log's owner ID. If the identity is corrupt or missing, takes the ID from the first
+/// valid segment header.
 fn owner(segments: &Segments, identity: Option<&Identity>) -> u64 {
-    let mut heads = segments.iter().map(|(_, it)| SegmentHeader::decode(it));
-    let told = || heads.find_map(|head| Some(head?.owner));
-    identity.map(Identity::owner).or_else(told).unwrap_or(0)
+    let mut headers = segments.iter().map(|(_, it)| SegmentHeader::decode(it));
+    let from_header = || headers.find_map(|header| Some(header?.owner));
+    identity
+        .map(Identity::owner)
+        .or_else(from_header)
+        .unwrap_or(0)
 }
 
 fn read_snapshots(
@@ -209,14 +220,14 @@ fn read_snapshots(
     replay: &Replay,
     damage: &mut Vec<Damage>,
 ) -> Result<Vec<SnapshotReport>, StorageError> {
-    let named: Vec<LogId> = replay.older.into_iter().chain(replay.snapshot).collect();
+    let referenced: Vec<LogId> = replay.older.into_iter().chain(replay.snapshot).collect();
     let mut found = store.list()?;
-    let gone = named.iter().filter(|last| !found.contains(last));
-    found.extend(gone.collect::<Vec<_>>());
+    let missing = referenced.iter().filter(|last| !found.contains(last));
+    found.extend(missing.collect::<Vec<_>>());
     let mut reports = Vec::new();
     for last in found {
-        let file = below(dir, &store.path(last));
-        let is_named = named.contains(&last);
+        let file = relative_to(dir, &store.path(last));
+        let is_named = referenced.contains(&last);
         let state_bytes = match store.read(last) {
             Ok(snapshot) => Some(snapshot.state.as_bytes().len()),
             Err(error) => {
@@ -238,7 +249,7 @@ fn describe_segment((sequence, bytes): &(u64, Vec<u8>)) -> SegmentReport {
     SegmentReport {
         file: segment::path(Path::new("wal"), *sequence),
         sequence: *sequence,
-        base: SegmentHeader::decode(bytes).map_or(0, |head| head.base),
+        base: SegmentHeader::decode(bytes).map_or(0, |header| header.base),
         bytes: bytes.len() as u64,
     }
 }
@@ -246,7 +257,7 @@ fn describe_segment((sequence, bytes): &(u64, Vec<u8>)) -> SegmentReport {
 fn describe(entry: &Entry) -> EntryReport {
     let (kind, command) = match &entry.payload {
         Payload::Noop => ("noop", None),
-        Payload::Command(command) => ("command", Some(text(command.as_bytes()))),
+        Payload::Command(command) => ("command", Some(to_text(command.as_bytes()))),
         Payload::Members(members) => ("members", Some(members.to_string())),
     };
     EntryReport {
@@ -257,27 +268,28 @@ fn describe(entry: &Entry) -> EntryReport {
     }
 }
 
-fn text(bytes: &[u8]) -> String {
+fn to_text(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
         Err(_) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
     }
 }
 
-fn below(dir: &Path, path: &Path) -> PathBuf {
+fn relative_to(dir: &Path, path: &Path) -> PathBuf {
     path.strip_prefix(dir).unwrap_or(path).to_owned()
 }
 
-/// A shared lock cannot be had while a node holds its own; asking for it changes nothing.
+/// Returns true if a node holds the directory's exclusive lock, which makes a shared lock fail.
+/// Does not modify the directory.
 fn is_in_use(dir: &Path) -> bool {
     File::open(dir.join("lock")).is_ok_and(|lock| lock.try_lock_shared().is_err())
 }
 
-/// The damage that an error tells of; any other error ends the inspection.
+/// Converts a corruption error to `Damage` with a path relative to `dir`. Propagates other errors.
 fn damage_of(dir: &Path, error: StorageError) -> Result<Damage, StorageError> {
     match error {
         StorageError::Corrupt(damage) => Ok(Damage {
-            file: below(dir, &damage.file),
+            file: relative_to(dir, &damage.file),
             ..damage
         }),
         error => Err(error),

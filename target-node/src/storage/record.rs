@@ -1,64 +1,64 @@
-//! One record of the log as bytes.
+//! The binary encoding of log records.
 //!
 //! ```text
 //! 0        4        8    9        12                    12+len
 //! │ u32 len│ u32 crc│kind│ 0 0 0  │ payload             │ zeros to a multiple of 8
 //! ```
 //!
-//! The checksum covers the segment's salt, the record's own offset, kind, length and payload. A
-//! record is therefore valid only where it was written: one that lies elsewhere, or in another
-//! node's file, is not taken for one of this log.
+//! The checksum covers the segment's salt and the record's offset, kind, length and payload. A
+//! record is therefore valid only at the position where it was written. A misplaced record, or one
+//! from another node's file, fails its checksum.
 //!
-//! That it was the record written *last* at its place, the [`Chain`] tells: a checksum of the
-//! checksums of all records before, from file to file, which every sync mark repeats. A sector
-//! that holds what stood there once, whole and valid, breaks it. All numbers are little-endian.
+//! A stale record, written earlier at the same position, would still pass. The [`Chain`] detects
+//! it: the chain is a running checksum of all preceding records' checksums, across segments, and
+//! every sync mark stores it. All integers are little-endian.
 
 use crate::raft::{Entry, HardState, Index, LogId, Members, Opaque, Payload};
 
-/// Bytes before the payload.
-const HEAD: usize = 12;
+/// The length of a record header in bytes.
+const HEADER_BYTES: usize = 12;
 
-/// Records begin at multiples of this, so that no length can be torn across two sectors.
+/// The alignment of records in bytes. It keeps a length field from spanning two sectors.
 pub(super) const ALIGNMENT: usize = 8;
 
-/// What the log can say.
+/// A record in the write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Record {
-    /// Put this at the end.
+    /// Appends an entry to the Raft log.
     Entry(Entry),
-    /// Term and vote from now on.
+    /// Sets the current term and vote.
     HardState(HardState),
-    /// Drop the entry at this index and all behind it.
+    /// Removes the entry at this index and all later entries.
     TruncateFrom(Index),
-    /// Everything before this offset of the file was durable when this was written: what is bad
-    /// below is corruption, and not a write that a crash cut short. The records before this one
-    /// are those of the chain. See also [`Record::proof`].
+    /// Asserts that the segment was durable up to this offset when the mark was written, so an
+    /// invalid record before the offset is corruption and not a torn write. The chain covers all
+    /// records before the mark. See also [`Record::durability_mark`].
     SyncMark(u64, Chain),
-    /// The file of the snapshot that ends with this entry is durable. It stands for the whole log
-    /// where the flag is set, and for a beginning of it that may be dropped where it is not.
+    /// Asserts that the snapshot file that ends at this entry is durable. If the flag is true, the
+    /// snapshot replaces the entire log. Otherwise it covers a prefix, which may be purged.
     Snapshot(LogId, bool),
-    /// The last in a file, and no part of the chain: the log goes on in the file of this place,
-    /// which is durable with its name.
-    GoesOn(u64),
+    /// Ends a segment, and asserts that the segment with this sequence number and its directory
+    /// entry are durable. The chain does not include this record.
+    NextSegment(u64),
 }
 
-/// What stands at an offset.
+/// The result of decoding the bytes at an offset.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Decoded {
-    /// A record, and where the next one begins.
+    /// A valid record, and the offset of the next record.
     Record(Record, usize),
-    /// Zeros, as in the unused rest of a file.
+    /// Zeros, as in the unused remainder of a segment.
     Empty,
-    /// Neither.
+    /// Nonzero bytes that are not a valid record, and the reason.
     Corrupt(&'static str),
 }
 
-/// A checksum of the checksums of all records from the first file on.
+/// A running checksum of the checksums of all records, starting from the first segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Chain(pub(super) u32);
 
 impl Chain {
-    /// With the valid record at `offset`.
+    /// Returns this chain extended by the valid record at `offset` in `bytes`.
     pub(super) fn extended(self, bytes: &[u8], offset: usize) -> Self {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
         hasher.update(&bytes[offset + 4..offset + 8]);
@@ -67,17 +67,19 @@ impl Chain {
 }
 
 impl Record {
-    /// A mark at `end`, right after a successful sync, which proves more than any other: that
-    /// everything before it is durable, in all files of the log and with their names, whatever a
-    /// sync has failed to write since. It names the last byte before itself. One that names its own
-    /// place stands at the beginning of a file, which has its name only later, or was left by a
-    /// start that took a sync's word for what an earlier one had failed to write.
-    pub(super) fn proof(end: u64, chain: Chain) -> Self {
+    /// Creates a durability mark, to be written at offset `end` right after a successful sync.
+    ///
+    /// A durability mark is a sync mark with a stronger guarantee: all earlier data in all
+    /// segments, and their directory entries, are durable even if a later sync fails. It stores
+    /// `end - 1`. An ordinary sync mark stores its own offset. It either begins a segment, whose
+    /// directory entry becomes durable only later, or was left by a startup that trusted a
+    /// successful sync to cover data that an earlier sync had failed to write.
+    pub(super) fn durability_mark(end: u64, chain: Chain) -> Self {
         Self::SyncMark(end - 1, chain)
     }
 
-    /// True where this is such a proof, if it stands at `offset`.
-    pub(super) fn is_proof(&self, offset: usize) -> bool {
+    /// Returns true if this record, located at `offset`, is a [`Self::durability_mark`].
+    pub(super) fn is_durability_mark(&self, offset: usize) -> bool {
         matches!(self, Self::SyncMark(durable, _) if durable + 1 == offset as u64)
     }
 
@@ -88,19 +90,19 @@ impl Record {
             Self::TruncateFrom(_) => 3,
             Self::SyncMark(..) => 4,
             Self::Snapshot(..) => 5,
-            Self::GoesOn(_) => 6,
+            Self::NextSegment(_) => 6,
         }
     }
 
-    /// Writes the record behind what is in `bytes`, which will stand at `base` in the file.
+    /// Appends the encoded record to `bytes`, a buffer that will be written at file offset `base`.
     pub(super) fn encode(&self, salt: u64, base: u64, bytes: &mut Vec<u8>) {
         let start = bytes.len();
-        bytes.extend_from_slice(&[0; HEAD]);
+        bytes.extend_from_slice(&[0; HEADER_BYTES]);
         self.encode_payload(bytes);
-        let length = u32::try_from(bytes.len() - start - HEAD)
-            .expect("a request is limited to far less than 4 GiB");
+        let length = u32::try_from(bytes.len() - start - HEADER_BYTES)
+            .expect("the request size limit is far below 4 GiB");
         let offset = base + start as u64;
-        let checksum = checksum(salt, offset, self.kind(), &bytes[start + HEAD..]);
+        let checksum = checksum(salt, offset, self.kind(), &bytes[start + HEADER_BYTES..]);
         bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
         bytes[start + 4..start + 8].copy_from_slice(&checksum.to_le_bytes());
         bytes[start + 8] = self.kind();
@@ -134,7 +136,7 @@ impl Record {
                 bytes.extend_from_slice(&last.index.to_le_bytes());
                 bytes.push(u8::from(*drops_log));
             }
-            Self::TruncateFrom(number) | Self::GoesOn(number) => {
+            Self::TruncateFrom(number) | Self::NextSegment(number) => {
                 bytes.extend_from_slice(&number.to_le_bytes());
             }
             Self::SyncMark(durable, Chain(chain)) => {
@@ -180,55 +182,58 @@ impl Record {
                     _ => None,
                 }
             }
-            6 => rest.is_empty().then_some(Self::GoesOn(number)),
+            6 => rest.is_empty().then_some(Self::NextSegment(number)),
             _ => None,
         }
     }
 }
 
-/// Reads what stands at `offset`; never panics, whatever the bytes are.
+/// Decodes the record at `offset`. Never panics, regardless of the input.
 pub(super) fn decode(bytes: &[u8], offset: usize, salt: u64) -> Decoded {
     let rest = bytes.get(offset..).unwrap_or(&[]);
-    let Some((head, body)) = rest.split_at_checked(HEAD) else {
+    let Some((header, body)) = rest.split_at_checked(HEADER_BYTES) else {
         return if rest.iter().all(|&byte| byte == 0) {
             Decoded::Empty
         } else {
-            Decoded::Corrupt("the file ends within a record")
+            Decoded::Corrupt("the file ends in the middle of a record")
         };
     };
-    if head.iter().all(|&byte| byte == 0) {
+    if header.iter().all(|&byte| byte == 0) {
         return Decoded::Empty;
     }
-    let word = |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
-    let (length, expected, kind) = (word(0) as usize, word(4), head[8]);
-    if head[9..] != [0; HEAD - 9] {
-        return Decoded::Corrupt("reserved bytes are set");
+    let word = |at: usize| {
+        u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
+    };
+    let (length, expected, kind) = (word(0) as usize, word(4), header[8]);
+    if header[9..] != [0; HEADER_BYTES - 9] {
+        return Decoded::Corrupt("a record's reserved bytes are not zero");
     }
-    let padded = (HEAD + length).next_multiple_of(ALIGNMENT);
-    let (Some(payload), Some(padding)) = (body.get(..length), rest.get(HEAD + length..padded))
+    let padded = (HEADER_BYTES + length).next_multiple_of(ALIGNMENT);
+    let (Some(payload), Some(padding)) =
+        (body.get(..length), rest.get(HEADER_BYTES + length..padded))
     else {
-        return Decoded::Corrupt("a record reaches beyond the file");
+        return Decoded::Corrupt("a record extends past the end of the file");
     };
     if checksum(salt, offset as u64, kind, payload) != expected {
-        return Decoded::Corrupt("the checksum does not match");
+        return Decoded::Corrupt("a record's checksum does not match");
     }
     if padding.iter().any(|&byte| byte != 0) {
-        return Decoded::Corrupt("padding is not zero");
+        return Decoded::Corrupt("a record's padding is not zero");
     }
     match Record::decode_payload(kind, payload) {
         Some(record) => Decoded::Record(record, offset + padded),
-        None => Decoded::Corrupt("a record of no known kind"),
+        None => Decoded::Corrupt("a record has an unknown type or a malformed payload"),
     }
 }
 
-/// The record at `offset` and where it ends, whatever its checksum says: only seeded defects ask.
+/// Decodes the record at `offset` without verifying its checksum. Only seeded defects use this.
 pub(super) fn decode_unchecked(bytes: &[u8], offset: usize) -> Option<Decoded> {
-    let (head, body) = bytes.get(offset..)?.split_at_checked(HEAD)?;
-    let length = u32::from_le_bytes(*head.first_chunk()?) as usize;
-    let record = Record::decode_payload(head[8], body.get(..length)?)?;
+    let (header, body) = bytes.get(offset..)?.split_at_checked(HEADER_BYTES)?;
+    let length = u32::from_le_bytes(*header.first_chunk()?) as usize;
+    let record = Record::decode_payload(header[8], body.get(..length)?)?;
     Some(Decoded::Record(
         record,
-        offset + (HEAD + length).next_multiple_of(ALIGNMENT),
+        offset + (HEADER_BYTES + length).next_multiple_of(ALIGNMENT),
     ))
 }
 
@@ -280,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_back() {
+    fn records_round_trip() {
         let mut bytes = Vec::new();
         for record in records() {
             record.encode(7, 0, &mut bytes);
@@ -297,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_counts_only_where_and_for_whom_it_was_written() {
+    fn record_is_invalid_at_another_offset_or_salt() {
         let mut bytes = Vec::new();
         Record::SyncMark(0, Chain(9)).encode(7, 0, &mut bytes);
         let moved = [&[0; 8], &bytes[..]].concat();
@@ -307,7 +312,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_panic(
+        fn decode_never_panics(
             bytes in proptest::collection::vec(any::<u8>(), 0..200),
             offset in 0_usize..220,
         ) {
@@ -315,13 +320,13 @@ mod tests {
         }
 
         #[test]
-        fn no_single_changed_byte_is_taken_for_the_record(place in 0_usize..64, flip in 1_u8..) {
+        fn any_changed_byte_invalidates_the_record(offset in 0_usize..64, flip in 1_u8..) {
             let mut bytes = Vec::new();
             let command = Payload::Command(Opaque::from(&[9; 33][..]));
             let record = Record::Entry(Entry { id: LogId::new(1, 1), payload: command });
             record.encode(7, 0, &mut bytes);
-            let place = place % bytes.len();
-            bytes[place] ^= flip;
+            let offset = offset % bytes.len();
+            bytes[offset] ^= flip;
             prop_assert!(!matches!(decode(&bytes, 0, 7), Decoded::Record(..)));
         }
     }

@@ -1,41 +1,41 @@
-//! From the bytes of all segments back to the log, or a refusal.
+//! Rebuilds the log from the contents of its segments, or reports corruption.
 //!
-//! A crash may cut the last write short: a torn tail, which nobody was ever told about, and which
-//! is dropped. Damage in what was once durable is another thing: entries that this node has
-//! acknowledged may be gone, and a node that forgets them and votes can lose them for all. The
-//! sync marks tell the two apart.
+//! A crash can interrupt the last write and leave a torn tail. That write was never acknowledged,
+//! so recovery discards it. Damage to data that was once durable is different: acknowledged entries
+//! may be missing, and a node that votes without them can make the whole cluster lose them. Sync
+//! marks distinguish the two cases (✗ is an invalid record):
 //!
 //! ```text
-//!   … records │ mark "durable up to here" │ records ✗ records            torn: cut at ✗
-//!   … records ✗ records │ mark beyond ✗ │ …                              corrupt: refuse
+//!   … records │ mark "durable up to here" │ records ✗ records       torn: truncate at ✗
+//!   … records ✗ records │ mark past ✗ │ …                           corrupt: fail
 //! ```
 //!
-//! A mark is written right after each sync and becomes durable with the next one, so what is
-//! unprotected is at most the last write before the machine lost power.
+//! A mark is written right after each sync and becomes durable with the next sync. At most the last
+//! write before a power loss is therefore not covered by a mark.
 
 use std::path::Path;
 
 use super::Damage;
 use super::record::{self, ALIGNMENT, Chain, Decoded, Record};
-use super::segment::{self, HEAD, SegmentHeader};
+use super::segment::{self, HEADER_BYTES, SegmentHeader};
 use crate::raft::{Entry, HardState, Index, LogId, Recovered};
 
-/// What recovery had to leave out, if anything.
+/// The repairs that recovery made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Repair {
-    /// Bytes of a torn tail, of no record that anybody was told about.
+    /// The size in bytes of the discarded torn tail, which held no acknowledged record.
     pub(crate) torn_bytes: u64,
-    /// Bytes that may have been on no disk, and were written anew.
-    pub(crate) doubtful_bytes: u64,
-    /// No start before has got as far as to prove that it may rely on what it found; so whose the
-    /// log is may be on no disk either.
-    pub(crate) is_identity_doubtful: bool,
-    /// The newest snapshot, where it could not be read and an older state took its place. No
-    /// entry is lost by it.
+    /// The number of bytes that were rewritten because they might not have been durable.
+    pub(crate) rewritten_bytes: u64,
+    /// Whether the log has no durability mark. In that case no earlier startup confirmed that the
+    /// directory was durable, so the identity file may not be durable either.
+    pub(crate) is_identity_unconfirmed: bool,
+    /// The latest snapshot, if it was unreadable and recovery fell back to an older state. The
+    /// fallback loses no entries.
     pub(crate) unreadable: Option<LogId>,
 }
 
-/// Why recovery refuses: which file, where, and what is wrong.
+/// Corruption in the log: the segment's sequence number, the byte offset and a description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Corruption {
     pub(super) sequence: u64,
@@ -44,96 +44,97 @@ pub(super) struct Corruption {
 }
 
 impl Corruption {
-    /// The same of a log that is in `dir`.
+    /// Converts this to a [`Damage`] with the segment's path, given the log directory `dir`.
     pub(super) fn in_dir(self, dir: &Path) -> Damage {
         let file = segment::path(dir, self.sequence);
         Damage::new(&file, self.offset, &self.reason)
     }
 }
 
-/// Where the last [proof](Record::proof) stands that what is before it is durable.
+/// The position of a [durability mark](Record::durability_mark) in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Proof {
-    /// In which file.
+pub(super) struct MarkPosition {
+    /// The sequence number of the segment that contains the mark.
     pub(super) sequence: u64,
-    /// Where in it.
+    /// The offset of the mark's first byte.
     pub(super) offset: usize,
-    /// Where it ends.
+    /// The offset just past the mark.
     end: usize,
 }
 
-/// What the segments say.
+/// The state obtained by replaying the log segments.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Replay {
-    /// All but the snapshot itself.
+    /// The recovered hard state and entries. The snapshot is loaded separately.
     pub(super) recovered: Recovered,
-    /// The last snapshot that the log names.
+    /// The latest snapshot that the log references.
     pub(super) snapshot: Option<LogId>,
-    /// The one before it, where the log still leads from that one to the last: then it will do
-    /// in its place.
+    /// The previous snapshot, if the log has the entries between it and the latest one. It can then
+    /// serve as a fallback.
     pub(super) older: Option<LogId>,
-    /// What the older one ends with, 0 for the empty state: no file that is needed from there on
-    /// may go. Where the last snapshot stands for the whole log, its own end.
+    /// The purge limit: segments with entries after this index must be kept. It is the last index
+    /// of the fallback snapshot, or 0 if the fallback is the empty state. If the latest snapshot
+    /// replaced the entire log, it is that snapshot's last index.
     pub(super) floor: Index,
-    /// Where the log ended when the first file was begun, and the place of that file.
+    /// Each segment's sequence number, and the log's last index when the segment was created.
     pub(super) files: Vec<(u64, Index)>,
-    /// Where the next record belongs in the last file.
+    /// The offset for the next record in the last segment.
     pub(super) end: usize,
-    /// The chain of all records up to there.
+    /// The checksum chain of all records before `end`.
     pub(super) chain: Chain,
-    /// None where no life of this log has got as far as one.
-    pub(super) proof: Option<Proof>,
-    /// The last file says that it is not the last.
-    goes_on: bool,
-    /// Checksums are not looked at.
-    trusts: bool,
-    /// Bytes from `end` to the last one that is not zero; to be cleared before anything is
-    /// written, or they could be read as records one day.
+    /// The position of the last durability mark, or `None` if the log has none.
+    pub(super) durability_mark: Option<MarkPosition>,
+    /// Whether the last segment read ends with a reference to a next segment.
+    has_next_segment: bool,
+    /// Whether to accept records without verifying their checksums (a seeded defect).
+    ignores_checksums: bool,
+    /// The number of bytes from `end` through the last nonzero byte. They must be zeroed before the
+    /// next write, or a later recovery could read them as records.
     pub(super) torn_bytes: usize,
 }
 
-/// Reads all segments, each with the place that its file's name tells, in order.
+/// Replays `segments`, given in order as pairs of sequence number and contents.
 pub(super) fn replay(segments: &[(u64, Vec<u8>)], owner: u64) -> Result<Replay, Corruption> {
-    let (replay, corruption) = survey(segments, owner, false);
+    let (replay, corruption) = replay_prefix(segments, owner, false);
     corruption.map_or(Ok(replay), Err)
 }
 
-/// As [`replay`], but with what was read before the place that is corrupt. With a seeded defect it
-/// `trusts` records whose checksums do not match.
-pub(super) fn survey(
+/// Replays `segments` up to the first corruption, and returns the partial state along with that
+/// corruption. Only seeded defects set `ignores_checksums`.
+pub(super) fn replay_prefix(
     segments: &[(u64, Vec<u8>)],
     owner: u64,
-    trusts: bool,
+    ignores_checksums: bool,
 ) -> (Replay, Option<Corruption>) {
     let mut replay = Replay {
-        trusts,
+        ignores_checksums,
         ..Replay::default()
     };
-    let end = replay.take_segments(segments, owner);
+    let end = replay.apply_segments(segments, owner);
     (replay, end.err())
 }
 
-fn check_head(
+fn check_header(
     sequence: u64,
     expected: u64,
     bytes: &[u8],
     owner: u64,
 ) -> Result<SegmentHeader, &'static str> {
-    let head = SegmentHeader::decode(bytes).ok_or("the head of the file is damaged")?;
-    if head.owner != owner {
-        return Err("the file belongs to another node");
+    let header = SegmentHeader::decode(bytes).ok_or("the segment header is corrupt")?;
+    if header.owner != owner {
+        return Err("the segment belongs to another node");
     }
-    if head.sequence != sequence || sequence != expected {
-        return Err("a file is missing before this one");
+    if header.sequence != sequence || sequence != expected {
+        return Err("the preceding segment is missing");
     }
-    if head.capacity != bytes.len() as u64 {
-        return Err("the file has not the size that it was laid out with");
+    if header.capacity != bytes.len() as u64 {
+        return Err("the file size differs from the size in the segment header");
     }
-    Ok(head)
+    Ok(header)
 }
 
-/// The offset of a sync mark behind `end` that speaks of more than `end`, if there is one.
-fn mark_beyond(bytes: &[u8], end: usize, used: usize, salt: u64) -> Option<usize> {
+/// Returns the offset of a sync mark after `end` that shows that data past `end` was durable.
+fn find_mark_after(bytes: &[u8], end: usize, used: usize, salt: u64) -> Option<usize> {
     let mut candidates = (end.next_multiple_of(ALIGNMENT)..used).step_by(ALIGNMENT);
     candidates.find(|&offset| {
         matches!(record::decode(bytes, offset, salt),
@@ -141,7 +142,7 @@ fn mark_beyond(bytes: &[u8], end: usize, used: usize, salt: u64) -> Option<usize
     })
 }
 
-/// How long the file is without the zeros at its end.
+/// Returns the length of `bytes` without its trailing zeros.
 pub(super) fn used(bytes: &[u8]) -> usize {
     const PAGE: usize = 4096;
     let is_used = |page: &&[u8]| **page != [0; PAGE][..page.len()];
@@ -154,7 +155,7 @@ pub(super) fn used(bytes: &[u8]) -> usize {
 type ScanError = (usize, &'static str);
 
 impl Replay {
-    /// Damage at the end of what was read.
+    /// Returns a `Corruption` located at the end of the replayed records.
     pub(super) fn corrupt_end(&self, reason: String) -> Corruption {
         Corruption {
             sequence: self.files.last().map_or(1, |&(sequence, _)| sequence),
@@ -163,40 +164,47 @@ impl Replay {
         }
     }
 
-    fn take_segments(&mut self, segments: &[(u64, Vec<u8>)], owner: u64) -> Result<(), Corruption> {
-        for (place, (sequence, bytes)) in segments.iter().enumerate() {
+    fn apply_segments(
+        &mut self,
+        segments: &[(u64, Vec<u8>)],
+        owner: u64,
+    ) -> Result<(), Corruption> {
+        for (position, (sequence, bytes)) in segments.iter().enumerate() {
             let corrupt = |offset: usize, reason: &str| Corruption {
                 sequence: *sequence,
                 offset: offset as u64,
                 reason: reason.to_owned(),
             };
             let first = segments[0].0;
-            let expected = first + place as u64;
-            let head =
-                check_head(*sequence, expected, bytes, owner).map_err(|why| corrupt(0, why))?;
-            self.files.push((*sequence, head.base));
-            if place == 0 {
-                self.recovered.base.index = head.base;
-                self.chain = head.chain;
-            } else if (head.previous_end, head.chain) != (self.end as u64, self.chain) {
-                return Err(corrupt(0, "the file before it does not end as it ended"));
+            let expected = first + position as u64;
+            let header = check_header(*sequence, expected, bytes, owner)
+                .map_err(|reason| corrupt(0, reason))?;
+            self.files.push((*sequence, header.base));
+            if position == 0 {
+                self.recovered.base.index = header.base;
+                self.chain = header.chain;
+            } else if (header.previous_end, header.chain) != (self.end as u64, self.chain) {
+                return Err(corrupt(
+                    0,
+                    "the end of the preceding segment does not match this segment's header",
+                ));
             }
             let (end, damage) = self
-                .take_records(bytes, head.salt())
-                .map_err(|(offset, why)| corrupt(offset, why))?;
+                .apply_records(bytes, header.salt())
+                .map_err(|(offset, reason)| corrupt(offset, reason))?;
             let used = used(bytes);
-            if let Some(offset) = mark_beyond(bytes, end, used, head.salt()) {
-                let what = damage.unwrap_or("a record is missing");
-                let proof =
-                    format!("{what}, but the mark at byte {offset} shows that it was durable");
-                return Err(corrupt(end, &proof));
+            if let Some(offset) = find_mark_after(bytes, end, used, header.salt()) {
+                let cause = damage.unwrap_or("a record is missing");
+                let reason =
+                    format!("{cause}, but the sync mark at byte {offset} shows it was durable");
+                return Err(corrupt(end, &reason));
             }
             self.end = end;
             self.torn_bytes = used.saturating_sub(end);
         }
-        if let Some((sequence, _)) = segments.last().filter(|_| self.goes_on) {
+        if let Some((sequence, _)) = segments.last().filter(|_| self.has_next_segment) {
             let next = sequence + 1;
-            let reason = format!("file {next} of the log, in which it goes on, is gone");
+            let reason = format!("the log continues in segment {next}, which is missing");
             return Err(self.corrupt_end(reason));
         }
         self.check_snapshot().map_err(|reason| Corruption {
@@ -206,86 +214,92 @@ impl Replay {
         })
     }
 
-    /// Takes all records up to the first place that has none: that place, and what is wrong there
-    /// if it is not simply empty.
-    fn take_records(
+    /// Applies the valid records at the start of a segment. Returns the offset at which they end,
+    /// and the decoding error if the bytes there are not zeros.
+    fn apply_records(
         &mut self,
         bytes: &[u8],
         salt: u64,
     ) -> Result<(usize, Option<&'static str>), ScanError> {
-        let mut offset = HEAD;
-        self.goes_on = false;
+        let mut offset = HEADER_BYTES;
+        self.has_next_segment = false;
         loop {
-            let trusted = self
-                .trusts
+            let unchecked = self
+                .ignores_checksums
                 .then(|| record::decode_unchecked(bytes, offset))
                 .flatten();
-            match trusted.unwrap_or_else(|| record::decode(bytes, offset, salt)) {
-                Decoded::Record(Record::GoesOn(_), _) => {
-                    self.goes_on = true;
+            match unchecked.unwrap_or_else(|| record::decode(bytes, offset, salt)) {
+                Decoded::Record(Record::NextSegment(_), _) => {
+                    self.has_next_segment = true;
                     return Ok((offset, None));
                 }
                 Decoded::Record(record, next) => {
-                    if record.is_proof(offset) {
-                        self.proof = self.files.last().map(|&(sequence, _)| Proof {
-                            sequence,
-                            offset,
-                            end: next,
-                        });
+                    if record.is_durability_mark(offset) {
+                        self.durability_mark =
+                            self.files.last().map(|&(sequence, _)| MarkPosition {
+                                sequence,
+                                offset,
+                                end: next,
+                            });
                     }
-                    self.take(record, offset).map_err(|why| (offset, why))?;
+                    self.apply(record, offset)
+                        .map_err(|reason| (offset, reason))?;
                     self.chain = self.chain.extended(bytes, offset);
                     offset = next;
                 }
                 Decoded::Empty => return Ok((offset, None)),
-                Decoded::Corrupt(why) => return Ok((offset, Some(why))),
+                Decoded::Corrupt(reason) => return Ok((offset, Some(reason))),
             }
         }
     }
 
-    /// A valid record that contradicts those before it was not written by this code: refused.
-    fn take(&mut self, record: Record, offset: usize) -> Result<(), &'static str> {
+    /// Applies one record. A record with a valid checksum that contradicts earlier records cannot
+    /// have been written by a correct node, so it is reported as corruption.
+    fn apply(&mut self, record: Record, offset: usize) -> Result<(), &'static str> {
         match record {
-            Record::Entry(entry) => take_entry(&mut self.recovered, entry),
+            Record::Entry(entry) => apply_entry(&mut self.recovered, entry),
             Record::HardState(new) => {
                 let is_successor = is_successor(self.recovered.hard_state, new);
                 self.recovered.hard_state = new;
-                is_successor.then_some(()).ok_or("term or vote went back")
+                is_successor
+                    .then_some(())
+                    .ok_or("the term decreased, or the vote changed within a term")
             }
-            Record::TruncateFrom(first) => self.take_cut(first),
-            Record::Snapshot(last, drops_log) => self.take_mark(last, drops_log),
+            Record::TruncateFrom(first) => self.apply_truncation(first),
+            Record::Snapshot(last, drops_log) => self.apply_snapshot(last, drops_log),
             Record::SyncMark(durable, _) if durable > offset as u64 => {
-                Err("a sync mark speaks of the future")
+                Err("a sync mark refers to an offset after itself")
             }
-            Record::GoesOn(_) => unreachable!("the records of a file end before it"),
-            Record::SyncMark(_, chain) => (chain == self.chain)
-                .then_some(())
-                .ok_or("the records before this mark are not those that were written last"),
+            Record::NextSegment(_) => unreachable!("apply_records stops at the end of a segment"),
+            Record::SyncMark(_, chain) => (chain == self.chain).then_some(()).ok_or(
+                "the checksum chain does not match, so a record before this sync mark is stale",
+            ),
         }
     }
 
-    /// True where everything that was read is durable but for the last record, which says so.
-    pub(super) fn ends_in_proof(&self) -> bool {
+    /// Returns true if the last record is a durability mark, so that everything before it is
+    /// durable.
+    pub(super) fn ends_with_durability_mark(&self) -> bool {
         let last = self.files.last().map(|&(sequence, _)| sequence);
-        self.proof
-            .is_some_and(|proof| (Some(proof.sequence), proof.end) == (last, self.end))
+        self.durability_mark
+            .is_some_and(|mark| (Some(mark.sequence), mark.end) == (last, self.end))
     }
 
-    /// What to begin with where the last snapshot cannot be read: the older one, or the empty
-    /// state. None where the log does not lead from there to its end: what the node has
-    /// acknowledged would be gone.
+    /// Returns the state to recover from if the latest snapshot is unreadable: `Some(Some(_))` for
+    /// the previous snapshot, or `Some(None)` for the empty state. Returns `None` if the log lacks
+    /// entries after that state, because falling back would lose acknowledged data.
     pub(super) fn fallback(&self) -> Option<Option<LogId>> {
         let base = self.recovered.base.index;
         let drops_log = self.older.is_none() && self.floor > 0;
         (!drops_log && base <= self.floor).then_some(self.older)
     }
 
-    /// The log was cut before `first`. Where it begins in the middle, because earlier files are
-    /// gone, the cut may reach back behind that: what was there was replaced by what follows.
-    fn take_cut(&mut self, first: Index) -> Result<(), &'static str> {
+    /// Removes the entries from index `first` on. If earlier segments were purged, `first` may
+    /// precede the first remaining entry. The records that follow then replace the purged entries.
+    fn apply_truncation(&mut self, first: Index) -> Result<(), &'static str> {
         let log = &mut self.recovered;
-        let begins_in_the_middle = log.base.index > 0 && log.base.term == 0;
-        if begins_in_the_middle && (1..=log.base.index).contains(&first) {
+        let is_prefix_purged = log.base.index > 0 && log.base.term == 0;
+        if is_prefix_purged && (1..=log.base.index).contains(&first) {
             log.base.index = first - 1;
             log.entries.clear();
             return Ok(());
@@ -293,23 +307,24 @@ impl Replay {
         let kept = first.checked_sub(log.base.index + 1);
         let kept = kept.and_then(|kept| usize::try_from(kept).ok());
         let kept = kept.filter(|&kept| kept < log.entries.len());
-        let kept = kept.ok_or("a cut beyond the end of the log, or before it")?;
+        let kept = kept.ok_or("a truncation index is outside the log")?;
         log.entries.truncate(kept);
         Ok(())
     }
 
-    /// A snapshot became durable. What it is about stands in the log, or it takes the log's place.
-    fn take_mark(&mut self, last: LogId, drops_log: bool) -> Result<(), &'static str> {
+    /// Applies a snapshot record. Unless the snapshot replaces the log (`drops_log`), the log must
+    /// contain its last entry.
+    fn apply_snapshot(&mut self, last: LogId, drops_log: bool) -> Result<(), &'static str> {
         let log = &mut self.recovered;
         if drops_log {
             if self.snapshot.is_some_and(|older| last <= older) {
-                return Err("a snapshot is older than the one before it");
+                return Err("a snapshot is not newer than the previous snapshot");
             }
             log.base = last;
             log.entries.clear();
             (self.older, self.floor) = (None, last.index);
         } else if !log.holds(last) {
-            return Err("a snapshot ends with an entry that is not in the log");
+            return Err("a snapshot's last entry is not in the log");
         } else if self.snapshot != Some(last) {
             self.floor = self.snapshot.map_or(0, |older| older.index);
             self.older = self.snapshot;
@@ -318,16 +333,17 @@ impl Replay {
         Ok(())
     }
 
-    /// What was dropped with earlier files must be in the snapshot, and the snapshot must not
-    /// speak of more than the log. Then the entry before the first one is known by name.
+    /// Checks that the snapshot covers all purged entries and does not extend past the end of the
+    /// log. Then determines the full ID of the log's base entry, whose term no segment header
+    /// stores.
     fn check_snapshot(&mut self) -> Result<(), &'static str> {
         let log = &mut self.recovered;
         let snapshot = self.snapshot.unwrap_or_default();
         if log.base.index > snapshot.index {
-            return Err("a file is missing before this one: no snapshot reaches so far");
+            return Err("the preceding segment is missing, and no snapshot covers its entries");
         }
         if log.last().index < snapshot.index {
-            return Err("entries are missing that the snapshot was made of");
+            return Err("the log ends before the snapshot's last entry");
         }
         let older = self.older.unwrap_or_default();
         if log.base.index == snapshot.index {
@@ -335,26 +351,27 @@ impl Replay {
         } else if log.base.index == older.index {
             log.base = older;
         } else if log.base.term == 0 && log.base.index > 0 {
-            // The first file begins in the middle: its first entry is the new base.
+            // The base entry's term is unknown, so the first entry becomes the base.
             log.base = log.entries.remove(0).id;
         }
         Ok(())
     }
 }
 
-fn take_entry(recovered: &mut Recovered, entry: Entry) -> Result<(), &'static str> {
+fn apply_entry(recovered: &mut Recovered, entry: Entry) -> Result<(), &'static str> {
     if entry.id.index != recovered.last().index + 1 {
-        return Err("an entry does not follow the one before it");
+        return Err("an entry's index is not consecutive");
     }
     let term_before = recovered.last().term;
     if !(term_before..=recovered.hard_state.term).contains(&entry.id.term) {
-        return Err("an entry's term is below its predecessor's or above the node's");
+        return Err("an entry's term is below the previous entry's term or above the current term");
     }
     recovered.entries.push(entry);
     Ok(())
 }
 
-/// Terms never fall, and in one term a vote once given stays.
+/// Returns true if `new` may follow `old`: the term never decreases, and a vote never changes
+/// within a term.
 fn is_successor(old: HardState, new: HardState) -> bool {
     new.term > old.term || (new.term == old.term && (old.vote.is_none() || old.vote == new.vote))
 }

@@ -1,23 +1,23 @@
-//! What a start has read back although it may be on no disk, written anew.
+//! Rewrites recovered data that may exist only in the page cache.
 //!
-//! Linux takes pages for clean once their write-back has failed: whoever reads them sees what was
-//! written, the next fsync has nothing to write and says yes, and the next power loss takes them
-//! (Rebello and others, "Can Applications Recover from fsync Failures?", USENIX ATC 2020). So what
-//! follows the last [proof](super::record::Record::proof) in the log is in doubt, and no sync alone
-//! can settle that; the same bytes written once more can.
+//! Linux marks pages clean after a failed write-back. Reads still return the new data and the next
+//! fsync succeeds without writing it, but a power loss discards it (Rebello et al., "Can
+//! Applications Recover from fsync Failures?", USENIX ATC 2020). Data after the last [durability
+//! mark](super::record::Record::durability_mark) may be in this state, so a sync is not enough to
+//! make it durable. The bytes must be written again first.
 //!
 //! ```text
-//!    file 7                             file 8
-//!    head │ … records │ proof │ goes on   head │ records          │ proof
-//!                     └──────── in doubt: written anew, synced ───┘ then, with the names
+//!    segment 7                            segment 8
+//!    header │ … records │ mark │ next     header │ records     │ new mark
+//!                       └──────── rewritten and synced ────────┘ after a directory sync
 //! ```
 //!
-//! After a stop in order, or a kill between two writes, nothing follows the proof: then only the
-//! proof itself is written again, and becomes durable with the next write.
+//! After a clean shutdown, or a kill between two writes, nothing follows the mark. Only the mark
+//! itself is then rewritten, and it becomes durable with the next write.
 //!
-//! It is done in place. Every sector says afterwards what it said before or should have said, so a
-//! crash in between costs nothing, and a full disk does not keep a node from starting. Snapshots
-//! need none of this: the log names them only after a sync of a new file and of its name.
+//! The rewrite is in place. Each sector gets the contents that it had or should have had, so a
+//! crash during the rewrite is harmless and a full disk does not prevent startup. Snapshots need no
+//! rewrite, because the log references one only after its new file and directory entry are synced.
 
 use std::path::Path;
 
@@ -26,42 +26,49 @@ use super::vfs::Vfs;
 use super::{StorageError, segment, sync_dir};
 use crate::defect::SeededDefect;
 
-/// Writes anew what is in doubt, clears what a torn write has left behind the end, and makes both
-/// durable. Returns how many bytes that were.
-pub(super) fn settle(
+/// Rewrites the log from its last durability mark on, zeroes any torn tail, and syncs the result.
+/// Returns the number of bytes written, or 0 if only the mark itself had to be rewritten.
+pub(super) fn rewrite_tail(
     files: &dyn Vfs,
     dir: &Path,
     segments: &[(u64, Vec<u8>)],
     replay: &Replay,
 ) -> Result<u64, StorageError> {
-    if files.carries(SeededDefect::PageCacheTrusted) && replay.torn_bytes == 0 {
+    if files.has_defect(SeededDefect::PageCacheTrusted) && replay.torn_bytes == 0 {
         return Ok(0);
     }
-    let (proven, offset) = replay
-        .proof
-        .map_or((0, 0), |proof| (proof.sequence, proof.offset));
+    let (marked_sequence, offset) = replay
+        .durability_mark
+        .map_or((0, 0), |mark| (mark.sequence, mark.offset));
     let last = segments.last().map_or(0, |&(sequence, _)| sequence);
-    let is_settled = replay.ends_in_proof() && replay.torn_bytes == 0;
-    let mut doubtful = 0;
-    for (sequence, bytes) in segments.iter().filter(|(place, _)| *place >= proven) {
-        let from = if *sequence == proven { offset } else { 0 };
+    let is_clean = replay.ends_with_durability_mark() && replay.torn_bytes == 0;
+    let mut rewritten = 0;
+    for (sequence, bytes) in segments
+        .iter()
+        .filter(|(sequence, _)| *sequence >= marked_sequence)
+    {
+        let from = if *sequence == marked_sequence {
+            offset
+        } else {
+            0
+        };
         let path = segment::path(dir, *sequence);
-        let mut anew = bytes[from..used(bytes).max(from)].to_vec();
+        let mut contents = bytes[from..used(bytes).max(from)].to_vec();
         if *sequence == last {
-            anew.truncate(replay.end - from);
-            anew.resize(replay.end - from + replay.torn_bytes, 0);
+            contents.truncate(replay.end - from);
+            contents.resize(replay.end - from + replay.torn_bytes, 0);
         }
         let write = || {
             let file = files.open(&path)?;
-            file.write_at(&anew, from as u64)?;
-            if is_settled { Ok(()) } else { file.sync_all() }
+            file.write_at(&contents, from as u64)?;
+            if is_clean { Ok(()) } else { file.sync_all() }
         };
-        write().map_err(StorageError::io("write anew", &path))?;
-        doubtful += anew.len() as u64;
+        write().map_err(StorageError::io("rewrite", &path))?;
+        rewritten += contents.len() as u64;
     }
-    if is_settled {
+    if is_clean {
         return Ok(0);
     }
     sync_dir(files, dir)?;
-    Ok(doubtful)
+    Ok(rewritten)
 }

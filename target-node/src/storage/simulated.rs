@@ -1,5 +1,5 @@
-//! The storage of a simulated node: the same code, on a disk in memory that loses and tears what
-//! was not synced.
+//! Storage for a simulated node: the real storage code on an in-memory disk that loses and tears
+//! unsynced writes.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,22 +11,23 @@ use super::wal::Wal;
 use super::{Identity, StorageError, load, make_dir};
 use crate::raft::{Batch, Recovered};
 
-/// How large a file of the log is: so small that there are many.
+/// The segment size in bytes. It is small so that the log rotates often.
 const CAPACITY: u64 = 2048;
 
-/// How a process ends.
+/// The way in which a simulated process exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExitKind {
-    /// With its machine: of what was not synced only a choice is left.
+    /// The machine loses power. A random subset of the unsynced writes survives.
     PowerLoss,
-    /// Alone: the next one reads all that it wrote.
+    /// The process is killed. After a restart, it can read everything that it wrote.
     Kill,
-    /// By itself, as its disk failed to write or sync. The next one reads all that it wrote, and
-    /// what was to be synced is on no disk and never will be.
+    /// The process exits because a write or sync failed. After a restart, it can read everything
+    /// that it wrote, but data that the failed sync dropped is not on disk, and later syncs skip
+    /// it.
     DiskError,
 }
 
-/// A node's disk, and its log while the node runs.
+/// A simulated node's in-memory disk and open log.
 #[derive(Debug)]
 pub(crate) struct SimulatedStorage {
     disk: Memory,
@@ -34,20 +35,20 @@ pub(crate) struct SimulatedStorage {
 }
 
 impl SimulatedStorage {
-    /// An empty disk with a log just begun; the seed decides what crashes leave.
+    /// Creates a disk with an empty log. `seed` determines which unsynced writes survive a crash.
     pub(crate) fn new(seed: u64) -> Result<Self, StorageError> {
         let disk = Memory::new(seed);
         let (wal, ..) = open(&disk)?;
         Ok(Self { disk, wal })
     }
 
-    /// Makes batches durable, all with one sync.
+    /// Writes `batches` and makes them durable with a single sync.
     pub(crate) fn write(&mut self, batches: &[Batch]) -> Result<(), StorageError> {
         self.wal.write(batches).map(|_| ())
     }
 
-    /// The process ends after so many operations, while these batches are being written. What the
-    /// next start finds, and whether the log ended in a torn record.
+    /// Simulates an exit after `operations` file system operations while writing `batches`, and
+    /// then recovers. Returns the recovered state and whether the log had a torn tail.
     pub(crate) fn end(
         &mut self,
         batches: &[Batch],
@@ -60,7 +61,7 @@ impl SimulatedStorage {
         };
         self.disk.fail_after(operations, fault);
         if !batches.is_empty() {
-            // Whether it got as far as that or not, nobody is told any more.
+            // The process exits before it can report the result.
             let _ = self.wal.write(batches);
         }
         match end {

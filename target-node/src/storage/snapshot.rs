@@ -6,16 +6,18 @@
 //! │ magic  │ owner │ index │ term │ length │ held │ crc │ crc, 64 KiB │ … crc, the rest │
 //! ```
 //!
-//! `held` is up to where the log was durable, of what the snapshot stands for, when the file was
-//! written; 0 for a leader's snapshot, which stands for entries that this log may never have had.
-//! So a log that ends before has lost its end, and not just the last write before a crash.
+//! `held` is the highest index, among the entries that the snapshot covers, that was durable in the
+//! log when the file was written. A log that ends before `held` has lost durable entries, not just
+//! a torn write. `held` is 0 for a snapshot from the leader, because this log may never have
+//! contained its entries.
 //!
-//! The chunks are the configuration, with its length in 8 bytes before it, and the state.
+//! The body is split into checksummed chunks. It consists of the configuration's length (8 bytes),
+//! the configuration, and the state machine's data. `length` is the size of the body, so a file
+//! that is too short or too long is detected without a footer. Integers are little-endian.
 //!
-//! A file is written under a temporary name and gets its own once it is durable; it counts only
-//! when the log has a mark that names it. The one before is kept too, with the entries that lead
-//! from it to the newest: where that cannot be read, nothing is lost. The length in the head does
-//! what a footer would: a file that ends early, or goes on, is damaged. Numbers are little-endian.
+//! A snapshot is written under a temporary name and renamed once it is durable. It takes effect
+//! only when a log record references it. The previous snapshot and the entries after it are kept,
+//! so an unreadable latest snapshot loses no data.
 
 use std::io;
 use std::path::PathBuf;
@@ -28,13 +30,13 @@ use crate::raft::{Index, LogId, Members, Opaque, Snapshot};
 
 const MAGIC: &[u8; 8] = b"TNSNAP\0\x03";
 
-/// Length of the head.
-const HEAD: usize = 52;
+/// The length of the file header in bytes.
+const HEADER_BYTES: usize = 52;
 
-/// How many bytes of the state one checksum covers.
+/// The number of body bytes that each checksum covers.
 const CHUNK: usize = 64 * 1024;
 
-/// The directory with the snapshots.
+/// The directory that holds a node's snapshot files.
 #[derive(Clone, Debug)]
 pub(super) struct SnapshotStore {
     files: Files,
@@ -43,31 +45,31 @@ pub(super) struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Opens the directory, making it where there is none.
+    /// Opens the snapshot directory, creating it if necessary.
     pub(super) fn open(files: &Files, dir: PathBuf, owner: u64) -> Result<Self, StorageError> {
         make_dir(&**files, &dir)?;
         Ok(Self::at(files, dir, owner))
     }
 
-    /// The directory as it is, if it is.
+    /// Returns a store for `dir` without accessing or creating the directory.
     pub(super) fn at(files: &Files, dir: PathBuf, owner: u64) -> Self {
         let files = Files::clone(files);
         Self { files, dir, owner }
     }
 
-    /// What the names of the files tell, oldest first.
+    /// Returns the last entry ID of each snapshot, parsed from the file names, oldest first.
     pub(super) fn list(&self) -> Result<Vec<LogId>, StorageError> {
         if !self.files.is_dir(&self.dir) {
             return Ok(Vec::new());
         }
         let names = self.files.list(&self.dir);
         let names = names.map_err(StorageError::io("list", &self.dir))?;
-        let mut found: Vec<LogId> = names.iter().filter_map(|name| named(name)).collect();
+        let mut found: Vec<LogId> = names.iter().filter_map(|name| parse_name(name)).collect();
         found.sort_unstable_by_key(|last| (last.index, last.term));
         Ok(found)
     }
 
-    /// The file system that it is on.
+    /// Returns the underlying file system.
     pub(super) fn files(&self) -> &Files {
         &self.files
     }
@@ -77,31 +79,32 @@ impl SnapshotStore {
             .join(format!("{:016x}-{:016x}.snap", last.index, last.term))
     }
 
-    /// Makes a snapshot durable, and with it that the log held all entries up to `held`.
+    /// Writes `snapshot` atomically and durably. The file also records that the log was durable up
+    /// to index `held`.
     pub(super) fn write(&self, snapshot: &Snapshot, held: Index) -> Result<(), StorageError> {
-        let (mut draft, path) = (self.dir.join("next.tmp"), self.path(snapshot.last));
-        if self.files.carries(SeededDefect::SnapshotInPlace)
+        let (mut temporary, path) = (self.dir.join("next.tmp"), self.path(snapshot.last));
+        if self.files.has_defect(SeededDefect::SnapshotInPlace)
             && let Some(&newest) = self.list()?.last()
         {
-            draft = self.path(newest);
+            temporary = self.path(newest);
         }
-        let lay_out = || {
-            let file = self.files.create(&draft)?;
+        let write = || {
+            let file = self.files.create(&temporary)?;
             file.write_at(&encode(snapshot, held, self.owner), 0)?;
             file.sync_all()?;
-            self.files.rename(&draft, &path)
+            self.files.rename(&temporary, &path)
         };
-        lay_out().map_err(StorageError::io("write", &path))?;
+        write().map_err(StorageError::io("write", &path))?;
         sync_dir(&*self.files, &self.dir)
     }
 
-    /// Reads the snapshot that the log names.
+    /// Reads and verifies the snapshot whose last entry is `last`.
     pub(super) fn read(&self, last: LogId) -> Result<Snapshot, StorageError> {
         let path = self.path(last);
         let corrupt =
             |(offset, reason): ParseError| StorageError::corrupt(&path, offset as u64, reason);
         let bytes = self.files.read(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => corrupt((0, "the file is gone")),
+            io::ErrorKind::NotFound => corrupt((0, "the file is missing")),
             _ => StorageError::io("read", &path)(error),
         })?;
         let snapshot = decode(&bytes, self.owner).map_err(corrupt)?;
@@ -110,30 +113,36 @@ impl SnapshotStore {
         } else {
             Err(corrupt((
                 0,
-                "the file is another snapshot than its name says",
+                "the snapshot's header does not match its file name",
             )))
         }
     }
 
-    /// What is wrong with a log that seems whole, and was once longer.
-    pub(super) fn lost_end(&self, replay: &Replay) -> Result<Option<Corruption>, StorageError> {
-        if self.files.carries(SeededDefect::CorruptionEndsLog) {
+    /// Reports corruption if the log replayed without errors, but a snapshot shows that it once had
+    /// more durable entries.
+    pub(super) fn detect_lost_suffix(
+        &self,
+        replay: &Replay,
+    ) -> Result<Option<Corruption>, StorageError> {
+        if self.files.has_defect(SeededDefect::CorruptionEndsLog) {
             return Ok(None);
         }
         let last = replay.recovered.last().index;
-        let proof = self.proof_of_more(last)?;
-        Ok(proof.map(|(snapshot, held)| {
+        let evidence = self.find_durable_index_after(last)?;
+        Ok(evidence.map(|(snapshot, held)| {
             replay.corrupt_end(format!(
-                "the log ends with entry {last} here, but the snapshot at {snapshot} shows that it \
-                 was durable up to entry {held}"
+                "the log ends at entry {last}, but the snapshot at {snapshot} shows it was \
+                 durable up to entry {held}"
             ))
         }))
     }
 
-    /// A snapshot which shows that a log that ends at `last` was durable further than that, and up
-    /// to which entry. The log names none that is beyond its end; so what is found here was
-    /// written right before a crash, or the log has lost its end.
-    pub(super) fn proof_of_more(
+    /// Finds a snapshot that shows the log was durable past index `last`, and returns its ID and
+    /// that durable index.
+    ///
+    /// The log never references a snapshot past its own end. Such a file was either written right
+    /// before a crash or outlived a lost log suffix, and `held` distinguishes the two.
+    pub(super) fn find_durable_index_after(
         &self,
         last: Index,
     ) -> Result<Option<(LogId, Index)>, StorageError> {
@@ -141,18 +150,18 @@ impl SnapshotStore {
             let path = self.path(beyond);
             let bytes = self.files.read(&path);
             let bytes = bytes.map_err(StorageError::io("read", &path))?;
-            // Where the file itself is damaged it proves nothing.
-            if let Ok(head) = SnapshotHeader::decode(&bytes, self.owner)
-                && head.held > last
+            // A file with a corrupt header provides no evidence.
+            if let Ok(header) = SnapshotHeader::decode(&bytes, self.owner)
+                && header.held > last
             {
-                return Ok(Some((beyond, head.held)));
+                return Ok(Some((beyond, header.held)));
             }
         }
         Ok(None)
     }
 
-    /// Reads the newest snapshot that the log names, or what will do in its place. Returns those
-    /// that may be relied on from now on, the newest last.
+    /// Loads the latest snapshot that the log references into `replay`, or falls back to an older
+    /// state if that snapshot is corrupt. Returns the snapshots to keep, oldest first.
     pub(super) fn restore(
         &self,
         replay: &mut Replay,
@@ -172,7 +181,7 @@ impl SnapshotStore {
         let Some(older) = replay.fallback().filter(|_| is_damage) else {
             return Err(error);
         };
-        // Where the older one cannot be read either, the newest is what should be restored.
+        // If the fallback is also unreadable, report the latest snapshot as the one to restore.
         let snapshot = older.map(|older| self.read(older).map_err(|_| error));
         replay.recovered.snapshot = snapshot.transpose()?;
         replay.floor = older.map_or(0, |older| older.index);
@@ -181,8 +190,8 @@ impl SnapshotStore {
         Ok(older.into_iter().collect())
     }
 
-    /// Gives a file that cannot be read another name, for whoever wants to know why; a file that
-    /// is missing has none.
+    /// Renames an unreadable snapshot to `*.snap.broken` so that it can be examined later. Does
+    /// nothing if the file is missing.
     pub(super) fn set_aside(&self, last: LogId) -> Result<(), StorageError> {
         let path = self.path(last);
         match self
@@ -190,21 +199,21 @@ impl SnapshotStore {
             .rename(&path, &path.with_extension("snap.broken"))
         {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(StorageError::io("set aside", &path)(error)),
+            Err(error) => Err(StorageError::io("rename", &path)(error)),
             Ok(()) => sync_dir(&*self.files, &self.dir),
         }
     }
 
-    /// Removes all snapshots and drafts but these.
+    /// Removes all temporary files, and all snapshots except those in `kept`.
     pub(super) fn keep_only(&self, kept: &[LogId]) -> Result<(), StorageError> {
         let kept: Vec<PathBuf> = kept.iter().map(|&last| self.path(last)).collect();
         let names = self.files.list(&self.dir);
         for name in names.map_err(StorageError::io("list", &self.dir))? {
             let path = self.dir.join(name);
-            let is_ours = path
+            let is_removable = path
                 .extension()
                 .is_some_and(|end| end == "snap" || end == "tmp");
-            if is_ours && !kept.contains(&path) {
+            if is_removable && !kept.contains(&path) {
                 self.files
                     .remove(&path)
                     .map_err(StorageError::io("remove", &path))?;
@@ -214,8 +223,8 @@ impl SnapshotStore {
     }
 }
 
-/// What a snapshot's name tells; none where it is not such a name.
-fn named(name: &str) -> Option<LogId> {
+/// Parses a snapshot's last entry ID from its file name. Returns `None` for any other name.
+fn parse_name(name: &str) -> Option<LogId> {
     let (index, term) = name.strip_suffix(".snap")?.split_once('-')?;
     let number = |digits| u64::from_str_radix(digits, 16).ok();
     let last = LogId::new(number(term)?, number(index)?);
@@ -243,7 +252,7 @@ fn encode(snapshot: &Snapshot, held: Index, owner: u64) -> Vec<u8> {
     bytes
 }
 
-/// The configuration, and the state.
+/// Splits a snapshot body into the configuration and the state machine's data.
 fn split_body(body: &[u8]) -> Option<(Members, Opaque)> {
     let (length, rest) = body.split_first_chunk()?;
     let length = usize::try_from(u64::from_le_bytes(*length)).ok()?;
@@ -251,62 +260,68 @@ fn split_body(body: &[u8]) -> Option<(Members, Opaque)> {
     Some((Members::decode(members)?, Opaque::from(state)))
 }
 
-/// What is wrong, and where.
+/// The byte offset and description of corruption in a snapshot file.
 type ParseError = (usize, &'static str);
 
-/// What the head of a file tells.
+/// The metadata at the start of a snapshot file.
 struct SnapshotHeader {
     last: LogId,
-    /// How long the body is.
+    /// The length of the body in bytes.
     length: usize,
-    /// Up to where the log was durable.
+    /// The highest covered index that was durable in the log when the snapshot was written.
     held: Index,
 }
 
 impl SnapshotHeader {
     fn decode(bytes: &[u8], owner: u64) -> Result<Self, ParseError> {
-        let head = bytes.get(..HEAD).ok_or((0, "the file is too short"))?;
+        let header = bytes
+            .get(..HEADER_BYTES)
+            .ok_or((0, "the file is shorter than a snapshot header"))?;
         let word = |at: usize| {
-            let bytes = head[at..at + 8].try_into().expect("eight bytes");
+            let bytes = header[at..at + 8]
+                .try_into()
+                .expect("the slice has 8 bytes");
             u64::from_le_bytes(bytes)
         };
-        let (content, sum) = head.split_at(HEAD - 4);
+        let (content, sum) = header.split_at(HEADER_BYTES - 4);
         if content[..8] != MAGIC[..] || *sum != crc32fast::hash(content).to_le_bytes() {
-            return Err((0, "the head of the file is damaged"));
+            return Err((0, "the snapshot header is corrupt"));
         }
         if word(8) != owner {
-            return Err((8, "the file belongs to another node"));
+            return Err((8, "the snapshot belongs to another node"));
         }
         Ok(Self {
             last: LogId::new(word(24), word(16)),
-            length: usize::try_from(word(32)).map_err(|_| (32, "the state cannot be so long"))?,
+            length: usize::try_from(word(32))
+                .map_err(|_| (32, "the snapshot's length is out of range"))?,
             held: word(40),
         })
     }
 }
 
-/// Reads a whole file; never panics, whatever the bytes are.
+/// Decodes and verifies a snapshot file. Never panics, regardless of the input.
 fn decode(bytes: &[u8], owner: u64) -> Result<Snapshot, ParseError> {
     let SnapshotHeader { last, length, .. } = SnapshotHeader::decode(bytes, owner)?;
-    let mut rest = &bytes[HEAD..];
+    let mut rest = &bytes[HEADER_BYTES..];
     let mut body = Vec::new();
     while body.len() < length {
         let offset = bytes.len() - rest.len();
         let size = (length - body.len()).min(CHUNK);
-        let cut_short = (offset, "the file ends too early");
-        let (sum, behind) = rest.split_first_chunk().ok_or(cut_short)?;
-        let (chunk, behind) = behind.split_at_checked(size).ok_or(cut_short)?;
+        let truncated = (offset, "the file is truncated");
+        let (sum, remainder) = rest.split_first_chunk().ok_or(truncated)?;
+        let (chunk, remainder) = remainder.split_at_checked(size).ok_or(truncated)?;
         if crc32fast::hash(chunk).to_le_bytes() != *sum {
-            return Err((offset, "the checksum does not match"));
+            return Err((offset, "a chunk's checksum does not match"));
         }
         body.extend_from_slice(chunk);
-        rest = behind;
+        rest = remainder;
     }
     if !rest.is_empty() {
         let offset = bytes.len() - rest.len();
-        return Err((offset, "there is something behind the end"));
+        return Err((offset, "the file has trailing data"));
     }
-    let (members, state) = split_body(&body).ok_or((HEAD, "the configuration cannot be read"))?;
+    let (members, state) =
+        split_body(&body).ok_or((HEADER_BYTES, "the cluster configuration is malformed"))?;
     Ok(Snapshot {
         last,
         members,
@@ -335,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_back_whatever_its_length() {
+    fn snapshots_of_any_length_round_trip() {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotStore::open(&vfs::direct(), dir.path().join("snap"), OWNER).unwrap();
         for length in [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK] {
@@ -345,15 +360,18 @@ mod tests {
     }
 
     #[test]
-    fn a_file_cut_or_changed_at_any_byte_is_refused() {
+    fn truncated_or_changed_file_is_rejected() {
         let bytes = encode(&snapshot(90), 8, OWNER);
         assert_eq!(decode(&bytes, OWNER), Ok(snapshot(90)));
-        for place in 0..bytes.len() {
-            assert!(decode(&bytes[..place], OWNER).is_err(), "cut at {place}");
+        for offset in 0..bytes.len() {
+            assert!(
+                decode(&bytes[..offset], OWNER).is_err(),
+                "truncated at {offset}"
+            );
             for flip in [0x01, 0x80, 0xff] {
                 let mut bad = bytes.clone();
-                bad[place] ^= flip;
-                assert!(decode(&bad, OWNER).is_err(), "changed at {place}");
+                bad[offset] ^= flip;
+                assert!(decode(&bad, OWNER).is_err(), "changed at {offset}");
             }
         }
         assert!(decode(&[&bytes[..], &[0]].concat(), OWNER).is_err());
@@ -362,44 +380,44 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_panic(
+        fn decode_never_panics(
             bytes in proptest::collection::vec(any::<u8>(), 0..300),
             edits in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
             tail in any::<prop::sample::Index>(),
         ) {
             prop_assert!(decode(&bytes, OWNER).is_err());
-            let whole = snapshot(90);
-            let mut mutated = encode(&whole, 9, OWNER);
-            for (place, byte) in edits {
-                let place = place.index(mutated.len());
-                mutated[place] = byte;
+            let original = snapshot(90);
+            let mut mutated = encode(&original, 9, OWNER);
+            for (offset, byte) in edits {
+                let offset = offset.index(mutated.len());
+                mutated[offset] = byte;
             }
             if let Ok(read) = decode(&mutated, OWNER) {
-                prop_assert_eq!(read, whole, "the edits changed nothing");
+                prop_assert_eq!(read, original, "only an unchanged file may decode");
             }
             mutated.truncate(tail.index(mutated.len()));
             prop_assert!(decode(&mutated, OWNER).is_err());
-            // Behind checksums that hold: whatever a snapshot's body is.
+            // Exercise the body parser directly, as if the checksums had matched.
             let _ = split_body(&bytes);
         }
     }
 
     #[test]
-    fn an_own_snapshot_proves_how_far_the_log_went_and_a_leaders_proves_nothing() {
+    fn only_local_snapshots_show_a_durable_index() {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotStore::open(&vfs::direct(), dir.path().to_owned(), OWNER).unwrap();
         let last = snapshot(5).last;
         store.write(&snapshot(5), 0).unwrap();
-        assert_eq!(store.proof_of_more(2).unwrap(), None);
+        assert_eq!(store.find_durable_index_after(2).unwrap(), None);
         store.write(&snapshot(5), 7).unwrap();
-        assert_eq!(store.proof_of_more(6).unwrap(), Some((last, 7)));
-        assert_eq!(store.proof_of_more(7).unwrap(), None);
+        assert_eq!(store.find_durable_index_after(6).unwrap(), Some((last, 7)));
+        assert_eq!(store.find_durable_index_after(7).unwrap(), None);
         fs::write(store.path(last), "damaged").unwrap();
-        assert_eq!(store.proof_of_more(6).unwrap(), None);
+        assert_eq!(store.find_durable_index_after(6).unwrap(), None);
     }
 
     #[test]
-    fn only_the_snapshots_that_the_log_names_are_kept() {
+    fn keep_only_removes_other_snapshots_and_temporary_files() {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotStore::open(&vfs::direct(), dir.path().to_owned(), OWNER).unwrap();
         let older = Snapshot {

@@ -1,17 +1,14 @@
-//! The file system as the storage sees it: the seam at which a test can lose, tear and fail what
-//! was written.
+//! The file system interface of the storage layer. Tests use it to lose, tear and fail writes.
 //!
-//! What the storage may rely on is what POSIX promises, and no more:
+//! The storage layer may rely only on these POSIX guarantees:
 //!
-//! - Bytes are safe after `sync_data` or `sync_all` of their file; before that any part of them
-//!   may be lost, sector by sector.
-//! - A name is safe after `sync_dir` of its directory; before that any of the changes may be
-//!   lost, each for itself. A rename happens whole or not at all.
-//! - After an error of a sync nobody knows what of the file is on the disk, and asking again says
-//!   nothing about it.
+//! - File contents are durable after `sync_data` or `sync_all`. Until then, a crash may lose any
+//!   subset of the written sectors.
+//! - Directory entries are durable after `sync_dir`. Until then, a crash may lose each change
+//!   independently. A rename is atomic.
+//! - After a failed sync, the file's contents on disk are unknown, even if a later sync succeeds.
 //!
-//! [`Direct`] is the file system of the machine; [`memory::Memory`] keeps exactly these promises
-//! and breaks every other hope.
+//! [`Direct`] is the real file system. [`memory::Memory`] provides these guarantees and no others.
 
 mod direct;
 pub(crate) mod memory;
@@ -25,48 +22,48 @@ use crate::defect::SeededDefect;
 
 pub(crate) use direct::Direct;
 
-/// A file system, shared by all who use it.
+/// A shared handle to a file system.
 pub(crate) type Files = Arc<dyn Vfs>;
 
-/// What the storage asks of a file system.
+/// The file system operations that the storage layer needs.
 pub(crate) trait Vfs: Debug + Send + Sync {
-    /// Makes one directory, whose parent exists.
+    /// Creates a directory. Its parent must exist.
     fn make_dir(&self, dir: &Path) -> io::Result<()>;
-    /// True where there is such a directory.
+    /// Returns true if `dir` exists and is a directory.
     fn is_dir(&self, dir: &Path) -> bool;
-    /// The names in a directory, in no particular order.
+    /// Returns the names of the entries in `dir`, in unspecified order.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
-    /// Everything in a file.
+    /// Reads an entire file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
-    /// A new, empty file; one of that name is emptied.
+    /// Creates an empty file, truncating it if it exists.
     fn create(&self, path: &Path) -> io::Result<Box<dyn VfsFile>>;
-    /// A file that exists, for writing.
+    /// Opens an existing file for writing.
     fn open(&self, path: &Path) -> io::Result<Box<dyn VfsFile>>;
-    /// Gives a file another name, in the place of whatever had it.
+    /// Renames a file, replacing `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Makes the names in a directory durable.
+    /// Makes the entries of `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Whether the storage on it has this seeded defect.
-    fn carries(&self, _defect: SeededDefect) -> bool {
+    /// Returns true if the given seeded defect is enabled for storage on this file system.
+    fn has_defect(&self, _defect: SeededDefect) -> bool {
         false
     }
 }
 
 /// A file that is open for writing.
 pub(crate) trait VfsFile: Debug + Send {
-    /// Writes all of `bytes` at an offset.
+    /// Writes all of `bytes` at `offset`.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
-    /// Gives the file this size at least, with zeros, and the room for it.
+    /// Reserves disk space and extends the file with zeros to at least `size` bytes.
     fn allocate(&self, size: u64) -> io::Result<()>;
-    /// Makes the bytes durable, and what is needed to read them.
+    /// Makes the file's contents durable, along with the metadata needed to read them.
     fn sync_data(&self) -> io::Result<()>;
-    /// Makes everything about the file durable but its name.
+    /// Makes the file's contents and all its metadata durable, but not its directory entry.
     fn sync_all(&self) -> io::Result<()>;
 }
 
-/// The file system of the machine, to be shared.
+/// Returns a handle to the real file system, with no failpoints or seeded defects.
 pub(crate) fn direct() -> Files {
     Arc::new(Direct::default())
 }

@@ -1,4 +1,4 @@
-//! The files of the log: append, sync, rotate.
+//! The write-ahead log: appending, syncing, rotating and purging segments.
 
 use std::collections::VecDeque;
 use std::io;
@@ -6,57 +6,57 @@ use std::path::{Path, PathBuf};
 
 use super::record::{Chain, Record};
 use super::recover::Repair;
-use super::segment::{self, HEAD, SegmentHeader};
+use super::segment::{self, HEADER_BYTES, SegmentHeader};
 use super::snapshot::SnapshotStore;
 use super::vfs::{Vfs, VfsFile};
-use super::{StorageError, make_dir, rewrite, sync_dir, unsound};
+use super::{MISSING_LOG, StorageError, defects, make_dir, rewrite, sync_dir};
 use crate::defect::SeededDefect;
 use crate::raft::{Batch, BatchId, HardState, Index, LogId, Recovered};
 
-/// Room for the mark that closes every write.
-const MARK_ROOM: u64 = 64;
+/// The bytes reserved for the mark that follows every write.
+const MARK_BYTES: u64 = 64;
 
-/// Files of the log, oldest first: the place of each, and its bytes.
+/// The sequence number and contents of each log segment, oldest first.
 pub(super) type Segments = Vec<(u64, Vec<u8>)>;
 
-/// The write-ahead log, ready to be written.
+/// A write-ahead log that is open for writing.
 #[derive(Debug)]
 pub(super) struct Wal {
     dir: PathBuf,
     tail: Tail,
-    /// The first thing in every new file, so that older ones need not be kept for it.
+    /// The current hard state. Each new segment starts with it, so older segments can be purged.
     hard_state: HardState,
-    /// Encoded records, to be written at the tail's end, and the chain with them.
+    /// Encoded records to append to the tail segment. `buffer_chain` is the chain after them.
     buffer: Vec<u8>,
     buffer_chain: Chain,
-    /// The size of files to come.
+    /// The minimum size of new segments in bytes.
     capacity: u64,
-    /// Where the log ends.
+    /// The index of the last entry.
     last: Index,
-    /// Every file with the end of the log when it was begun, oldest first.
+    /// Each segment's sequence number and the log's last index at its creation, oldest first.
     files: VecDeque<(u64, Index)>,
     store: SnapshotStore,
-    /// The newest snapshot, and before it the one that would do in its place.
+    /// The retained snapshots: the fallback, if there is one, followed by the latest.
     snapshots: Vec<LogId>,
-    /// What the older of them ends with: see [`super::recover::Replay::floor`].
+    /// The highest index that may be purged. See [`super::recover::Replay::floor`].
     floor: Index,
 }
 
-/// The last file of the log: the one that is written.
+/// The last segment of the log, which receives all appends.
 #[derive(Debug)]
 struct Tail {
-    head: SegmentHeader,
+    header: SegmentHeader,
     path: PathBuf,
     file: Box<dyn VfsFile>,
-    /// Where the next record belongs.
+    /// The offset for the next record.
     end: u64,
-    /// The chain of all records before that.
+    /// The checksum chain of all records before `end`.
     chain: Chain,
 }
 
 impl Wal {
-    /// Opens the log in `dir`, with what is in it; begins one where there may be none yet. Files
-    /// to come have `capacity` bytes at least.
+    /// Opens and recovers the log in `dir`. If there are no segments, creates a log if `is_new` is
+    /// true and reports corruption otherwise. New segments have at least `capacity` bytes.
     pub(super) fn open(
         dir: &Path,
         store: SnapshotStore,
@@ -71,9 +71,9 @@ impl Wal {
             return Self::reopen(dir, store, owner, capacity, segments);
         }
         if !is_new {
-            return Err(StorageError::corrupt(dir, 0, "the log is gone"));
+            return Err(StorageError::corrupt(dir, 0, MISSING_LOG));
         }
-        let head = SegmentHeader {
+        let header = SegmentHeader {
             owner,
             sequence: 1,
             previous_end: 0,
@@ -82,12 +82,12 @@ impl Wal {
             chain: Chain::default(),
         };
         store.keep_only(&[])?;
-        let tail = lay_out(&**store.files(), dir, head, HardState::default())?;
+        let tail = create_segment(&**store.files(), dir, header, HardState::default())?;
         let wal = Self::empty(dir, store, tail, capacity);
         Ok((wal, Recovered::default(), Repair::default()))
     }
 
-    /// A log that has one file, and nothing in it.
+    /// Returns an empty log whose only segment is `tail`.
     fn empty(dir: &Path, store: SnapshotStore, tail: Tail, capacity: u64) -> Self {
         Self {
             dir: dir.to_owned(),
@@ -111,26 +111,27 @@ impl Wal {
         capacity: u64,
         mut segments: Segments,
     ) -> Result<(Self, Recovered, Repair), StorageError> {
-        let mut replay = unsound::replay(&**store.files(), &mut segments, owner)
+        let mut replay = defects::replay(&**store.files(), &mut segments, owner)
             .map_err(|corruption| StorageError::Corrupt(corruption.in_dir(dir)))?;
-        if let Some(corruption) = store.lost_end(&replay)? {
+        if let Some(corruption) = store.detect_lost_suffix(&replay)? {
             return Err(StorageError::Corrupt(corruption.in_dir(dir)));
         }
         let mut repair = Repair {
             torn_bytes: replay.torn_bytes as u64,
-            is_identity_doubtful: replay.proof.is_none(),
+            is_identity_unconfirmed: replay.durability_mark.is_none(),
             ..Repair::default()
         };
         let snapshots = store.restore(&mut replay, &mut repair)?;
-        repair.doubtful_bytes = rewrite::settle(&**store.files(), dir, &segments, &replay)?;
-        // Until now the disk may have known of another last snapshot than was read.
+        repair.rewritten_bytes = rewrite::rewrite_tail(&**store.files(), dir, &segments, &replay)?;
+        // Remove snapshots only after the rewrite. Before it, the log on disk might have referenced
+        // a different snapshot than the log in the page cache.
         store.keep_only(&snapshots)?;
-        let (sequence, bytes) = segments.pop().expect("there is a segment");
-        let head = SegmentHeader::decode(&bytes).expect("recovery has read this head");
+        let (sequence, bytes) = segments.pop().expect("the log has at least one segment");
+        let header = SegmentHeader::decode(&bytes).expect("recovery validated the header");
         let path = segment::path(dir, sequence);
         let file = store.files().open(&path);
         let tail = Tail {
-            head,
+            header,
             file: file.map_err(StorageError::io("open", &path))?,
             path,
             end: replay.end as u64,
@@ -144,29 +145,29 @@ impl Wal {
             floor: replay.floor,
             ..Self::empty(dir, store, tail, capacity)
         };
-        if wal.store.files().carries(SeededDefect::SecondHeader) {
-            wal.buffer = head.encode().to_vec();
+        if wal.store.files().has_defect(SeededDefect::SecondHeader) {
+            wal.buffer = header.encode().to_vec();
             wal.append()?;
         }
         Ok((wal, replay.recovered, repair))
     }
 
-    /// Notes that everything this node relies on is durable: all that was read back, and whose it
-    /// is. The next start need not write it anew.
-    pub(super) fn prove(&mut self) -> Result<(), StorageError> {
-        if self.tail.end + MARK_ROOM > self.tail.head.capacity {
+    /// Appends a durability mark, so that the next startup need not rewrite the data before it. The
+    /// recovered log and the identity file must already be durable.
+    pub(super) fn mark_durable(&mut self) -> Result<(), StorageError> {
+        if self.tail.end + MARK_BYTES > self.tail.header.capacity {
             self.rotate(0)?;
         }
         self.mark()
     }
 
-    /// Makes the batches durable, all with one write and one sync. Returns the last one's number.
+    /// Appends `batches` with one write and one sync, and returns the ID of the last batch.
     ///
-    /// Snapshots come first: a mark in the log is a promise that its snapshot can be read. What a
-    /// snapshot makes superfluous goes last, when its mark is durable.
+    /// Snapshot files are written first, because a snapshot record guarantees that its file is
+    /// readable. Obsolete files are purged last, after that record is durable.
     ///
     /// # Errors
-    /// Whatever the operating system refuses; the log must not be used afterwards.
+    /// Returns an error if any I/O operation fails. The log must not be used after that.
     pub(super) fn write(&mut self, batches: &[Batch]) -> Result<BatchId, StorageError> {
         for batch in batches {
             if let Some(snapshot) = &batch.snapshot {
@@ -177,7 +178,7 @@ impl Wal {
                     0
                 };
                 let files = self.store.files();
-                if files.carries(SeededDefect::PurgeBeforeSnapshot) {
+                if files.has_defect(SeededDefect::PurgeBeforeSnapshot) {
                     self.floor = snapshot.last.index;
                     self.snapshots.clear();
                     self.purge()?;
@@ -187,8 +188,8 @@ impl Wal {
         }
         let records: Vec<Record> = batches.iter().flat_map(records).collect();
         self.encode(&records);
-        let needed = self.buffer.len() as u64 + MARK_ROOM;
-        if self.tail.end + needed > self.tail.head.capacity {
+        let needed = self.buffer.len() as u64 + MARK_BYTES;
+        if self.tail.end + needed > self.tail.header.capacity {
             self.rotate(needed)?;
             self.encode(&records);
         }
@@ -198,10 +199,12 @@ impl Wal {
             self.hard_state = state;
         }
         self.mark()?;
-        batches.iter().for_each(|batch| self.note_end(batch));
+        batches
+            .iter()
+            .for_each(|batch| self.update_last_index(batch));
         for batch in batches {
             if let Some(snapshot) = &batch.snapshot {
-                self.note_snapshot(snapshot.last, batch.drops_log);
+                self.retain_snapshot(snapshot.last, batch.drops_log);
             }
         }
         if batches.iter().any(|batch| batch.snapshot.is_some()) {
@@ -210,7 +213,7 @@ impl Wal {
         Ok(batches.last().map_or(0, |batch| batch.id))
     }
 
-    fn note_end(&mut self, batch: &Batch) {
+    fn update_last_index(&mut self, batch: &Batch) {
         if let Some(first) = batch.truncate_from {
             self.last = first - 1;
         }
@@ -223,13 +226,14 @@ impl Wal {
             .map_or(self.last, |entry| entry.id.index);
     }
 
-    /// A snapshot's mark is durable. The one before will do in its place as long as the entries
-    /// between the two are there; one that stands for the whole log has no such entries.
-    fn note_snapshot(&mut self, last: LogId, drops_log: bool) {
+    /// Updates the retained snapshots and the purge limit after a snapshot record became durable.
+    /// The previous snapshot stays as a fallback, unless the new one replaced the entire log, which
+    /// removes the entries between the two.
+    fn retain_snapshot(&mut self, last: LogId, drops_log: bool) {
         self.snapshots.retain(|&older| older != last && !drops_log);
         self.snapshots.push(last);
-        let superfluous = self.snapshots.len().saturating_sub(2);
-        self.snapshots.drain(..superfluous);
+        let excess = self.snapshots.len().saturating_sub(2);
+        self.snapshots.drain(..excess);
         self.floor = match self.snapshots[..] {
             [older, _] => older.index,
             _ if drops_log => last.index,
@@ -237,8 +241,8 @@ impl Wal {
         };
     }
 
-    /// Removes older snapshots, and the files whose entries are all below the floor. Oldest first,
-    /// so that a crash in between leaves no gap.
+    /// Removes obsolete snapshots, and segments that have no entries after `floor`. Removes
+    /// segments oldest first, so that a crash cannot leave a gap.
     fn purge(&mut self) -> Result<(), StorageError> {
         self.store.keep_only(&self.snapshots)?;
         while self
@@ -246,7 +250,10 @@ impl Wal {
             .get(1)
             .is_some_and(|&(_, base)| base <= self.floor)
         {
-            let (sequence, _) = self.files.pop_front().expect("a second was just seen");
+            let (sequence, _) = self
+                .files
+                .pop_front()
+                .expect("there are at least two segments");
             let path = segment::path(&self.dir, sequence);
             let files = self.store.files();
             files
@@ -257,7 +264,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Makes the last mark durable too: the log is being closed in order.
+    /// Closes the log cleanly, with a sync that makes the last mark durable.
     pub(super) fn close(self) -> Result<(), StorageError> {
         self.sync()
     }
@@ -272,12 +279,12 @@ impl Wal {
         self.buffer_chain = self.tail.chain;
         for record in records {
             let start = self.buffer.len();
-            record.encode(self.tail.head.salt(), self.tail.end, &mut self.buffer);
+            record.encode(self.tail.header.salt(), self.tail.end, &mut self.buffer);
             self.buffer_chain = self.buffer_chain.extended(&self.buffer, start);
         }
     }
 
-    /// Writes what was encoded.
+    /// Writes the encoded records in `buffer` to the tail segment, without syncing.
     fn append(&mut self) -> Result<(), StorageError> {
         let written = self.tail.file.write_at(&self.buffer, self.tail.end);
         written.map_err(StorageError::io("write", &self.tail.path))?;
@@ -286,77 +293,79 @@ impl Wal {
         Ok(())
     }
 
-    /// Notes that everything so far is durable. The note itself becomes so with the next sync.
+    /// Appends a durability mark after a sync. The mark itself becomes durable with the next sync.
     fn mark(&mut self) -> Result<(), StorageError> {
-        self.encode(&[Record::proof(self.tail.end, self.tail.chain)]);
+        self.encode(&[Record::durability_mark(self.tail.end, self.tail.chain)]);
         self.append()
     }
 
-    /// Goes on in a new file with room for `needed` bytes. The old one is made durable first: the
-    /// new one says where it ends.
+    /// Starts a new segment with space for `needed` bytes. Syncs the old segment first, because the
+    /// new header records where the old segment ends.
     fn rotate(&mut self, needed: u64) -> Result<(), StorageError> {
         self.sync()?;
-        let room = HEAD as u64 + 2 * MARK_ROOM;
-        let head = SegmentHeader {
-            owner: self.tail.head.owner,
-            sequence: self.tail.head.sequence + 1,
+        let overhead = HEADER_BYTES as u64 + 2 * MARK_BYTES;
+        let header = SegmentHeader {
+            owner: self.tail.header.owner,
+            sequence: self.tail.header.sequence + 1,
             previous_end: self.tail.end,
-            capacity: self.capacity.max((needed + room).next_multiple_of(4096)),
+            capacity: self
+                .capacity
+                .max((needed + overhead).next_multiple_of(4096)),
             base: self.last,
             chain: self.tail.chain,
         };
-        let next = lay_out(&**self.store.files(), &self.dir, head, self.hard_state)?;
-        self.tail.leave(head.sequence)?;
+        let next = create_segment(&**self.store.files(), &self.dir, header, self.hard_state)?;
+        self.tail.seal(header.sequence)?;
         self.tail = next;
-        self.files.push_back((head.sequence, head.base));
+        self.files.push_back((header.sequence, header.base));
         Ok(())
     }
 }
 
 impl Tail {
-    /// Notes in the file that is left that the log goes on: else nobody would miss the files after
-    /// it.
-    fn leave(&self, next: u64) -> Result<(), StorageError> {
-        let mut note = Vec::new();
-        Record::GoesOn(next).encode(self.head.salt(), self.end, &mut note);
-        if self.end + note.len() as u64 > self.head.capacity {
+    /// Ends this segment with a reference to segment `next`, if there is space for it. Without the
+    /// reference, recovery could not detect that the later segments are missing.
+    fn seal(&self, next: u64) -> Result<(), StorageError> {
+        let mut record = Vec::new();
+        Record::NextSegment(next).encode(self.header.salt(), self.end, &mut record);
+        if self.end + record.len() as u64 > self.header.capacity {
             return Ok(());
         }
         let write = || {
-            self.file.write_at(&note, self.end)?;
+            self.file.write_at(&record, self.end)?;
             self.file.sync_data()
         };
-        write().map_err(StorageError::io("leave", &self.path))
+        write().map_err(StorageError::io("seal", &self.path))
     }
 }
 
-/// Lays out a file under a temporary name, and gives it its own once it is durable.
-fn lay_out(
+/// Creates a preallocated segment under a temporary name, and renames it once it is durable.
+fn create_segment(
     files: &dyn Vfs,
     dir: &Path,
-    head: SegmentHeader,
+    header: SegmentHeader,
     hard_state: HardState,
 ) -> Result<Tail, StorageError> {
-    let draft = dir.join("next.tmp");
-    let path = segment::path(dir, head.sequence);
-    let mut bytes = head.encode().to_vec();
-    Record::HardState(hard_state).encode(head.salt(), 0, &mut bytes);
-    let chain = head.chain.extended(&bytes, HEAD);
+    let temporary = dir.join("next.tmp");
+    let path = segment::path(dir, header.sequence);
+    let mut bytes = header.encode().to_vec();
+    Record::HardState(hard_state).encode(header.salt(), 0, &mut bytes);
+    let chain = header.chain.extended(&bytes, HEADER_BYTES);
     let end = bytes.len();
-    Record::SyncMark(end as u64, chain).encode(head.salt(), 0, &mut bytes);
+    Record::SyncMark(end as u64, chain).encode(header.salt(), 0, &mut bytes);
     let chain = chain.extended(&bytes, end);
-    let lay_out = || -> io::Result<Box<dyn VfsFile>> {
-        let file = files.create(&draft)?;
-        file.allocate(head.capacity)?;
+    let create = || -> io::Result<Box<dyn VfsFile>> {
+        let file = files.create(&temporary)?;
+        file.allocate(header.capacity)?;
         file.write_at(&bytes, 0)?;
         file.sync_all()?;
-        files.rename(&draft, &path)?;
+        files.rename(&temporary, &path)?;
         Ok(file)
     };
-    let file = lay_out().map_err(StorageError::io("lay out", &path))?;
+    let file = create().map_err(StorageError::io("create", &path))?;
     sync_dir(files, dir)?;
     Ok(Tail {
-        head,
+        header,
         path,
         file,
         end: bytes.len() as u64,
@@ -377,18 +386,19 @@ fn records(batch: &Batch) -> impl Iterator<Item = Record> {
         .chain(entries)
 }
 
-/// The places of all segments in a directory, in order; drafts of an interrupted start are removed.
+/// Removes any temporary file left by an interrupted segment creation, and returns the sequence
+/// numbers of the segments in `dir` in ascending order.
 fn list(files: &dyn Vfs, dir: &Path) -> Result<Vec<u64>, StorageError> {
-    let draft = dir.join("next.tmp");
-    match files.remove(&draft) {
+    let temporary = dir.join("next.tmp");
+    match files.remove(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(StorageError::io("remove", &draft)(error))
+            Err(StorageError::io("remove", &temporary)(error))
         }
         _ => sequences(files, dir),
     }
 }
 
-/// The places of all segments in a directory, in order.
+/// Returns the sequence numbers of the segments in `dir` in ascending order.
 pub(super) fn sequences(files: &dyn Vfs, dir: &Path) -> Result<Vec<u64>, StorageError> {
     let names = files.list(dir).map_err(StorageError::io("list", dir))?;
     let sequences = names.iter().filter_map(|name| segment::sequence(name));
@@ -397,7 +407,7 @@ pub(super) fn sequences(files: &dyn Vfs, dir: &Path) -> Result<Vec<u64>, Storage
     Ok(sequences)
 }
 
-/// The bytes of these segments, each with its place.
+/// Reads the segments with the given sequence numbers.
 pub(super) fn read_segments(
     files: &dyn Vfs,
     dir: &Path,

@@ -1,4 +1,4 @@
-//! The thread that owns the log, so that no tick and no message ever waits for a disk.
+//! The log writer thread, which keeps disk I/O from delaying ticks and messages.
 
 use std::fs::File;
 use std::io;
@@ -10,10 +10,10 @@ use super::wal::Wal;
 use crate::raft::{Batch, BatchId};
 use crate::trace::{Event, HardStateView, Tracer};
 
-/// How much is written and synced together at most.
+/// The payload size in bytes at which a group commit stops taking more batches.
 const GROUP_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The way to the thread. Batches become durable in the order they are given.
+/// A handle to the log writer thread. Batches become durable in submission order.
 #[derive(Debug)]
 pub(crate) struct Writer {
     batches: Sender<Batch>,
@@ -21,8 +21,8 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread. It calls `report` with the number of the last durable batch after each
-    /// sync, and with the error, once and for all, where the log failed.
+    /// Starts the writer thread. After each sync, the thread calls `report` with the ID of the last
+    /// durable batch. If the log fails, it reports the error once and exits.
     pub(super) fn start(
         wal: Wal,
         lock: Option<File>,
@@ -41,19 +41,19 @@ impl Writer {
         Ok(Self { batches, thread })
     }
 
-    /// Puts a batch into the queue. Where the thread has ended, its report has said why.
+    /// Queues `batch` for writing. If the thread has already reported an error, drops the batch.
     pub(crate) fn submit(&self, batch: Batch) {
         let _ = self.batches.send(batch);
     }
 
-    /// Writes what is in the queue, closes the log and ends the thread.
+    /// Writes the queued batches, closes the log and waits for the thread to exit.
     pub(crate) fn close(self) {
         drop(self.batches);
         let _ = self.thread.join();
     }
 }
 
-/// Writes until the queue is closed. While one sync runs, the next group gathers.
+/// Writes batches until the queue is closed. Batches that arrive during one sync share the next.
 fn write_all(
     mut wal: Wal,
     queue: &Receiver<Batch>,
@@ -78,7 +78,8 @@ fn write_all(
     wal.close()
 }
 
-/// What a durable batch means, for the trace: from what was written, not from who asked for it.
+/// Returns the trace event for a durable batch. The event is derived from the written data, so it
+/// is independent of the core's own bookkeeping.
 fn persisted(batch: &Batch) -> Event {
     let installed = batch.snapshot.as_ref().filter(|_| batch.drops_log);
     Event::Persisted {
@@ -123,28 +124,31 @@ mod tests {
     }
 
     #[test]
-    fn after_an_error_nothing_is_tried_again_and_nothing_more_is_reported() {
+    fn writer_stops_after_the_first_error() {
         let disk = Memory::new(1);
         let files: Files = Arc::new(disk.clone());
         let store = SnapshotStore::open(&files, PathBuf::from("/snap"), 1).unwrap();
         let (wal, ..) = Wal::open(Path::new("/wal"), store, 1, true, 4096).unwrap();
         let (report, reports) = mpsc::channel();
-        let tell = move |result| report.send(result).unwrap();
-        let writer = Writer::start(wal, None, Tracer::new(1, 1), tell).unwrap();
+        let send = move |result| report.send(result).unwrap();
+        let writer = Writer::start(wal, None, Tracer::new(1, 1), send).unwrap();
         writer.submit(batch(1));
         assert_eq!(reports.recv().unwrap().unwrap(), 1);
-        // One write of the batch, then its sync.
+        // Let the batch's write succeed and its sync fail.
         disk.fail_after(1, Fault::Eio);
         writer.submit(batch(2));
         let error = reports.recv().unwrap().unwrap_err();
         assert!(
-            matches!(error, StorageError::Io { doing: "sync", .. }),
+            matches!(error, StorageError::Io { action: "sync", .. }),
             "{error}"
         );
         let operations = disk.operations();
         writer.submit(batch(3));
         writer.close();
-        assert!(reports.recv().is_err(), "a word after the last one");
+        assert!(
+            reports.recv().is_err(),
+            "nothing should be reported after the error"
+        );
         assert_eq!(disk.operations(), operations);
     }
 }

@@ -1,25 +1,25 @@
-//! The state machine behind real nodes: what each request does, and that all nodes agree.
+//! Tests of the key-value operations and of state machine agreement between nodes.
 
 use serde_json::{Value, json};
 
 use super::process::{Cluster, Node, eventually};
 
-fn ask(node: &Node, path: &str, body: &Value) -> Value {
+fn post_ok(node: &Node, path: &str, body: &Value) -> Value {
     node.post(path, body).ok()
 }
 
 #[test]
-fn keys_are_set_changed_and_removed_and_every_answer_tells_what_it_found() {
+fn key_operations_report_versions_and_previous_values() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader();
     let node = cluster.node(1);
-    let first = ask(
+    let first = post_ok(
         node,
         "/v1/kv/put",
         &json!({"key": "x", "value": 1, "prev": true}),
     );
     assert_eq!((&first["version"], first.get("prev")), (&json!(1), None));
-    let second = ask(
+    let second = post_ok(
         node,
         "/v1/kv/put",
         &json!({"key": "x", "value": 2, "prev": true}),
@@ -37,32 +37,32 @@ fn keys_are_set_changed_and_removed_and_every_answer_tells_what_it_found() {
     assert_eq!(read["mod_index"], second["meta"]["index"]);
 
     let cas = json!({"key": "x", "expect_version": 2, "value": 3});
-    assert_eq!(ask(node, "/v1/kv/cas", &cas)["succeeded"], true);
-    let late = ask(node, "/v1/kv/cas", &cas);
+    assert_eq!(post_ok(node, "/v1/kv/cas", &cas)["succeeded"], true);
+    let late = post_ok(node, "/v1/kv/cas", &cas);
     assert_eq!(
         (&late["succeeded"], &late["current"]),
         (&json!(false), &json!(3))
     );
-    let added = ask(node, "/v1/kv/add", &json!({"key": "x", "delta": -5}));
+    let added = post_ok(node, "/v1/kv/add", &json!({"key": "x", "delta": -5}));
     assert_eq!(added["value"], -2);
 
-    let deleted = ask(node, "/v1/kv/delete", &json!({"key": "x", "prev": true}));
+    let deleted = post_ok(node, "/v1/kv/delete", &json!({"key": "x", "prev": true}));
     assert_eq!(
         (&deleted["deleted"], &deleted["prev"]),
         (&json!(true), &json!(-2))
     );
     assert_eq!(node.get("x").ok()["found"], false);
-    let again = ask(node, "/v1/kv/delete", &json!({"key": "x"}));
+    let again = post_ok(node, "/v1/kv/delete", &json!({"key": "x"}));
     assert_eq!(again["deleted"], false);
 
     let list = json!({"key": "l", "element": "a", "list": true});
-    assert_eq!(ask(node, "/v1/kv/append", &list)["list"], json!(["a"]));
-    let dump = ask(node, "/v1/dump", &json!({"prefix": "l"}));
+    assert_eq!(post_ok(node, "/v1/kv/append", &list)["list"], json!(["a"]));
+    let dump = post_ok(node, "/v1/dump", &json!({"prefix": "l"}));
     assert_eq!(dump["keys"][0]["value"], json!(["a"]));
 }
 
 #[test]
-fn a_transaction_is_done_whole_or_not_at_all_also_when_forwarded() {
+fn transactions_are_atomic_even_when_forwarded() {
     let cluster = Cluster::start(3, &[]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let transfer = json!({
@@ -71,7 +71,7 @@ fn a_transaction_is_done_whole_or_not_at_all_also_when_forwarded() {
         "else": [["r", "a", null]]
     });
     cluster.node(leader).put("a", &json!(10)).ok();
-    let done = ask(cluster.node(follower), "/v1/txn", &transfer);
+    let done = post_ok(cluster.node(follower), "/v1/txn", &transfer);
     assert_eq!(done["succeeded"], true);
     assert_eq!(
         done["ops"],
@@ -82,26 +82,26 @@ fn a_transaction_is_done_whole_or_not_at_all_also_when_forwarded() {
             ["r", "b", 3]
         ])
     );
-    let not_done = ask(cluster.node(leader), "/v1/txn", &transfer);
+    let not_done = post_ok(cluster.node(leader), "/v1/txn", &transfer);
     assert_eq!(
         (&not_done["succeeded"], &not_done["ops"]),
         (&json!(false), &json!([["r", "a", 7]]))
     );
     let broken = json!({"ops": [["w", "a", 0], ["append", "b", 1]]});
-    let refused = cluster.node(follower).post("/v1/txn", &broken);
-    assert_eq!(refused.error(), (400, "INVALID", true));
-    assert_eq!(refused.body["error"]["stage"], "applied");
+    let rejected = cluster.node(follower).post("/v1/txn", &broken);
+    assert_eq!(rejected.error(), (400, "INVALID", true));
+    assert_eq!(rejected.body["error"]["stage"], "applied");
     assert_eq!(cluster.node(follower).get("a").ok()["value"], 7);
 }
 
-/// The hashes of a node after an entry; none where it has not applied it, or does not run.
+/// Returns the node's state hashes at `index`, or `None` if the node is down or has not applied it.
 fn hash(node: &Node, index: u64) -> Option<Value> {
-    let answer = node.fetch(&format!("/v1/hash?index={index}"))?;
-    (answer.status == 200).then_some(answer.body)
+    let response = node.fetch(&format!("/v1/hash?index={index}"))?;
+    (response.status == 200).then_some(response.body)
 }
 
 #[test]
-fn all_nodes_have_the_same_hashes_after_every_entry_also_after_a_restart() {
+fn state_hashes_match_across_nodes_and_restarts() {
     let mut cluster = Cluster::start(3, &["--snapshot-entries", "20", "--snapshot-trailing", "5"]);
     let leader = cluster.leader();
     let mut last = 0;
@@ -112,15 +112,17 @@ fn all_nodes_have_the_same_hashes_after_every_entry_also_after_a_restart() {
             1 => json!({"key": "l", "element": number}),
             _ => json!({"key": "x"}),
         };
-        let answer = ask(cluster.node(leader), path, &body);
-        last = answer["meta"]["index"].as_u64().unwrap();
+        let response = post_ok(cluster.node(leader), path, &body);
+        last = response["meta"]["index"].as_u64().unwrap();
     }
     let expected: Vec<_> = (1..=last)
         .map(|index| hash(cluster.node(leader), index).unwrap())
         .collect();
     for id in 1..=3 {
         for (index, expected) in (1..).zip(&expected) {
-            let found = eventually("the node applies it", || hash(cluster.node(id), index));
+            let found = eventually("the node applies the entry", || {
+                hash(cluster.node(id), index)
+            });
             assert_eq!(&found, expected, "node {id}");
         }
     }
@@ -136,7 +138,7 @@ fn all_nodes_have_the_same_hashes_after_every_entry_also_after_a_restart() {
 
     cluster.kill(leader);
     cluster.restart(leader);
-    let restored = eventually("the node has its state again", || {
+    let restored = eventually("the node recovers its state", || {
         hash(cluster.node(leader), last)
     });
     assert_eq!(Some(&restored), expected.last());

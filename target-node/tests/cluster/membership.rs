@@ -1,4 +1,4 @@
-//! The members of a running cluster are changed: by each algorithm, with each way to take effect.
+//! Tests of membership changes with each algorithm, taking effect on append or on apply.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,45 +10,50 @@ use target_node::trace::Record;
 use target_node::trace::audit::audit;
 
 use super::process::{Cluster, Node, eventually, node_command};
+use super::trace::wait_for_truncation;
 
 const ALGORITHMS: [&str; 3] = ["joint", "single", "direct-unsafe"];
 const EFFECTS: [&str; 2] = ["append", "apply"];
 
-/// Nodes 1 to 3 vote, the others wait to be taken in.
+/// Starts a cluster in which nodes 1 to 3 are voters and the other nodes wait to be added.
 fn start(size: usize, algorithm: &'static str, effect: &'static str) -> Cluster {
     Cluster::start_each(size, |id| {
-        let part: &[&str] = match id {
+        let role: &[&str] = match id {
             1..=3 => &["--initial-voters", "1,2,3"],
             _ => &["--join"],
         };
-        let ways = ["--conf-change", algorithm, "--conf-effective", effect];
-        [&ways[..], part].concat()
+        let flags = ["--conf-change", algorithm, "--conf-effective", effect];
+        [&flags[..], role].concat()
     })
 }
 
-/// Orders a change until it is taken: until then it is refused for what has yet to happen, and
-/// that it was refused is certain.
+/// Retries a membership change until it is accepted. Every rejection must be a definite
+/// `CONFCHANGE_*` error.
 fn change(node: &Node, path: &str, body: &Value) {
-    eventually("the change is taken", || {
-        let answer = node.order(path, body);
-        if answer.status == 200 {
+    eventually("the membership change is accepted", || {
+        let response = node.admin_post(path, body);
+        if response.status == 200 {
             return Some(());
         }
-        let (status, code, definite) = answer.error();
-        assert!((status, definite) == (409, true), "{path}: {}", answer.body);
+        let (status, code, definite) = response.error();
+        assert!(
+            (status, definite) == (409, true),
+            "{path}: {}",
+            response.body
+        );
         assert!(code.starts_with("CONFCHANGE_"), "{path}: {code}");
         None
     });
 }
 
-/// Waits until these nodes have this configuration, and no change is under way.
+/// Waits until the nodes in `ids` have the given voters and learners, and no joint configuration.
 fn wait_for(cluster: &Cluster, ids: &[usize], voters: &[usize], learners: &[usize]) {
     for &id in ids {
-        eventually("the configuration is there", || {
+        eventually("the node has the expected configuration", || {
             let status = cluster.node(id).status()?;
-            let learns = status.get("learners").cloned().unwrap_or(json!([]));
-            let is_there = status["voters"] == json!(voters) && learns == json!(learners);
-            (is_there && status.get("outgoing").is_none()).then_some(())
+            let current_learners = status.get("learners").cloned().unwrap_or(json!([]));
+            let matches = status["voters"] == json!(voters) && current_learners == json!(learners);
+            (matches && status.get("outgoing").is_none()).then_some(())
         });
     }
 }
@@ -57,12 +62,12 @@ fn term(node: &Node) -> u64 {
     node.status().unwrap()["term"].as_u64().unwrap()
 }
 
-/// A node that is not in the cluster any more serves nobody, and cannot make the others follow it.
+/// Checks that the removed node `outsider` rejects all requests and cannot disrupt the cluster.
 fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
     let node = cluster.node(outsider);
-    eventually("it knows that it is out", || {
-        let refused = node.put("x", &json!("outside"));
-        (refused.status != 200 && refused.error() == (421, "NOT_MEMBER", true)).then_some(())
+    eventually("the removed node reports NOT_MEMBER", || {
+        let rejected = node.put("x", &json!("outside"));
+        (rejected.status != 200 && rejected.error() == (421, "NOT_MEMBER", true)).then_some(())
     });
     assert_eq!(node.get("x").error(), (421, "NOT_MEMBER", true));
     let local = json!({"key": "x", "consistency": "local"});
@@ -71,10 +76,11 @@ fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
 
     let leader = cluster.leader_of(members);
     let before = term(cluster.node(leader));
-    // Many election time-outs of its own pass for it, and an administrator drives it besides.
-    node.order("/v1/admin/clock", &json!({"rate": 50.0})).ok();
+    // Make the removed node's election timer expire often, and also force it to campaign.
+    node.admin_post("/v1/admin/clock", &json!({"rate": 50.0}))
+        .ok();
     for number in 0..20 {
-        let _ = node.order("/v1/admin/campaign", &json!({"pre": false}));
+        let _ = node.admin_post("/v1/admin/campaign", &json!({"pre": false}));
         let put = cluster.node(leader).put("y", &json!(number));
         assert_eq!(
             put.status,
@@ -85,51 +91,62 @@ fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
             cluster.log(outsider)
         );
     }
-    node.order("/v1/admin/clock", &json!({"rate": 1.0})).ok();
+    node.admin_post("/v1/admin/clock", &json!({"rate": 1.0}))
+        .ok();
     assert_eq!(cluster.leader_of(members), leader);
     assert_eq!(term(cluster.node(leader)), before);
 }
 
-/// Who has no vote cannot lead, whoever wants it.
+/// Checks that a learner can become the leader neither by a transfer nor by campaigning.
 fn check_learner(cluster: &Cluster, leader: usize, learner: usize) {
-    let handed = json!({"to": learner});
-    let asked = [
-        cluster.node(leader).order("/v1/cluster/transfer", &handed),
+    let transfer = json!({"to": learner});
+    let responses = [
+        cluster
+            .node(leader)
+            .admin_post("/v1/cluster/transfer", &transfer),
         cluster
             .node(learner)
-            .order("/v1/admin/campaign", &Value::Null),
+            .admin_post("/v1/admin/campaign", &Value::Null),
     ];
-    for refused in asked {
-        assert_eq!(refused.error(), (409, "LEARNER", true), "{}", refused.body);
+    for rejected in responses {
+        assert_eq!(
+            rejected.error(),
+            (409, "LEARNER", true),
+            "{}",
+            rejected.body
+        );
     }
 }
 
-/// Two clusters of one name keep apart, and one that is started again with other flags stays what
-/// it was.
+/// Nodes with different initial voters are separate clusters, even if the cluster name is the same.
+/// Restarting a node with other flags does not change its initial voters.
 #[test]
-fn nodes_that_were_founded_by_others_are_refused_and_later_flags_change_nothing() {
+fn initial_voters_must_match_and_persist_across_restarts() {
     let mut cluster = Cluster::start_each(3, |id| match id {
         1 | 2 => vec!["--initial-voters", "1,2"],
         _ => vec!["--initial-voters", "1,2,3"],
     });
     let leader = cluster.leader_of(&[1, 2]);
     cluster.node(leader).put("x", &json!(1)).ok();
-    for (id, told) in [
-        (1, "{1, 2, 3}, and this node by {1, 2}"),
-        (3, "{1, 2}, and"),
-    ] {
-        eventually("the others are refused", || {
-            cluster.log(id).contains(told).then_some(())
+    for id in [1, 3] {
+        eventually("the node logs both sets of initial voters", || {
+            cluster
+                .has_log_line(id, &["{1, 2}", "{1, 2, 3}"])
+                .then_some(())
         });
     }
     assert!(cluster.node(3).status().unwrap().get("leader").is_none());
 
+    // Stop node 3 for a moment, because rejecting it logs the same two sets.
+    cluster.kill(3);
     cluster.stop(1);
     cluster.restart_with(1, &["--initial-voters", "3"]);
-    eventually("it says what it keeps to", || {
-        let told = "keeps to the voters of its first start, {1, 2}";
-        cluster.log(1).contains(told).then_some(())
+    eventually("the node logs its stored and ignored voters", || {
+        cluster
+            .has_log_line(1, &["{1, 2}", "{1, 2, 3}"])
+            .then_some(())
     });
+    cluster.restart(3);
     let leader = cluster.leader_of(&[1, 2]);
     assert_eq!(
         cluster.node(leader).status().unwrap()["voters"],
@@ -139,7 +156,7 @@ fn nodes_that_were_founded_by_others_are_refused_and_later_flags_change_nothing(
 }
 
 #[test]
-fn a_node_joins_learns_votes_and_another_leaves_and_disturbs_nobody() {
+fn nodes_join_and_leave_without_disruption() {
     for algorithm in ALGORITHMS {
         for effect in EFFECTS {
             let cluster = start(4, algorithm, effect);
@@ -159,28 +176,28 @@ fn a_node_joins_learns_votes_and_another_leaves_and_disturbs_nobody() {
             change(node, "/v1/cluster/promote", &json!({"id": 4}));
             wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
 
-            let out = leader % 3 + 1;
-            let left: Vec<usize> = (1..=4).filter(|&id| id != out).collect();
-            change(node, "/v1/cluster/remove", &json!({"id": out}));
-            wait_for(&cluster, &left, &left, &[]);
-            check_outside(&cluster, out, &left);
+            let removed = leader % 3 + 1;
+            let remaining: Vec<usize> = (1..=4).filter(|&id| id != removed).collect();
+            change(node, "/v1/cluster/remove", &json!({"id": removed}));
+            wait_for(&cluster, &remaining, &remaining, &[]);
+            check_outside(&cluster, removed, &remaining);
 
-            // It is taken in again, with what it had.
-            change(node, "/v1/cluster/add-learner", &json!({"id": out}));
-            change(node, "/v1/cluster/promote", &json!({"id": out}));
+            // Add the removed node again, with its old data.
+            change(node, "/v1/cluster/add-learner", &json!({"id": removed}));
+            change(node, "/v1/cluster/promote", &json!({"id": removed}));
             wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
-            eventually("it serves again", || {
-                let read = cluster.node(out).get("y");
+            eventually("the re-added node serves reads", || {
+                let read = cluster.node(removed).get("y");
                 (read.status == 200 && read.body["value"] == 19).then_some(())
             });
         }
     }
 }
 
-/// Who is taken out is still sent the log for two election time-outs; who comes back in that time
-/// has to show anew what it has.
+/// The leader keeps replicating to a removed node for two election timeouts. If the node is added
+/// again in that time, the leader must not rely on its earlier progress.
 #[test]
-fn a_node_that_comes_back_with_an_empty_disk_is_taken_for_a_new_one() {
+fn readded_node_with_empty_disk_catches_up() {
     let mut cluster = start(4, "joint", "append");
     let leader = cluster.leader_of(&[1, 2, 3]);
     change(
@@ -205,7 +222,7 @@ fn a_node_that_comes_back_with_an_empty_disk_is_taken_for_a_new_one() {
     );
     cluster.restart(4);
     wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
-    eventually("it has everything again", || {
+    eventually("the node catches up", || {
         let local = json!({"key": "x", "consistency": "local"});
         let read = cluster.node(4).post("/v1/kv/get", &local);
         (read.status == 200 && read.body["value"] == "kept").then_some(())
@@ -213,30 +230,30 @@ fn a_node_that_comes_back_with_an_empty_disk_is_taken_for_a_new_one() {
 }
 
 #[test]
-fn a_leader_that_is_removed_goes_on_until_that_is_settled_and_then_steps_down() {
+fn removed_leader_commits_its_removal_and_steps_down() {
     for algorithm in ALGORITHMS {
         for effect in EFFECTS {
             let cluster = start(3, algorithm, effect);
             let first = cluster.leader();
             cluster.node(first).put("x", &json!(1)).ok();
-            let left: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
+            let remaining: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
             change(
                 cluster.node(first),
                 "/v1/cluster/remove",
                 &json!({"id": first}),
             );
-            wait_for(&cluster, &left, &left, &[]);
-            let second = cluster.leader_of(&left);
+            wait_for(&cluster, &remaining, &remaining, &[]);
+            let second = cluster.leader_of(&remaining);
             assert_ne!(second, first);
             assert_eq!(cluster.node(second).get("x").ok()["value"], 1);
             cluster.node(second).put("x", &json!(2)).ok();
-            check_outside(&cluster, first, &left);
+            check_outside(&cluster, first, &remaining);
         }
     }
 }
 
 #[test]
-fn whole_configurations_change_at_once_jointly_and_a_single_change_refuses_that() {
+fn multi_node_change_requires_joint_consensus() {
     for effect in EFFECTS {
         let cluster = start(5, "joint", effect);
         let leader = cluster.leader_of(&[1, 2, 3]);
@@ -251,31 +268,31 @@ fn whole_configurations_change_at_once_jointly_and_a_single_change_refuses_that(
         );
         wait_for(&cluster, &voters, &sorted, &[]);
         assert_eq!(cluster.node(4).get("x").ok()["value"], 1);
-        let out = leader % 3 + 1;
-        check_outside(&cluster, out, &voters);
+        let removed = leader % 3 + 1;
+        check_outside(&cluster, removed, &voters);
 
         let cluster = start(5, "single", effect);
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);
         node.put("x", &json!(1)).ok();
-        let refused = node.order("/v1/cluster/change", &json!({"voters": [1, 4, 5]}));
-        assert_eq!(refused.error(), (400, "INVALID", true));
+        let rejected = node.admin_post("/v1/cluster/change", &json!({"voters": [1, 4, 5]}));
+        assert_eq!(rejected.error(), (400, "INVALID", true));
         for (path, body) in [
             ("/v1/cluster/promote", json!({"id": 2})),
             ("/v1/cluster/remove", json!({"id": 4})),
             ("/v1/cluster/add-learner", json!({"id": 9})),
             ("/v1/cluster/change", json!({"voters": []})),
         ] {
-            let refused = node.order(path, &body);
-            assert_eq!(refused.error(), (400, "INVALID", true), "{path}");
+            let rejected = node.admin_post(path, &body);
+            assert_eq!(rejected.error(), (400, "INVALID", true), "{path}");
         }
         let follower = cluster.node(leader % 3 + 1);
-        let refused = follower.order("/v1/cluster/add-voter", &json!({"id": 4}));
-        assert_eq!(refused.error(), (421, "NOT_LEADER", true));
+        let rejected = follower.admin_post("/v1/cluster/add-voter", &json!({"id": 4}));
+        assert_eq!(rejected.error(), (421, "NOT_LEADER", true));
     }
 }
 
-/// The index at which a log on a disk ends.
+/// Returns the last log index in the data directory `data`, according to `inspect`.
 fn last_on_disk(data: &Path) -> Value {
     let mut command = node_command();
     let output = command
@@ -287,10 +304,10 @@ fn last_on_disk(data: &Path) -> Value {
     report["last"]["index"].clone()
 }
 
-/// A change that stands in the log of a leader alone keeps the next one from beginning, and is
-/// gone with the leader: what was before it is in effect again.
+/// An uncommitted change that only the leader has blocks the next change. If a new leader truncates
+/// it, the previous configuration applies again.
 #[test]
-fn a_change_that_is_cut_off_again_was_never_made() {
+fn truncated_membership_change_is_rolled_back() {
     for algorithm in ALGORITHMS {
         for effect in EFFECTS {
             let mut cluster = start(4, algorithm, effect);
@@ -298,84 +315,91 @@ fn a_change_that_is_cut_off_again_was_never_made() {
             let node = cluster.node(first);
             node.put("x", &json!(1)).ok();
             let lost = json!({"action": "drop", "types": ["append"]});
-            node.order("/v1/admin/net-rules", &lost).ok();
-            let told = node.order("/v1/cluster/add-voter", &json!({"id": 4})).ok();
-            let is_in_effect = told["voters"] == json!([1, 2, 3, 4]);
-            assert_eq!(is_in_effect, effect == "append", "{told}");
-            let second = node.order("/v1/cluster/remove", &json!({"id": 4}));
+            node.admin_post("/v1/admin/net-rules", &lost).ok();
+            let status = node
+                .admin_post("/v1/cluster/add-voter", &json!({"id": 4}))
+                .ok();
+            let is_in_effect = status["voters"] == json!([1, 2, 3, 4]);
+            assert_eq!(is_in_effect, effect == "append", "{status}");
+            let second = node.admin_post("/v1/cluster/remove", &json!({"id": 4}));
             assert_eq!(second.error(), (409, "CONFCHANGE_PENDING", true));
 
-            // Else the crash takes it back, and nothing is there to be cut off.
+            // Wait until the entry is durable, or the crash would leave nothing to truncate.
             let last = node.status().unwrap()["last"].clone();
             let data = cluster.data(first);
-            eventually("it is on its disk", || {
+            eventually("the change is on the leader's disk", || {
                 (last_on_disk(&data) == last).then_some(())
             });
             cluster.kill(first);
             let others: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
             let next = cluster.leader_of(&others);
             cluster.node(next).put("x", &json!(2)).ok();
-            cluster.restart(first);
+            let trace = cluster.dir.path().join("trace.ndjson");
+            cluster.restart_with(first, &["--trace", trace.to_str().unwrap()]);
             wait_for(&cluster, &[1, 2, 3], &[1, 2, 3], &[]);
-            eventually("its entry is gone", || {
-                cluster
-                    .log(first)
-                    .contains("drops its entries")
-                    .then_some(())
-            });
-            eventually("it has what was written instead", || {
+            wait_for_truncation(&trace);
+            eventually("the old leader reads the new value", || {
                 let read = cluster.node(first).get("x");
                 (read.status == 200 && read.body["value"] == 2).then_some(())
             });
-            // It may have heard that it was to take part, and got nothing.
+            // Node 4 may have received heartbeats, but no entries.
             assert_eq!(cluster.node(4).status().unwrap()["last"], 0);
         }
     }
 }
 
-/// What the leader 3 of 1, 2, 3 makes of a change to 3, 4, 5 that 1 and 2 hear nothing of, and
-/// what they make of its silence: who acknowledged a write.
+/// Partitions the leader and nodes 4 and 5 from the other two voters, and changes the voters to the
+/// leader's side. Returns whether the old majority and the new one each acknowledge a write.
 fn split(algorithm: &'static str) -> (bool, bool) {
     let cluster = start(5, algorithm, "append");
     let leader = cluster.leader_of(&[1, 2, 3]);
     let others: Vec<usize> = (1..=3).filter(|&id| id != leader).collect();
     cluster.node(leader).put("x", &json!(0)).ok();
     for &id in &others {
-        // A cut both ways, but for nothing else.
-        let deaf = json!({"action": "drop", "on": "receive", "from": [leader]});
-        cluster.node(id).order("/v1/admin/net-rules", &deaf).ok();
-        let mute = json!({"action": "drop", "on": "receive", "from": [id]});
+        // Drop messages between the two sides in both directions.
+        let drop_incoming = json!({"action": "drop", "on": "receive", "from": [leader]});
+        cluster
+            .node(id)
+            .admin_post("/v1/admin/net-rules", &drop_incoming)
+            .ok();
+        let drop_outgoing = json!({"action": "drop", "on": "receive", "from": [id]});
         cluster
             .node(leader)
-            .order("/v1/admin/net-rules", &mute)
+            .admin_post("/v1/admin/net-rules", &drop_outgoing)
             .ok();
         for new in [4, 5] {
-            cluster.node(new).order("/v1/admin/net-rules", &mute).ok();
-            let deaf = json!({"action": "drop", "on": "receive", "from": [new]});
-            cluster.node(id).order("/v1/admin/net-rules", &deaf).ok();
+            cluster
+                .node(new)
+                .admin_post("/v1/admin/net-rules", &drop_outgoing)
+                .ok();
+            let drop_incoming = json!({"action": "drop", "on": "receive", "from": [new]});
+            cluster
+                .node(id)
+                .admin_post("/v1/admin/net-rules", &drop_incoming)
+                .ok();
         }
     }
     let voters = json!({"voters": [leader, 4, 5]});
     cluster
         .node(leader)
-        .order("/v1/cluster/change", &voters)
+        .admin_post("/v1/cluster/change", &voters)
         .ok();
     let old = cluster.leader_of(&others);
     let puts = |id: usize, value: &str| cluster.node(id).put("x", &json!(value)).status == 200;
     let acknowledged = (puts(old, "old"), puts(leader, "new"));
-    heal_and_meet(&cluster);
+    heal_and_converge(&cluster);
     acknowledged
 }
 
-/// All hear each other again, and follow one leader: what one side acknowledged is gone, and no
-/// process ends over it.
-fn heal_and_meet(cluster: &Cluster) {
+/// Heals the partition and waits until all voters follow one leader. One side's acknowledged writes
+/// may be lost, but no process may exit.
+fn heal_and_converge(cluster: &Cluster) {
     for id in 1..=5 {
         let node = cluster.node(id);
         node.admin("DELETE", "/v1/admin/net-rules", &Value::Null)
             .ok();
     }
-    eventually("one leader leads whoever takes part", || {
+    eventually("all voters follow the same leader", || {
         let statuses = (1..=5).map(|id| cluster.node(id).status());
         let statuses: Vec<Value> = statuses.collect::<Option<_>>()?;
         let latest = statuses
@@ -392,13 +416,13 @@ fn heal_and_meet(cluster: &Cluster) {
 }
 
 #[test]
-fn a_direct_switch_splits_the_cluster_and_joint_consensus_does_not() {
+fn direct_change_causes_split_brain_unlike_joint_consensus() {
     assert_eq!(split("direct-unsafe"), (true, true));
     assert_eq!(split("joint"), (true, false));
 }
 
 #[test]
-fn traces_of_a_cluster_whose_members_change_keep_every_rule() {
+fn traces_of_membership_changes_pass_the_audit() {
     for effect in EFFECTS {
         let dir = tempfile::tempdir().unwrap();
         let file = |id: usize| dir.path().join(format!("n{id}.trace"));
@@ -406,8 +430,8 @@ fn traces_of_a_cluster_whose_members_change_keep_every_rule() {
         for id in 1..=5 {
             let trace = json!({"on": true, "file": file(id)});
             let node = cluster.node(id);
-            eventually("the node serves", || node.status());
-            node.order("/v1/admin/trace", &trace).ok();
+            eventually("the node starts", || node.status());
+            node.admin_post("/v1/admin/trace", &trace).ok();
         }
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);
@@ -418,11 +442,11 @@ fn traces_of_a_cluster_whose_members_change_keep_every_rule() {
         sorted.sort_unstable();
         wait_for(&cluster, &voters, &sorted, &[]);
         node.put("x", &json!(2)).ok();
-        // The nodes go on writing: a last line may be there in part.
+        // The nodes are still writing, so the last line may be incomplete.
         let read = |id| {
             let text = fs::read_to_string(file(id)).unwrap();
-            let whole = text.rfind('\n').map_or(0, |end| end + 1);
-            text[..whole].to_owned()
+            let complete = text.rfind('\n').map_or(0, |end| end + 1);
+            text[..complete].to_owned()
         };
         let lines: Vec<String> = (1..=5).map(read).collect();
         let lines = lines.iter().flat_map(|text| text.lines());

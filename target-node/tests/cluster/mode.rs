@@ -1,19 +1,21 @@
-//! The modes beside Raft, as real processes.
+//! Tests of the primary-backup and leaderless quorum replication modes.
 
 use serde_json::{Value, json};
 
 use super::process::{Cluster, Node, eventually};
+use super::trace::wait_for_truncation;
 
 fn promote(node: &Node) -> Value {
-    node.order("/v1/admin/promote-primary", &json!({})).ok()
+    node.admin_post("/v1/admin/promote-primary", &json!({}))
+        .ok()
 }
 
 #[test]
-fn async_loses_what_only_the_dead_primary_had_and_the_old_primary_drops_it() {
+fn async_failover_loses_unreplicated_writes() {
     let mut cluster = Cluster::start(3, &["--replication", "async"]);
     assert_eq!(cluster.leader(), 1);
     cluster.node(1).put("x", &json!("old")).ok();
-    eventually("the backups have it", || {
+    eventually("the backups apply the write", || {
         let has = |id| Some(cluster.node(id).status()?["applied"].as_u64()? >= 1);
         (has(2)? && has(3)?).then_some(())
     });
@@ -24,23 +26,20 @@ fn async_loses_what_only_the_dead_primary_had_and_the_old_primary_drops_it() {
     cluster.kill(1);
     cluster.restart(2);
     cluster.restart(3);
-    eventually("node 2 serves", || cluster.node(2).status());
+    eventually("node 2 starts", || cluster.node(2).status());
     assert_eq!(promote(cluster.node(2))["epoch"], 2);
     assert_eq!(cluster.leader(), 2);
     assert_eq!(cluster.node(3).get("x").ok()["value"], "old");
 
-    cluster.restart(1);
+    let trace = cluster.dir.path().join("trace.ndjson");
+    cluster.restart_with(1, &["--trace", trace.to_str().unwrap()]);
     assert_eq!(cluster.leader(), 2);
     assert_eq!(cluster.node(1).get("x").ok()["value"], "old");
-    assert!(
-        cluster.log(1).contains("drops its entries"),
-        "{}",
-        cluster.log(1)
-    );
+    wait_for_truncation(&trace);
 }
 
 #[test]
-fn sync_waits_for_a_backup_that_is_away_and_semisync_does_not() {
+fn sync_waits_for_missing_backup_unlike_semisync() {
     let mut cluster = Cluster::start(3, &["--replication", "sync"]);
     cluster.leader();
     cluster.node(2).put("x", &json!(1)).ok();
@@ -48,7 +47,7 @@ fn sync_waits_for_a_backup_that_is_away_and_semisync_does_not() {
     let late = cluster.node(1).put("x", &json!(2));
     assert_eq!(late.error(), (504, "TIMEOUT", false));
     cluster.restart(3);
-    eventually("what was waited for is everywhere", || {
+    eventually("the restarted backup applies the timed-out write", || {
         let status = cluster.node(3).status()?;
         (status["applied"] == 2).then_some(())
     });
@@ -70,39 +69,39 @@ fn sync_waits_for_a_backup_that_is_away_and_semisync_does_not() {
 }
 
 #[test]
-fn a_quorum_serves_through_any_majority_and_refuses_definitely_without_one() {
+fn quorum_serves_with_any_majority_and_rejects_without() {
     let flags = ["--replication", "quorum", "--read-repair", "abd"];
     let mut cluster = Cluster::start(3, &flags);
     cluster.wait_for_links(&[1, 2, 3]);
     let node = cluster.node(1);
-    eventually("the first write", || {
+    eventually("the first write succeeds", || {
         (node.put("x", &json!(1)).status == 200).then_some(())
     });
     assert_eq!(node.status().unwrap()["role"], "replica");
     let cas = node.post("/v1/kv/cas", &json!({"key": "x", "expect": 1, "value": 2}));
     assert_eq!(cas.error(), (501, "UNSUPPORTED", true));
-    let promoted = node.order("/v1/admin/promote-primary", &json!({}));
+    let promoted = node.admin_post("/v1/admin/promote-primary", &json!({}));
     assert_eq!(promoted.error(), (501, "UNSUPPORTED", true));
     cluster.kill(3);
     cluster.node(2).put("x", &json!(2)).ok();
     cluster.kill(1);
-    let refused = cluster.node(2).put("x", &json!(3));
-    assert_eq!(refused.error(), (503, "NO_QUORUM", true));
+    let rejected = cluster.node(2).put("x", &json!(3));
+    assert_eq!(rejected.error(), (503, "NO_QUORUM", true));
     cluster.restart(3);
     cluster.wait_for_links(&[2, 3]);
-    eventually("a majority again", || {
+    eventually("the new majority serves the latest value", || {
         let read = cluster.node(3).get("x");
         (read.status == 200 && read.body["value"] == 2).then_some(())
     });
 }
 
 #[test]
-fn conditional_operations_on_a_quorum_are_done_where_that_is_asked_for() {
+fn quorum_supports_conditional_operations_when_enabled() {
     let flags = ["--replication", "quorum", "--conditional", "unsafe"];
     let cluster = Cluster::start(1, &flags);
     let node = cluster.node(1);
-    eventually("the node serves", || node.status());
-    eventually("the first write", || {
+    eventually("the node starts", || node.status());
+    eventually("the first write succeeds", || {
         let append = json!({"key": "l", "element": 1});
         (node.post("/v1/kv/append", &append).status == 200).then_some(())
     });
@@ -115,7 +114,7 @@ fn conditional_operations_on_a_quorum_are_done_where_that_is_asked_for() {
 }
 
 #[test]
-fn a_directory_belongs_to_a_family_of_modes() {
+fn data_directory_of_another_replication_mode_is_rejected() {
     let mut cluster = Cluster::start(1, &["--replication", "async"]);
     cluster.leader();
     cluster.stop(1);
@@ -126,15 +125,16 @@ fn a_directory_belongs_to_a_family_of_modes() {
     }
 }
 
-/// What an order comes to: its status and code; 200 and nothing where it is done.
+/// Sends an admin command and returns the HTTP status and the error code, which is empty on
+/// success.
 fn outcome(node: &Node, path: &str, body: &Value) -> (u16, String) {
-    let answer = node.order(path, body);
-    let code = answer.body["error"]["code"].as_str().unwrap_or_default();
-    (answer.status, code.to_owned())
+    let response = node.admin_post(path, body);
+    let code = response.body["error"]["code"].as_str().unwrap_or_default();
+    (response.status, code.to_owned())
 }
 
 #[test]
-fn every_mode_takes_the_orders_that_make_sense_there_and_says_of_the_others_that_it_cannot() {
+fn each_mode_rejects_only_its_unsupported_admin_commands() {
     let elections = [
         ("/v1/admin/campaign", json!({})),
         ("/v1/admin/step-down", Value::Null),
@@ -145,33 +145,33 @@ fn every_mode_takes_the_orders_that_make_sense_there_and_says_of_the_others_that
         ("/v1/cluster/remove", json!({"id": 2})),
         ("/v1/cluster/change", json!({"voters": [1, 2]})),
     ];
-    let done = (200, String::new());
+    let success = (200, String::new());
     let unsupported = (501, "UNSUPPORTED".to_owned());
     for mode in ["sync", "semisync", "async", "quorum"] {
         let cluster = Cluster::start(3, &["--replication", mode]);
         let node = cluster.node(1);
-        eventually("the node serves", || node.status());
-        eventually("a write", || {
+        eventually("the node starts", || node.status());
+        eventually("a write succeeds", || {
             (node.put("x", &json!(1)).status == 200).then_some(())
         });
         for (path, body) in &elections {
             assert_eq!(outcome(node, path, body), unsupported, "{mode} {path}");
         }
         let has_primary = mode != "quorum";
-        let told = if has_primary { &done } else { &unsupported };
+        let expected = if has_primary { &success } else { &unsupported };
         assert_eq!(
             &outcome(node, "/v1/admin/compact", &json!({})),
-            told,
+            expected,
             "{mode}"
         );
         assert_eq!(
             &outcome(node, "/v1/admin/promote-primary", &json!({})),
-            told,
+            expected,
             "{mode}"
         );
         for path in ["/v1/hash", "/v1/log"] {
-            let answer = node.fetch(path).unwrap();
-            assert_eq!(answer.status, told.0, "{mode} {path}");
+            let response = node.fetch(path).unwrap();
+            assert_eq!(response.status, expected.0, "{mode} {path}");
         }
         for (path, body) in [
             ("/v1/admin/clock", json!({"rate": 2.0})),
@@ -185,7 +185,7 @@ fn every_mode_takes_the_orders_that_make_sense_there_and_says_of_the_others_that
                 json!({"site": "before_sync", "action": "crash", "skip": 9999}),
             ),
         ] {
-            assert_eq!(outcome(node, path, &body), done, "{mode} {path}");
+            assert_eq!(outcome(node, path, &body), success, "{mode} {path}");
         }
         assert_eq!(node.status().unwrap()["clock_rate"], 2.0);
         let none = json!({"action": "drop", "types": ["gossip"]});
@@ -194,21 +194,21 @@ fn every_mode_takes_the_orders_that_make_sense_there_and_says_of_the_others_that
 }
 
 #[test]
-fn a_replica_takes_a_snapshot_when_told_and_begins_from_it() {
+fn quorum_replica_takes_and_recovers_from_a_snapshot() {
     let mut cluster = Cluster::start(1, &["--replication", "quorum"]);
     let node = cluster.node(1);
-    eventually("the node serves", || node.status());
+    eventually("the node starts", || node.status());
     for number in 0..20 {
-        eventually("a write", || {
+        eventually("a write succeeds", || {
             (node.put("x", &json!(number)).status == 200).then_some(())
         });
     }
     let trace = json!({"on": true});
-    node.order("/v1/admin/trace", &trace).ok();
-    let taken = node.order("/v1/admin/snapshot", &Value::Null).ok();
+    node.admin_post("/v1/admin/trace", &trace).ok();
+    let taken = node.admin_post("/v1/admin/snapshot", &Value::Null).ok();
     assert_eq!(taken["snapshot"], taken["last"], "{taken}");
     assert!(taken["snapshot"].as_u64() > Some(0), "{taken}");
-    let again = node.order("/v1/admin/snapshot", &Value::Null).ok();
+    let again = node.admin_post("/v1/admin/snapshot", &Value::Null).ok();
     assert_eq!(again["snapshot"], taken["snapshot"]);
     node.put("x", &json!("after")).ok();
     let lines = node.admin("GET", "/v1/admin/trace", &Value::Null).text;
@@ -220,26 +220,21 @@ fn a_replica_takes_a_snapshot_when_told_and_begins_from_it() {
     }
     cluster.kill(1);
     cluster.restart(1);
-    eventually("the replica is back", || cluster.node(1).status());
+    let status = eventually("the replica restarts", || cluster.node(1).status());
+    assert_eq!(status["snapshot"], taken["snapshot"], "{status}");
     let read = cluster.node(1).get("x").ok();
     assert_eq!(read["value"], "after");
-    let log = cluster.log(1);
-    let told = format!("snapshot at 1@{}", taken["snapshot"]);
-    let told_otherwise = format!("snapshot at {}@1", taken["snapshot"]);
-    assert!(
-        log.contains(&told) || log.contains(&told_otherwise),
-        "{log}"
-    );
 }
 
-/// The counterexample on real processes: a write that reached one replica is read, and then, that
-/// replica gone, a later read gives the old value; with two-phase reads it does not.
+/// Reads a write that reached only one replica, kills that replica, and returns the result of a
+/// second read. Without read repair, the second read returns the older value. With ABD's write-back
+/// phase, it returns the newer one.
 fn later_read(repair: &str) -> Value {
     let flags = ["--replication", "quorum", "--read-repair", repair];
     let mut cluster = Cluster::start(3, &flags);
     cluster.wait_for_links(&[1, 2, 3]);
-    eventually("a write is on all disks", || {
-        // Two are enough for an answer; the third may have it a little later.
+    eventually("all replicas store the write", || {
+        // Two replicas suffice for an acknowledgment, so the third may lag.
         let put = cluster.node(1).put("x", &json!("old"));
         if put.status != 200 {
             return None;
@@ -249,12 +244,15 @@ fn later_read(repair: &str) -> Value {
         (1..=3).all(has).then_some(())
     });
     let lost = json!({"action": "drop", "to": [2, 3], "types": ["store"]});
-    cluster.node(1).order("/v1/admin/net-rules", &lost).ok();
+    cluster
+        .node(1)
+        .admin_post("/v1/admin/net-rules", &lost)
+        .ok();
     let put = cluster.node(1).put("x", &json!("new"));
     assert_eq!(put.error(), (504, "TIMEOUT", false));
-    // Only nodes 1 and 2 are asked, so that the newest is among what is found.
+    // Query only nodes 1 and 2, so that the read sees the new value.
     let cut = json!({"action": "drop", "to": [3], "types": ["query"]});
-    cluster.node(2).order("/v1/admin/net-rules", &cut).ok();
+    cluster.node(2).admin_post("/v1/admin/net-rules", &cut).ok();
     let read = cluster.node(2).get("x").ok();
     assert_eq!(read["value"], "new");
     cluster.kill(1);
@@ -266,7 +264,7 @@ fn later_read(repair: &str) -> Value {
 }
 
 #[test]
-fn a_read_that_is_not_written_back_can_be_followed_by_an_older_one() {
+fn reads_can_go_backward_without_read_repair() {
     assert_eq!(later_read("none"), "old");
     assert_eq!(later_read("abd"), "new");
 }

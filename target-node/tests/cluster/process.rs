@@ -1,4 +1,4 @@
-//! Real node processes on loopback, and a client that speaks just enough HTTP.
+//! Test support: a cluster of node processes on loopback, and a minimal HTTP client.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -14,10 +14,10 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// How long anything may take before a test gives up: for a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
+/// The timeout for any wait in a test. It is generous because the machine may be busy.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A cluster whose data lives as long as this value; its processes never outlive it.
+/// A cluster of node processes. Dropping it kills the processes and deletes their data.
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     pub(crate) dir: TempDir,
@@ -26,22 +26,18 @@ pub(crate) struct Cluster {
 pub(crate) struct Node {
     pub(crate) id: usize,
     pub(crate) client: SocketAddr,
-    /// Where its peers reach it.
-    #[allow(
-        dead_code,
-        reason = "only some of the tests that share this file speak as a peer"
-    )]
+    /// The address on which the node accepts peer connections.
     pub(crate) peer: SocketAddr,
     admin: PathBuf,
     flags: Vec<String>,
     child: Option<Child>,
-    /// Where the lines of its latest process begin in its log.
-    log_from: usize,
+    /// The length of each node's log when this node was last started, indexed by node ID - 1.
+    log_offsets: Vec<usize>,
 }
 
-/// Addresses that nobody else uses. Each process has a loopback host of its own (all of 127/8 is
-/// one), made of its pid, and ports below those that the kernel gives to outgoing connections: so
-/// no other test can take them between here and the start of a node.
+/// Returns `count` addresses that no other process uses. Each test process derives its own host in
+/// 127.0.0.0/8 from its PID, and the ports are below the kernel's ephemeral range, so nothing else
+/// can take an address before a node binds it.
 pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
     static NEXT_PORT: AtomicU16 = AtomicU16::new(10_000);
     let [_, high, middle, low] = (std::process::id() * 4 + 2).to_be_bytes();
@@ -57,12 +53,13 @@ pub(crate) fn node_command() -> Command {
 }
 
 impl Cluster {
-    /// Starts nodes that know each other, each with these flags besides.
+    /// Starts a cluster of `size` nodes, each with the additional flags `extra`.
     pub(crate) fn start(size: usize, extra: &[&str]) -> Self {
         Self::start_each(size, |_| extra.to_vec())
     }
 
-    /// Starts nodes that know each other, each with flags of its own besides.
+    /// Starts a cluster of `size` nodes. `extra` returns the additional flags for a node ID, in
+    /// which `{id}` is replaced by that ID.
     pub(crate) fn start_each<'a>(size: usize, extra: impl Fn(usize) -> Vec<&'a str>) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let peers = free_addresses(size);
@@ -83,20 +80,21 @@ impl Cluster {
                 .chain(extra.iter().copied())
                 .map(|flag| flag.replace("{id}", &id.to_string()))
                 .collect();
-            for (place, peer) in peers.iter().enumerate() {
-                flags.extend(["--peer".to_owned(), format!("{}={peer}", place + 1)]);
+            for (index, peer) in peers.iter().enumerate() {
+                flags.extend(["--peer".to_owned(), format!("{}={peer}", index + 1)]);
             }
-            let mut node = Node {
+            nodes.push(Node {
                 id,
                 client: clients[id - 1],
                 peer: peers[id - 1],
                 admin,
                 flags,
                 child: None,
-                log_from: 0,
-            };
-            node.spawn(&dir);
-            nodes.push(node);
+                log_offsets: vec![0; size],
+            });
+        }
+        for node in &mut nodes {
+            node.spawn(&dir, &[]);
         }
         Self { nodes, dir }
     }
@@ -105,7 +103,7 @@ impl Cluster {
         &self.nodes[id - 1]
     }
 
-    /// SIGKILL: nothing of the process's memory survives.
+    /// Kills a node with SIGKILL and waits for it to exit.
     pub(crate) fn kill(&mut self, id: usize) {
         let mut child = self.nodes[id - 1].child.take().unwrap();
         child.kill().unwrap();
@@ -116,22 +114,24 @@ impl Cluster {
         self.restart_with(id, &[]);
     }
 
-    /// Starts a node again, with these flags besides in this life.
+    /// Restarts a node with the additional flags `extra`, which apply to this process only.
     pub(crate) fn restart_with(&mut self, id: usize, extra: &[&str]) {
-        let dir = &self.dir;
-        self.nodes[id - 1].spawn_with(dir, extra);
+        let offsets = self.nodes.iter().map(|node| self.log(node.id).len());
+        self.nodes[id - 1].log_offsets = offsets.collect();
+        self.nodes[id - 1].spawn(&self.dir, extra);
     }
 
-    /// Starts a node with its data in another mode, and waits for it to refuse: its exit code.
+    /// Restarts a node on its existing data in the replication mode `mode`, waits for it to exit,
+    /// and returns the exit code.
     pub(crate) fn start_as(&mut self, id: usize, mode: &str) -> Option<i32> {
         let node = &mut self.nodes[id - 1];
-        let place = node.flags.iter().position(|flag| flag == "--replication");
-        node.flags[place.unwrap() + 1] = mode.to_owned();
-        node.spawn(&self.dir);
+        let index = node.flags.iter().position(|flag| flag == "--replication");
+        node.flags[index.unwrap() + 1] = mode.to_owned();
+        node.spawn(&self.dir, &[]);
         node.child.take().unwrap().wait().unwrap().code()
     }
 
-    /// SIGTERM, and what the process then says.
+    /// Stops a node with SIGTERM and returns its exit status.
     pub(crate) fn stop(&mut self, id: usize) -> ExitStatus {
         let mut child = self.nodes[id - 1].child.take().unwrap();
         kill(
@@ -142,14 +142,11 @@ impl Cluster {
         child.wait().unwrap()
     }
 
-    /// Waits for the end of a process that ends by itself.
-    #[allow(
-        dead_code,
-        reason = "only some of the tests that share this file wait for an end"
-    )]
+    /// Waits for a node to exit without being signaled, and returns its exit status.
+    #[allow(dead_code, reason = "not every test that includes this module uses it")]
     pub(crate) fn wait(&mut self, id: usize) -> ExitStatus {
         let child = self.nodes[id - 1].child.as_mut().unwrap();
-        let status = eventually("the process ends", || child.try_wait().unwrap());
+        let status = eventually("the process exits", || child.try_wait().unwrap());
         self.nodes[id - 1].child = None;
         status
     }
@@ -162,35 +159,43 @@ impl Cluster {
         std::fs::read_to_string(self.dir.path().join(format!("n{id}.log"))).unwrap()
     }
 
-    /// Waits until the running nodes are ready, as [`Cluster::leader_of`] does.
+    /// Returns true if a node has logged a line since its last start that contains all of `values`.
+    pub(crate) fn has_log_line(&self, id: usize, values: &[&str]) -> bool {
+        let log = self.log(id);
+        log[self.node(id).log_offsets[id - 1]..]
+            .lines()
+            .any(|line| values.iter().all(|value| line.contains(value)))
+    }
+
+    /// Waits until all running nodes are ready, and returns the leader. See [`Cluster::leader_of`].
     pub(crate) fn leader(&self) -> usize {
         let running = self.nodes.iter().filter(|node| node.child.is_some());
         self.leader_of(&running.map(|node| node.id).collect::<Vec<_>>())
     }
 
-    /// Waits until one of these nodes leads, all of them follow it, and all links between them are
-    /// up. A follower may hear its leader before its own link there is up, and until then it
-    /// refuses the writes that it would forward.
+    /// Waits until the nodes in `ids` agree on a leader among them and all their links are up, and
+    /// returns the leader. The links matter because a follower can learn of the leader before its
+    /// own link to the leader is up, and until then it rejects writes instead of forwarding them.
     pub(crate) fn leader_of(&self, ids: &[usize]) -> usize {
         let running: Vec<&Node> = ids.iter().map(|&id| self.node(id)).collect();
-        eventually("one leader, known to all, and all links up", || {
-            let views: Option<Vec<Value>> = running.iter().map(|node| node.status()).collect();
-            let views = views?;
-            let leader = views[0]["leader"].as_u64()?;
-            let is_common = views
+        eventually("the nodes agree on a leader and all links are up", || {
+            let statuses: Option<Vec<Value>> = running.iter().map(|node| node.status()).collect();
+            let statuses = statuses?;
+            let leader = statuses[0]["leader"].as_u64()?;
+            let all_agree = statuses
                 .iter()
-                .all(|view| view["leader"] == leader && view["term"] == views[0]["term"]);
-            let leads = views
+                .all(|status| status["leader"] == leader && status["term"] == statuses[0]["term"]);
+            let is_leader = statuses
                 .iter()
-                .any(|view| view["id"] == leader && view["role"] == "leader");
-            (is_common && leads && self.are_linked(ids)).then(|| usize::try_from(leader).unwrap())
+                .any(|status| status["id"] == leader && status["role"] == "leader");
+            (all_agree && is_leader && self.are_linked(ids))
+                .then(|| usize::try_from(leader).unwrap())
         })
     }
 
-    /// Waits until these nodes answer and all links between them are up: for modes without a
-    /// leader.
+    /// Waits until the nodes in `ids` respond and all their links are up. For leaderless modes.
     pub(crate) fn wait_for_links(&self, ids: &[usize]) {
-        eventually("all serve, and all links are up", || {
+        eventually("all nodes respond and all links are up", || {
             let all_serve = ids.iter().all(|&id| self.node(id).status().is_some());
             (all_serve && self.are_linked(ids)).then_some(())
         });
@@ -204,12 +209,17 @@ impl Cluster {
         ids.iter().all(reaches_all)
     }
 
-    /// Whether the last that a node's process has logged of its link to another is that it is up.
+    /// Returns true if `from` has connected to `to` since either of them was last started.
+    ///
+    /// The API does not expose link state, but a node logs a peer's address when it connects. The
+    /// only other line with that address is the list of all peers, which includes the node's own.
     fn is_link_up(&self, from: usize, to: usize) -> bool {
-        let (log, link) = (self.log(from), format!(" link to n{to} "));
-        let mut lines = log[self.node(from).log_from..].lines();
-        let last = lines.rfind(|line| line.contains(&link));
-        last.is_some_and(|line| line.ends_with(" is up"))
+        let (source, target) = (self.node(from), self.node(to));
+        let offset = source.log_offsets[from - 1].max(target.log_offsets[from - 1]);
+        let (own, peer) = (source.peer.to_string(), target.peer.to_string());
+        let log = self.log(from);
+        let mut lines = log[offset..].lines();
+        lines.any(|line| line.contains(&peer) && !line.contains(&own))
     }
 
     pub(crate) fn follower(&self) -> usize {
@@ -218,18 +228,13 @@ impl Cluster {
 }
 
 impl Node {
-    fn spawn(&mut self, dir: &TempDir) {
-        self.spawn_with(dir, &[]);
-    }
-
-    fn spawn_with(&mut self, dir: &TempDir, extra: &[&str]) {
+    fn spawn(&mut self, dir: &TempDir, extra: &[&str]) {
         let log = dir.path().join(format!("n{}.log", self.id));
         let log = std::fs::OpenOptions::new()
             .create(true)
             .append(true)
             .open(log)
             .unwrap();
-        self.log_from = usize::try_from(log.metadata().unwrap().len()).unwrap();
         self.child = Some(
             node_command()
                 .args(&self.flags)
@@ -240,30 +245,30 @@ impl Node {
         );
     }
 
-    /// None where the node does not answer.
+    /// Returns the node's status, or `None` if the request fails.
     pub(crate) fn status(&self) -> Option<Value> {
-        let answer = exchange(self.client, "GET", "/v1/status", b"", PATIENCE).ok()?;
-        (answer.status == 200).then_some(answer.body)
+        let response = exchange(self.client, "GET", "/v1/status", b"", TIMEOUT).ok()?;
+        (response.status == 200).then_some(response.body)
     }
 
-    pub(crate) fn post(&self, path: &str, body: &Value) -> Answer {
+    pub(crate) fn post(&self, path: &str, body: &Value) -> Response {
         exchange(
             self.client,
             "POST",
             path,
             body.to_string().as_bytes(),
-            PATIENCE,
+            TIMEOUT,
         )
         .unwrap()
     }
 
-    /// None where the node does not answer.
-    pub(crate) fn fetch(&self, path: &str) -> Option<Answer> {
-        exchange(self.client, "GET", path, b"", PATIENCE).ok()
+    /// Sends a GET request to the client port. Returns `None` if there is no response.
+    pub(crate) fn fetch(&self, path: &str) -> Option<Response> {
+        exchange(self.client, "GET", path, b"", TIMEOUT).ok()
     }
 
-    /// A request to the port for administrators; a body of null is none.
-    pub(crate) fn admin(&self, method: &str, path: &str, body: &Value) -> Answer {
+    /// Sends a request to the admin socket. If `body` is null, the request has no body.
+    pub(crate) fn admin(&self, method: &str, path: &str, body: &Value) -> Response {
         let body = match body {
             Value::Null => String::new(),
             body => body.to_string(),
@@ -271,21 +276,21 @@ impl Node {
         self.admin_bytes(method, path, body.as_bytes())
     }
 
-    pub(crate) fn admin_bytes(&self, method: &str, path: &str, body: &[u8]) -> Answer {
+    pub(crate) fn admin_bytes(&self, method: &str, path: &str, body: &[u8]) -> Response {
         let stream = UnixStream::connect(&self.admin).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        converse(stream, method, path, body).unwrap()
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        round_trip(stream, method, path, body).unwrap()
     }
 
-    pub(crate) fn order(&self, path: &str, body: &Value) -> Answer {
+    pub(crate) fn admin_post(&self, path: &str, body: &Value) -> Response {
         self.admin("POST", path, body)
     }
 
-    pub(crate) fn put(&self, key: &str, value: &Value) -> Answer {
+    pub(crate) fn put(&self, key: &str, value: &Value) -> Response {
         self.post("/v1/kv/put", &json!({"key": key, "value": value}))
     }
 
-    pub(crate) fn get(&self, key: &str) -> Answer {
+    pub(crate) fn get(&self, key: &str) -> Response {
         self.post("/v1/kv/get", &json!({"key": key}))
     }
 }
@@ -300,28 +305,28 @@ impl Drop for Node {
 }
 
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: u16,
     head: String,
     pub(crate) text: String,
     pub(crate) body: Value,
 }
 
-impl Answer {
-    /// The body of a success.
+impl Response {
+    /// Returns the body. Panics unless the status is 200.
     pub(crate) fn ok(self) -> Value {
         assert_eq!(self.status, 200, "{}", self.body);
         self.body
     }
 
-    /// A header, by its name in small letters.
+    /// Returns the value of the header `name`, ignoring case.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         let lines = self.head.lines().filter_map(|line| line.split_once(": "));
         let mut found = lines.filter(|(found, _)| found.eq_ignore_ascii_case(name));
         found.next().map(|(_, value)| value)
     }
 
-    /// Status, code and definiteness of an error.
+    /// Returns the HTTP status, the error code, and whether the error is definite.
     pub(crate) fn error(&self) -> (u16, &str, bool) {
         let error = &self.body["error"];
         (
@@ -332,43 +337,44 @@ impl Answer {
     }
 }
 
-/// One request on a connection of its own.
+/// Sends one HTTP request over a new connection and returns the response.
 pub(crate) fn exchange(
     address: SocketAddr,
     method: &str,
     path: &str,
     body: &[u8],
-    patience: Duration,
-) -> io::Result<Answer> {
-    let stream = TcpStream::connect_timeout(&address, patience)?;
-    stream.set_read_timeout(Some(patience))?;
-    converse(stream, method, path, body)
+    timeout: Duration,
+) -> io::Result<Response> {
+    let stream = TcpStream::connect_timeout(&address, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
+    round_trip(stream, method, path, body)
 }
 
-fn converse(
+fn round_trip(
     mut stream: impl Read + Write,
     method: &str,
     path: &str,
     body: &[u8],
-) -> io::Result<Answer> {
+) -> io::Result<Response> {
     let length = body.len();
     let head = format!(
         "{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\
          content-length: {length}\r\n\r\n"
     );
     stream.write_all(head.as_bytes())?;
-    // A body that is refused unread may end in a reset; the answer is there all the same.
+    // The server may reject the request and reset the connection without reading the body. The
+    // response is still readable.
     let _ = stream.write_all(body);
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    parse(&answer).ok_or_else(|| io::Error::other("no answer"))
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response);
+    parse(&response).ok_or_else(|| io::Error::other("no valid HTTP response"))
 }
 
-fn parse(answer: &[u8]) -> Option<Answer> {
-    let text = std::str::from_utf8(answer).ok()?;
+fn parse(response: &[u8]) -> Option<Response> {
+    let text = std::str::from_utf8(response).ok()?;
     let (head, body) = text.split_once("\r\n\r\n")?;
     let status = head.split(' ').nth(1)?.parse().ok()?;
-    Some(Answer {
+    Some(Response {
         status,
         head: head.to_owned(),
         text: body.to_owned(),
@@ -376,14 +382,32 @@ fn parse(answer: &[u8]) -> Option<Answer> {
     })
 }
 
-/// Asks again until there is an answer.
-pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+/// Calls `poll` every 10 ms until it returns `Some`. Panics after [`TIMEOUT`], with `condition` as
+/// the description of the awaited event.
+pub(crate) fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(answer) = ask() {
-            return answer;
+        if let Some(response) = poll() {
+            return response;
         }
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {what}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out after {TIMEOUT:?} waiting until {condition}"
+        );
         thread::sleep(Duration::from_millis(10));
     }
+}
+
+/// Replaces each run of digits in `text` with `#`, so that a snapshot does not depend on timing.
+pub(crate) fn mask_numbers(text: &str) -> String {
+    let mask = |character: char| {
+        if character.is_ascii_digit() {
+            '#'
+        } else {
+            character
+        }
+    };
+    let mut masked: Vec<char> = text.chars().map(mask).collect();
+    masked.dedup_by(|next, previous| (*previous, *next) == ('#', '#'));
+    masked.into_iter().collect()
 }

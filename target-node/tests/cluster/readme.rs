@@ -1,22 +1,22 @@
-//! The examples of the README, pasted into a shell one after another.
+//! Runs the README's shell examples in order, in a single shell.
 
 use std::process::Command;
 
-/// Ends the nodes with the shell, and the shell with the first request that is refused.
+/// Makes the shell exit on the first failed request, and stop the nodes when it exits.
 const PRELUDE: &str = r#"set -e
 trap 'kill $(jobs -p); wait' EXIT
 curl() { command curl --noproxy '*' --max-time 20 --fail "$@"; }
 "#;
 
 #[test]
-fn every_request_of_the_readme_succeeds() {
+fn readme_examples_succeed() {
     if Command::new("curl").arg("--version").output().is_err() {
-        return eprintln!("not tried: there is no curl");
+        return eprintln!("skipped: curl is not installed");
     }
     let blocks = include_str!("../../README.md").split("```sh\n").skip(1);
     let blocks = blocks.map(|block| block.split_once("```").unwrap().0);
-    let folder = tempfile::tempdir().unwrap();
-    // Its ports are fixed, so the loopback address is this process's own.
+    let dir = tempfile::tempdir().unwrap();
+    // The examples use fixed ports, so derive a unique loopback address from the PID.
     let [_, a, b, c] = std::process::id().to_be_bytes();
     let script = blocks
         .collect::<String>()
@@ -25,8 +25,8 @@ fn every_request_of_the_readme_succeeds() {
             "target/release/target-node",
             env!("CARGO_BIN_EXE_target-node"),
         )
-        .replace("/tmp/demo", folder.path().to_str().unwrap())
+        .replace("/tmp/demo", dir.path().to_str().unwrap())
         .replace("127.0.0.1", &format!("127.{}.{b}.{c}", a + 1));
-    let done = Command::new("bash").args(["-c", &script]).output().unwrap();
-    assert!(done.status.success(), "{done:?}");
+    let output = Command::new("bash").args(["-c", &script]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

@@ -1,4 +1,4 @@
-//! What is refused: requests that make no sense, starts that must not be, peers from elsewhere.
+//! Tests that the node rejects invalid requests, invalid flags, unusable data and unknown peers.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -8,9 +8,11 @@ use std::os::unix::fs::FileExt;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::process::{Cluster, Node, PATIENCE, eventually, exchange, free_addresses, node_command};
+use super::process::{
+    Cluster, Node, TIMEOUT, eventually, exchange, free_addresses, mask_numbers, node_command,
+};
 
-/// Method, path, body; status and code of the answer.
+/// A request's method, path and body, and the expected HTTP status and error code.
 type BadRequest<'a> = (&'a str, &'a str, &'a str, (u16, &'a str));
 
 const BAD_REQUESTS: &[BadRequest<'_>] = &[
@@ -99,53 +101,53 @@ const BAD_REQUESTS: &[BadRequest<'_>] = &[
     ("POST", "/v1/status", "{}", (405, "INVALID")),
 ];
 
-fn check_refusal(node: &Node, bad: BadRequest<'_>) {
+fn check_rejected(node: &Node, bad: BadRequest<'_>) {
     let (method, path, body, expected) = bad;
     let shown: String = body.chars().take(60).collect();
-    let answer = exchange(node.client, method, path, body.as_bytes(), PATIENCE);
-    let answer = answer.unwrap_or_else(|error| panic!("{method} {path} {shown}: {error}"));
-    let (status, code, definite) = answer.error();
+    let response = exchange(node.client, method, path, body.as_bytes(), TIMEOUT);
+    let response = response.unwrap_or_else(|error| panic!("{method} {path} {shown}: {error}"));
+    let (status, code, definite) = response.error();
     assert_eq!(
         ((status, code), definite),
         (expected, true),
         "{method} {path} {shown}"
     );
-    let message = answer.body["error"]["message"].as_str();
+    let message = response.body["error"]["message"].as_str();
     assert!(
         message.is_some_and(|text| !text.is_empty()),
         "{}",
-        answer.body
+        response.body
     );
-    let url = &answer.body["error"]["leader"]["url"];
+    let url = &response.body["error"]["leader"]["url"];
     assert_eq!(url, &json!(format!("http://{}", node.client)));
 }
 
 #[test]
-fn bad_requests_are_refused_for_what_is_wrong_with_them() {
+fn invalid_requests_return_definite_errors() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader();
     let node = cluster.node(1);
     node.put("text", &json!("no list")).ok();
     for &bad in BAD_REQUESTS {
-        check_refusal(node, bad);
+        check_rejected(node, bad);
     }
     let long = format!(r#"{{"key":"{}","value":1}}"#, "k".repeat(5000));
-    check_refusal(node, ("POST", "/v1/kv/put", &long, (400, "INVALID")));
+    check_rejected(node, ("POST", "/v1/kv/put", &long, (400, "INVALID")));
     let deep = format!(r#"{{"key":"x","value":{}}}"#, "[".repeat(100_000));
-    check_refusal(node, ("POST", "/v1/kv/put", &deep, (400, "INVALID")));
+    check_rejected(node, ("POST", "/v1/kv/put", &deep, (400, "INVALID")));
     for megabytes in [2, 100] {
         let huge = "x".repeat(megabytes * 1024 * 1024);
         let huge = format!(r#"{{"key":"x","value":"{huge}"}}"#);
-        check_refusal(node, ("POST", "/v1/kv/put", &huge, (413, "TOO_LARGE")));
+        check_rejected(node, ("POST", "/v1/kv/put", &huge, (413, "TOO_LARGE")));
     }
     assert!(
         node.get("x").ok().get("value").is_none(),
-        "nothing of that was applied"
+        "no invalid request should have been applied"
     );
 }
 
 #[test]
-fn each_way_to_end_has_its_exit_code() {
+fn each_startup_failure_has_its_exit_code() {
     let mut cluster = Cluster::start(1, &[]);
     cluster.leader();
     cluster.node(1).put("x", &json!(1)).ok();
@@ -169,29 +171,26 @@ fn each_way_to_end_has_its_exit_code() {
     assert_eq!(run(&["--help"]).0, 0);
     assert_eq!(run(&["--id", "one"]).0, 64);
     let (code, message) = start(&taken, "test", data);
-    assert_eq!(code, 69, "{message}");
+    assert!(code == 69 && message.contains(&taken), "{code} {message}");
     let (code, message) = start(&client, "test", data);
-    assert!(
-        code == 69 && message.contains("another process"),
-        "{code} {message}"
-    );
+    assert!(code == 69 && message.contains(data), "{code} {message}");
 
     assert_eq!(cluster.stop(1).code(), Some(0));
     let (code, message) = start(&client, "other", data);
     assert!(
-        code == 66 && message.contains("belongs to node 1"),
+        code == 66 && message.contains("\"test\"") && message.contains("\"other\""),
         "{code} {message}"
     );
     let wal = cluster.data(1).join("wal/0000000000000001.wal");
     fs::OpenOptions::new()
         .write(true)
-        .open(wal)
+        .open(&wal)
         .unwrap()
         .write_all_at(b"?", 80)
         .unwrap();
     let (code, message) = start(&client, "test", data);
     assert!(
-        code == 65 && message.contains("corrupt at byte"),
+        code == 65 && message.contains(wal.to_str().unwrap()),
         "{code} {message}"
     );
     let (code, message) = start(&client, "test", "/proc/no/such/place");
@@ -202,45 +201,33 @@ fn each_way_to_end_has_its_exit_code() {
 }
 
 #[test]
-fn a_node_of_another_cluster_and_an_unknown_one_are_refused() {
-    for (name, told) in [
-        ("elsewhere", "elsewhere"),
-        ("test", "node 2 is not a member"),
-    ] {
-        let refused = refused_as(name);
-        assert!(refused.contains(told), "{refused}");
-    }
+fn peers_with_foreign_cluster_or_unknown_id_are_rejected() {
+    check_peer_is_rejected("elsewhere", "2", "elsewhere");
+    check_peer_is_rejected("test", "987654321", "987654321");
 }
 
-/// What a node that is alone says of one that takes part in a cluster of this name.
-fn refused_as(name: &str) -> String {
+/// Starts node `id` of cluster `name` as a peer of a single-node cluster, and checks that the
+/// single node logs the `offending` value.
+fn check_peer_is_rejected(name: &str, id: &str, offending: &str) {
     let cluster = Cluster::start(1, &[]);
     cluster.leader();
-    let log = cluster.log(1);
-    let ours = log
-        .split("peers {1: \"")
-        .nth(1)
-        .unwrap()
-        .split('"')
-        .next()
-        .unwrap()
-        .to_owned();
+    let target = cluster.node(1).peer;
     let dir = tempfile::tempdir().unwrap();
     let [peer, client] = free_addresses(2)[..] else {
         unreachable!()
     };
-    let mut foreigner = node_command()
+    let mut foreign_node = node_command()
         .args([
             "--id",
-            "2",
+            id,
             "--cluster",
             name,
             "--peer",
-            &format!("1={ours}"),
+            &format!("1={target}"),
         ])
         .args([
             "--peer",
-            &format!("2={peer}"),
+            &format!("{id}={peer}"),
             "--listen-client",
             &client.to_string(),
         ])
@@ -248,25 +235,20 @@ fn refused_as(name: &str) -> String {
         .stderr(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    let refused = eventually("the foreigner is refused", || {
-        cluster
-            .log(1)
-            .lines()
-            .find(|line| line.contains("refused"))
-            .map(str::to_owned)
+    eventually("the node logs the rejected peer", || {
+        cluster.log(1).contains(offending).then_some(())
     });
-    foreigner.kill().unwrap();
-    foreigner.wait().unwrap();
-    refused
+    foreign_node.kill().unwrap();
+    foreign_node.wait().unwrap();
 }
 
 #[test]
-fn a_node_whose_directory_was_emptied_ends_with_65_and_says_so() {
+fn node_with_wiped_data_directory_exits_with_65() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     cluster.node(leader).put("x", &json!(1)).ok();
     let follower = leader % 3 + 1;
-    eventually("the follower has all", || {
+    eventually("the follower catches up", || {
         let commit = |id| cluster.node(id).status().unwrap()["commit"].as_u64();
         (commit(follower) == commit(leader)).then_some(())
     });
@@ -276,11 +258,12 @@ fn a_node_whose_directory_was_emptied_ends_with_65_and_says_so() {
     cluster.restart(follower);
     assert_eq!(cluster.wait(follower).code(), Some(65));
     let log = cluster.log(follower);
-    assert!(log.contains("directory was emptied"), "{log}");
+    let (_, message) = log.lines().last().unwrap().split_once("] ").unwrap();
+    insta::assert_snapshot!(mask_numbers(message));
 }
 
 #[test]
-fn flags_that_make_no_sense_leave_no_data_directory_behind() {
+fn invalid_flags_create_no_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let [peer, client] = free_addresses(2)[..] else {
@@ -311,12 +294,12 @@ fn flags_that_make_no_sense_leave_no_data_directory_behind() {
 }
 
 #[test]
-fn flags_that_make_no_sense_end_with_64_and_say_which() {
+fn invalid_flags_exit_with_64_naming_the_value() {
     let good = ["--id=1", "--cluster=c", "--peer=1=127.0.0.1:1"];
     let rest = ["--listen-client=127.0.0.1:0", "--data-dir=/nonexistent"];
     let wrong: &[(&[&str], &str)] = &[
-        (&["--peer=1=127.0.0.1:2"], "twice"),
-        (&["--peer=2=nowhere"], "ID=HOST:PORT"),
+        (&["--peer=1=127.0.0.1:2"], "--peer"),
+        (&["--peer=2=nowhere"], "nowhere"),
         (&["--client-routing=guess"], "redirect"),
         (&["--snapshot-entries=0"], "--snapshot-entries"),
         (&["--defect=gremlins"], "gremlins"),
@@ -328,50 +311,51 @@ fn flags_that_make_no_sense_end_with_64_and_say_which() {
         ),
         (&["--turbo"], "--turbo"),
     ];
-    for (extra, told) in wrong {
+    for (extra, expected) in wrong {
         let flags = good.iter().chain(&rest).chain(*extra);
         let output = node_command().args(flags).output().unwrap();
         let message = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(64), "{extra:?}: {message}");
-        assert!(message.contains(told), "{extra:?}: {message}");
+        assert!(message.contains(expected), "{extra:?}: {message}");
     }
     let nothing = node_command().output().unwrap();
     assert_eq!(nothing.status.code(), Some(64));
 }
 
 #[test]
-fn a_full_disk_ends_the_node_with_73_and_what_was_acknowledged_is_there() {
+fn full_disk_exits_with_73_without_data_loss() {
     let mut cluster = Cluster::start(1, &[]);
     cluster.leader();
     cluster.node(1).put("x", &json!("kept")).ok();
     let full = json!({"site": "before_write", "action": {"error": "ENOSPC"}});
-    cluster.node(1).order("/v1/admin/failpoints", &full).ok();
+    cluster
+        .node(1)
+        .admin_post("/v1/admin/failpoints", &full)
+        .ok();
     let body = json!({"key": "y", "value": 1}).to_string();
     let address = cluster.node(1).client;
-    let answer = exchange(address, "POST", "/v1/kv/put", body.as_bytes(), PATIENCE);
-    assert!(answer.map_or(true, |answer| answer.status != 200));
+    let response = exchange(address, "POST", "/v1/kv/put", body.as_bytes(), TIMEOUT);
+    assert!(response.map_or(true, |response| response.status != 200));
     assert_eq!(cluster.wait(1).code(), Some(73));
-    assert!(
-        cluster.log(1).contains("the disk is full"),
-        "{}",
-        cluster.log(1)
-    );
+    let log = cluster.log(1);
+    assert!(log.contains("0000000000000001.wal"), "{log}");
     cluster.restart(1);
     cluster.leader();
     assert_eq!(cluster.node(1).get("x").ok()["value"], "kept");
     assert_eq!(cluster.node(1).get("y").ok()["found"], false);
 }
 
-/// A request, whole, with some of its bytes changed, or none at all.
+/// Generates raw requests: a valid one with a few bytes changed, random bytes, or a valid header
+/// with a random body.
 fn mangled() -> impl Strategy<Value = Vec<u8>> {
     let head = "POST /v1/txn HTTP/1.1\r\nhost: t\r\ncontent-length: 40\r\n\r\n";
     let body = r#"{"then":[["add","n",1],["r","n",null]]}  "#;
     let request = [head.as_bytes(), body.as_bytes()].concat();
     let changes = proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..8);
     let changed = (Just(request), changes).prop_map(|(mut request, changes)| {
-        for (place, byte) in changes {
-            let place = place.index(request.len());
-            request[place] = byte;
+        for (index, byte) in changes {
+            let index = index.index(request.len());
+            request[index] = byte;
         }
         request
     });
@@ -387,7 +371,7 @@ fn mangled() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-/// A request that is taken, for each kind of body.
+/// A path and a valid body for each kind of client request.
 const BODIES: &[(&str, &str)] = &[
     ("/v1/kv/get", r#"{"key":"k","consistency":"lease"}"#),
     (
@@ -416,8 +400,8 @@ const BODIES: &[(&str, &str)] = &[
     ),
 ];
 
-/// The same for orders, none of which ends a node whatever is changed in it.
-const ORDERS: &[(&str, &str)] = &[
+/// A path and a valid body for each admin command. No mutation of these can stop the node.
+const ADMIN_COMMANDS: &[(&str, &str)] = &[
     ("/v1/cluster/transfer", r#"{"to":2}"#),
     ("/v1/cluster/add-learner", r#"{"id":2}"#),
     ("/v1/cluster/promote", r#"{"id":2}"#),
@@ -436,19 +420,19 @@ const ORDERS: &[(&str, &str)] = &[
     ("/v1/admin/promote-primary", r#"{"epoch":2}"#),
 ];
 
-/// Where it goes, and a body with some of its bytes changed, cut, or put in twice.
+/// Generates a path and a body from `templates`, with bytes replaced, inserted or truncated.
 fn mutated(templates: &'static [(&str, &str)]) -> impl Strategy<Value = (String, Vec<u8>)> {
-    let place = any::<prop::sample::Index>;
-    let edits = proptest::collection::vec((place(), any::<u8>(), 0..3_u8), 0..5);
+    let index = any::<prop::sample::Index>;
+    let edits = proptest::collection::vec((index(), any::<u8>(), 0..3_u8), 0..5);
     (0..templates.len(), edits).prop_map(|(template, edits)| {
         let (path, body) = templates[template];
         let mut body = body.as_bytes().to_vec();
-        for (place, byte, kind) in edits {
-            let place = place.index(body.len().max(1));
+        for (index, byte, kind) in edits {
+            let index = index.index(body.len().max(1));
             match kind {
-                0 if place < body.len() => body[place] = byte,
-                1 => body.truncate(place.max(1)),
-                _ => body.insert(place.min(body.len()), byte),
+                0 if index < body.len() => body[index] = byte,
+                1 => body.truncate(index.max(1)),
+                _ => body.insert(index.min(body.len()), byte),
             }
         }
         (path.to_owned(), body)
@@ -456,7 +440,7 @@ fn mutated(templates: &'static [(&str, &str)]) -> impl Strategy<Value = (String,
 }
 
 #[test]
-fn no_body_makes_a_port_panic_or_answer_without_a_code() {
+fn mutated_bodies_return_success_or_an_error_code() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader();
     let node = cluster.node(1);
@@ -464,13 +448,14 @@ fn no_body_makes_a_port_panic_or_answer_without_a_code() {
         failure_persistence: None,
         ..ProptestConfig::with_cases(300)
     };
-    proptest!(config, |((path, body) in mutated(BODIES), (order, bytes) in mutated(ORDERS))| {
-        let answer = exchange(node.client, "POST", &path, &body, PATIENCE).unwrap();
-        let is_told = answer.status == 200 || answer.body["error"]["code"].is_string();
-        prop_assert!(is_told, "{path}: {} {}", answer.status, answer.text);
-        let answer = node.admin_bytes("POST", &order, &bytes);
-        let is_told = answer.status == 200 || answer.body["error"]["code"].is_string();
-        prop_assert!(is_told, "{order}: {} {}", answer.status, answer.text);
+    let (requests, commands) = (mutated(BODIES), mutated(ADMIN_COMMANDS));
+    proptest!(config, |((path, body) in requests, (admin_path, bytes) in commands)| {
+        let response = exchange(node.client, "POST", &path, &body, TIMEOUT).unwrap();
+        let is_valid = response.status == 200 || response.body["error"]["code"].is_string();
+        prop_assert!(is_valid, "{path}: {} {}", response.status, response.text);
+        let response = node.admin_bytes("POST", &admin_path, &bytes);
+        let is_valid = response.status == 200 || response.body["error"]["code"].is_string();
+        prop_assert!(is_valid, "{admin_path}: {} {}", response.status, response.text);
     });
     let rules = node.admin("DELETE", "/v1/admin/net-rules", &serde_json::Value::Null);
     assert_eq!(rules.ok(), json!([]));
@@ -479,10 +464,9 @@ fn no_body_makes_a_port_panic_or_answer_without_a_code() {
     assert!(!cluster.log(1).contains("panicked"), "{}", cluster.log(1));
 }
 
-/// What comes to the port for peers and is no word of a peer ends its connection, and nothing else;
-/// who says nothing at all is not waited for by anybody.
+/// Invalid data on the peer port closes only that connection, and idle connections block nothing.
 #[test]
-fn garbage_and_silence_on_the_port_for_peers_disturb_nobody() {
+fn peer_port_tolerates_garbage_and_idle_connections() {
     let cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     let peer = cluster.node(leader).peer;
@@ -493,12 +477,12 @@ fn garbage_and_silence_on_the_port_for_peers_disturb_nobody() {
     let silent: Vec<TcpStream> = (0..50).map(|_| TcpStream::connect(peer).unwrap()).collect();
     proptest!(config, |(bytes in proptest::collection::vec(any::<u8>(), 1..200))| {
         let mut stream = TcpStream::connect(peer).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let _ = stream.write_all(&bytes);
         let _ = stream.shutdown(Shutdown::Write);
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer);
-        prop_assert!(answer.is_empty(), "a listener never speaks");
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response);
+        prop_assert!(response.is_empty(), "the peer listener should never send data");
     });
     cluster.node(leader).put("x", &json!(1)).ok();
     drop(silent);
@@ -506,7 +490,7 @@ fn garbage_and_silence_on_the_port_for_peers_disturb_nobody() {
 }
 
 #[test]
-fn no_bytes_make_the_server_panic_or_stop_answering() {
+fn server_survives_arbitrary_bytes() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader();
     let node = cluster.node(1);
@@ -518,10 +502,10 @@ fn no_bytes_make_the_server_panic_or_stop_answering() {
         let mut stream = TcpStream::connect(node.client).unwrap();
         let _ = stream.write_all(&bytes);
         let _ = stream.shutdown(Shutdown::Write);
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer);
-        // Who asks in HTTP/1.0 is answered in it.
-        prop_assert!(answer.is_empty() || answer.starts_with(b"HTTP/1."));
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response);
+        // An HTTP/1.0 request gets an HTTP/1.0 response.
+        prop_assert!(response.is_empty() || response.starts_with(b"HTTP/1."));
     });
     assert!(node.status().is_some());
     assert!(!cluster.log(1).contains("panicked"), "{}", cluster.log(1));

@@ -1,4 +1,4 @@
-//! What a node does with a write when another one leads.
+//! Tests of how followers route writes, including during a leadership transfer.
 
 use std::os::unix::process::ExitStatusExt;
 use std::thread;
@@ -6,34 +6,34 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::process::{Cluster, eventually, exchange};
+use super::process::{Cluster, eventually, exchange, mask_numbers};
 
 #[test]
-fn a_node_that_does_not_forward_names_the_leader_and_where_it_is() {
+fn rejecting_follower_returns_the_leader_address() {
     let cluster = Cluster::start(3, &["--client-routing", "reject"]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    let refused = eventually("the follower knows where the leader's clients go", || {
-        let refused = cluster.node(follower).put("x", &json!(1));
-        refused.body["error"]["leader"]["url"]
+    let rejected = eventually("the follower learns the leader's client address", || {
+        let rejected = cluster.node(follower).put("x", &json!(1));
+        rejected.body["error"]["leader"]["url"]
             .is_string()
-            .then_some(refused)
+            .then_some(rejected)
     });
-    assert_eq!(refused.error(), (421, "NOT_LEADER", true));
-    let hint = &refused.body["error"]["leader"];
+    assert_eq!(rejected.error(), (421, "NOT_LEADER", true));
+    let hint = &rejected.body["error"]["leader"];
     let url = format!("http://{}", cluster.node(leader).client);
     assert_eq!((&hint["id"], &hint["url"]), (&json!(leader), &json!(url)));
-    assert_eq!(refused.body["error"]["stage"], "pre_append");
-    assert_eq!(refused.header("location"), None);
+    assert_eq!(rejected.body["error"]["stage"], "pre_append");
+    assert_eq!(rejected.header("location"), None);
     assert_eq!(cluster.node(follower).get("x").ok()["found"], false);
 }
 
 #[test]
-fn a_node_that_redirects_sends_the_client_to_the_leader_and_appends_nothing_itself() {
+fn redirecting_follower_points_to_leader_without_appending() {
     let cluster = Cluster::start(3, &["--client-routing", "redirect"]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let path = "/v1/kv/append";
     let append = json!({"key": "l", "element": "once"});
-    let redirected = eventually("the follower knows where to", || {
+    let redirected = eventually("the follower redirects the request", || {
         let redirected = cluster.node(follower).post(path, &append);
         (redirected.status == 307).then_some(redirected)
     });
@@ -43,8 +43,8 @@ fn a_node_that_redirects_sends_the_client_to_the_leader_and_appends_nothing_itse
     assert_eq!(location, format!("http://{address}{path}"));
 
     let body = append.to_string();
-    let patience = super::process::PATIENCE;
-    let followed = exchange(address, "POST", path, body.as_bytes(), patience);
+    let timeout = super::process::TIMEOUT;
+    let followed = exchange(address, "POST", path, body.as_bytes(), timeout);
     assert_eq!(followed.unwrap().ok()["length"], 1);
     assert_eq!(
         cluster.node(follower).get("l").ok()["value"],
@@ -55,7 +55,7 @@ fn a_node_that_redirects_sends_the_client_to_the_leader_and_appends_nothing_itse
 }
 
 #[test]
-fn clients_are_told_the_address_that_a_node_advertises() {
+fn leader_hint_uses_the_advertised_address() {
     let advertised = [
         "--client-routing",
         "reject",
@@ -64,24 +64,24 @@ fn clients_are_told_the_address_that_a_node_advertises() {
     ];
     let cluster = Cluster::start(3, &advertised);
     let follower = cluster.follower();
-    eventually("the follower tells the name", || {
-        let refused = cluster.node(follower).put("x", &json!(1));
-        (refused.body["error"]["leader"]["url"] == "http://db.example:80").then_some(())
+    eventually("the follower returns the advertised address", || {
+        let rejected = cluster.node(follower).put("x", &json!(1));
+        (rejected.body["error"]["leader"]["url"] == "http://db.example:80").then_some(())
     });
 }
 
-/// The new leader is kept from hearing that it should lead, until writes have come to all three
-/// nodes: then they are made, wherever they waited.
+/// Drops the `timeout_now` message until all three nodes have received a write. Every write must
+/// succeed, regardless of the node at which it waited.
 #[test]
-fn writes_wait_while_the_leadership_is_handed_over() {
+fn writes_wait_during_a_leadership_transfer() {
     let cluster = Cluster::start(3, &[]);
     let first = cluster.leader();
     let (second, third) = (first % 3 + 1, (first + 1) % 3 + 1);
     cluster.node(third).put("x", &json!(0)).ok();
     let held = json!({"action": "drop", "to": [second], "types": ["timeout_now"]});
     let node = cluster.node(first);
-    node.order("/v1/admin/net-rules", &held).ok();
-    node.order("/v1/cluster/transfer", &json!({"to": second}))
+    node.admin_post("/v1/admin/net-rules", &held).ok();
+    node.admin_post("/v1/cluster/transfer", &json!({"to": second}))
         .ok();
     let term = node.status().unwrap()["term"].as_u64().unwrap();
     thread::scope(|scope| {
@@ -89,16 +89,16 @@ fn writes_wait_while_the_leadership_is_handed_over() {
             let node = cluster.node(id);
             scope.spawn(move || node.put(&format!("from {id}"), &json!(id)))
         });
-        // They have come by then: a node that does not hold them has refused them.
+        // Give the writes time to arrive. A node that does not defer them rejects them by then.
         thread::sleep(Duration::from_millis(50));
-        // Nothing but this brings the transfer to its end before it is given up.
+        // The transfer can complete before its timeout only if the rule is removed.
         node.admin("DELETE", "/v1/admin/net-rules", &Value::Null)
             .ok();
         for write in writes {
             write.join().unwrap().ok();
         }
     });
-    eventually("a later term is known", || {
+    eventually("the term increases", || {
         (node.status()?["term"].as_u64()? > term).then_some(())
     });
     for id in 1..=3 {
@@ -106,9 +106,9 @@ fn writes_wait_while_the_leadership_is_handed_over() {
     }
 }
 
-/// A transfer to one that is not there is given up, and what waited for it goes on.
+/// A transfer to a stopped node times out, and the deferred writes then proceed.
 #[test]
-fn writes_go_on_where_a_transfer_comes_to_nothing() {
+fn writes_resume_after_a_failed_transfer() {
     let mut cluster = Cluster::start(3, &[]);
     let first = cluster.leader();
     let (second, third) = (first % 3 + 1, (first + 1) % 3 + 1);
@@ -116,7 +116,7 @@ fn writes_go_on_where_a_transfer_comes_to_nothing() {
     cluster.kill(second);
     let node = cluster.node(first);
     let term = node.status().unwrap()["term"].clone();
-    node.order("/v1/cluster/transfer", &json!({"to": second}))
+    node.admin_post("/v1/cluster/transfer", &json!({"to": second}))
         .ok();
     cluster.node(third).put("x", &json!(1)).ok();
     node.put("x", &json!(2)).ok();
@@ -127,9 +127,10 @@ fn writes_go_on_where_a_transfer_comes_to_nothing() {
     );
 }
 
-/// What does not fit between two nodes is told, and breaks nothing: the leader itself can answer.
+/// A response that exceeds the peer frame limit fails without breaking the link. The same request
+/// succeeds if it is sent to the leader.
 #[test]
-fn an_answer_that_is_too_long_for_a_link_is_an_error_and_the_link_stays() {
+fn oversized_forwarded_response_fails_without_breaking_link() {
     let cluster = Cluster::start(3, &[]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let (leader, follower) = (cluster.node(leader), cluster.node(follower));
@@ -146,36 +147,33 @@ fn an_answer_that_is_too_long_for_a_link_is_an_error_and_the_link_stays() {
         failed.body
     );
     let message = failed.body["error"]["message"].as_str().unwrap();
-    assert!(message.contains("ask the leader itself"), "{message}");
+    insta::assert_snapshot!(mask_numbers(message));
     assert_eq!(leader.post("/v1/txn", &thrice).ok()["succeeded"], true);
     follower.put("x", &json!(1)).ok();
 }
 
-/// The same answer, whether the write was lost with the leader or made by it: nobody at the
-/// follower can know, and so the answer says that it is not known.
+/// The follower cannot know whether the leader applied the write before it crashed, so it returns
+/// the same indeterminate error in both cases.
 #[test]
-fn a_forwarded_write_whose_leader_crashes_is_indefinite_whatever_became_of_it() {
-    for (site, is_made) in [("before_persist", false), ("after_apply", true)] {
+fn forwarded_write_is_indeterminate_after_leader_crash() {
+    for (site, is_applied) in [("before_persist", false), ("after_apply", true)] {
         let mut cluster = Cluster::start(3, &[]);
         let leader = cluster.leader();
         let follower = cluster.node(leader % 3 + 1);
         follower.put("before", &json!(1)).ok();
         let crash = json!({"site": site, "action": "crash"});
-        let leads = cluster.node(leader);
-        leads.order("/v1/admin/failpoints", &crash).ok();
-        let answer = follower.put("x", &json!("forwarded"));
-        assert_eq!(answer.error(), (502, "FORWARD_FAILED", false), "{site}");
-        assert_eq!(answer.body["error"]["stage"], "unknown");
+        let leader_node = cluster.node(leader);
+        leader_node.admin_post("/v1/admin/failpoints", &crash).ok();
+        let response = follower.put("x", &json!("forwarded"));
+        assert_eq!(response.error(), (502, "FORWARD_FAILED", false), "{site}");
+        assert_eq!(response.body["error"]["stage"], "unknown");
         assert_eq!(cluster.wait(leader).signal(), Some(9));
         let next = cluster.leader();
         let read = cluster.node(next).get("x").ok();
-        assert_eq!(read["found"], is_made, "{site}");
+        assert_eq!(read["found"], is_applied, "{site}");
         cluster.restart(leader);
         cluster.leader();
         let read = cluster.node(leader).get("x").ok();
-        assert_eq!(
-            read["found"], is_made,
-            "{site}: also at the node that crashed"
-        );
+        assert_eq!(read["found"], is_applied, "{site}: on the restarted node");
     }
 }

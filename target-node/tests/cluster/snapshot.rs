@@ -1,22 +1,22 @@
-//! Snapshots of real processes: who was away for long, and who starts again.
+//! Tests of snapshot installation on a lagging node and of recovery from snapshots.
 
 use serde_json::{Value, json};
 
 use super::process::{Cluster, eventually};
 
-const OFTEN: [&str; 4] = ["--snapshot-entries", "20", "--snapshot-trailing", "5"];
+const FREQUENT_SNAPSHOTS: [&str; 4] = ["--snapshot-entries", "20", "--snapshot-trailing", "5"];
 
 fn number(status: &Value, name: &str) -> u64 {
     status[name].as_u64().unwrap()
 }
 
 #[test]
-fn a_node_that_was_away_for_long_gets_a_snapshot_and_everybody_restarts_from_one() {
-    let mut cluster = Cluster::start(3, &OFTEN);
+fn lagging_node_installs_snapshot_and_all_recover_from_one() {
+    let mut cluster = Cluster::start(3, &FREQUENT_SNAPSHOTS);
     let leader = cluster.leader();
-    let away = leader % 3 + 1;
+    let lagging = leader % 3 + 1;
     cluster.node(leader).put("before", &json!(1)).ok();
-    cluster.kill(away);
+    cluster.kill(lagging);
     for value in 0..120 {
         let key = format!("key {}", value % 7);
         cluster.node(leader).put(&key, &json!(value)).ok();
@@ -28,13 +28,13 @@ fn a_node_that_was_away_for_long_gets_a_snapshot_and_everybody_restarts_from_one
         "{status}"
     );
 
-    cluster.restart(away);
+    cluster.restart(lagging);
     eventually("the node catches up", || {
-        let status = cluster.node(away).status()?;
+        let status = cluster.node(lagging).status()?;
         (number(&status, "applied") > 120).then_some(())
     });
-    assert!(cluster.log(away).contains("takes the leader's snapshot"));
-    assert_eq!(cluster.node(away).get("key 0").ok()["value"], json!(119));
+    assert!(number(&cluster.node(lagging).status().unwrap(), "installed") > 0);
+    assert_eq!(cluster.node(lagging).get("key 0").ok()["value"], json!(119));
 
     (1..=3).for_each(|id| cluster.kill(id));
     (1..=3).for_each(|id| cluster.restart(id));

@@ -1,4 +1,4 @@
-//! A node that still reads back its disk: it answers, definitely, and takes no part.
+//! Tests of startup. While a node recovers its data, it rejects requests with a definite error.
 
 use std::os::unix::process::ExitStatusExt;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::process::{Cluster, Node, eventually};
 
-const STANDS_STILL: &str = r#"{"site": "before_recover", "action": {"sleep": {"ms": 600000}}}"#;
+const STALL_RECOVERY: &str = r#"{"site": "before_recover", "action": {"sleep": {"ms": 600000}}}"#;
 
 fn requests() -> Vec<(&'static str, Value)> {
     vec![
@@ -19,16 +19,16 @@ fn requests() -> Vec<(&'static str, Value)> {
     ]
 }
 
-fn check_that_it_starts(node: &Node) {
-    let first = eventually("the node answers", || node.fetch("/v1/status"));
+fn check_is_starting(node: &Node) {
+    let first = eventually("the node responds", || node.fetch("/v1/status"));
     assert_eq!(first.error(), (503, "STARTING", true));
     for (path, body) in requests() {
-        let answer = node.post(path, &body);
-        assert_eq!(answer.error(), (503, "STARTING", true), "{path}");
-        assert_eq!(answer.body["error"]["stage"], "pre_append");
+        let response = node.post(path, &body);
+        assert_eq!(response.error(), (503, "STARTING", true), "{path}");
+        assert_eq!(response.body["error"]["stage"], "pre_append");
     }
-    let order = node.order("/v1/admin/snapshot", &Value::Null);
-    assert_eq!(order.error(), (503, "STARTING", true));
+    let command = node.admin_post("/v1/admin/snapshot", &Value::Null);
+    assert_eq!(command.error(), (503, "STARTING", true));
     let health = node.admin("GET", "/v1/health", &Value::Null);
     assert_eq!(health.error(), (503, "STARTING", true));
     let points = node.admin("GET", "/v1/admin/failpoints", &Value::Null).ok();
@@ -36,24 +36,24 @@ fn check_that_it_starts(node: &Node) {
 }
 
 #[test]
-fn a_node_that_reads_back_its_disk_refuses_definitely_and_then_serves() {
+fn recovering_node_rejects_requests_and_then_serves() {
     for flags in [
         &[][..],
         &["--replication", "async"],
         &["--replication", "quorum"],
     ] {
         let mut cluster = Cluster::start(1, flags);
-        eventually("the node serves", || cluster.node(1).status());
-        eventually("a write", || {
+        eventually("the node starts", || cluster.node(1).status());
+        eventually("a write succeeds", || {
             (cluster.node(1).put("x", &json!(1)).status == 200).then_some(())
         });
         cluster.kill(1);
-        cluster.restart_with(1, &["--failpoint", STANDS_STILL]);
-        check_that_it_starts(cluster.node(1));
+        cluster.restart_with(1, &["--failpoint", STALL_RECOVERY]);
+        check_is_starting(cluster.node(1));
         assert_eq!(cluster.stop(1).code(), Some(0), "{}", cluster.log(1));
         cluster.restart(1);
-        eventually("the node serves", || cluster.node(1).status());
-        eventually("what was written is read back, and nothing else", || {
+        eventually("the node restarts", || cluster.node(1).status());
+        eventually("the node serves the recovered value", || {
             let read = cluster.node(1).get("x");
             (read.status == 200).then(|| assert_eq!(read.body["value"], 1))
         });
@@ -61,7 +61,7 @@ fn a_node_that_reads_back_its_disk_refuses_definitely_and_then_serves() {
 }
 
 #[test]
-fn a_start_that_crashes_at_any_place_is_made_good_by_the_next() {
+fn node_recovers_from_crashes_during_startup() {
     let mut cluster = Cluster::start(1, &[]);
     cluster.leader();
     cluster.node(1).put("x", &json!(1)).ok();

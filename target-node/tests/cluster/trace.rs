@@ -1,4 +1,4 @@
-//! The traces of real nodes, judged afterwards: what must never be was not.
+//! Tests of the nodes' traces and of the audit that checks them for invariant violations.
 
 use std::fs;
 use std::path::Path;
@@ -11,31 +11,42 @@ use super::process::{Cluster, eventually};
 
 fn read(path: &Path) -> Vec<Record> {
     let text = fs::read_to_string(path).unwrap();
-    assert!(text.ends_with('\n'), "a killed node leaves whole lines");
+    assert!(
+        text.ends_with('\n'),
+        "a killed node should leave only complete lines"
+    );
     let record =
         |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
     text.lines().map(record).collect()
 }
 
+/// Waits until the trace file at `path` shows that the node truncated its log.
+pub(super) fn wait_for_truncation(path: &Path) {
+    eventually("the node truncates its log", || {
+        let text = fs::read_to_string(path).ok()?;
+        text.contains(r#""event":"truncate""#).then_some(())
+    });
+}
+
 #[test]
-fn the_traces_of_a_cluster_in_trouble_keep_every_rule() {
+fn traces_of_crashing_cluster_pass_the_audit() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("n{id}.ndjson");
-    let often = ["--snapshot-entries", "20", "--snapshot-trailing", "5"];
-    let traced = [&often[..], &["--trace", file.to_str().unwrap()]].concat();
+    let flags = ["--snapshot-entries", "20", "--snapshot-trailing", "5"];
+    let traced = [&flags[..], &["--trace", file.to_str().unwrap()]].concat();
     let mut cluster = Cluster::start(3, &traced);
     for round in 0..3 {
         let leader = cluster.leader();
-        let away = leader % 3 + 1;
+        let lagging = leader % 3 + 1;
         if round == 2 {
-            cluster.kill(away);
+            cluster.kill(lagging);
         }
         for number in 0..30 {
             let append = json!({"key": "l", "element": [round, number]});
             cluster.node(leader).post("/v1/kv/append", &append).ok();
         }
         if round == 2 {
-            cluster.restart(away);
+            cluster.restart(lagging);
         }
         cluster.kill(leader);
         cluster.leader();
@@ -45,9 +56,9 @@ fn the_traces_of_a_cluster_in_trouble_keep_every_rule() {
     let other = leader % 3 + 1;
     cluster
         .node(leader)
-        .order("/v1/cluster/transfer", &json!({"to": other}))
+        .admin_post("/v1/cluster/transfer", &json!({"to": other}))
         .ok();
-    eventually("all have all", || {
+    eventually("all nodes have the same state hash", || {
         let applied = |id: usize| {
             cluster
                 .node(id)
@@ -61,23 +72,27 @@ fn the_traces_of_a_cluster_in_trouble_keep_every_rule() {
 
     let path = |id: usize| dir.path().join(format!("n{id}.ndjson"));
     let records: Vec<Record> = (1..=3).flat_map(|id| read(&path(id))).collect();
-    let truth = audit(records.clone());
-    let findings: Vec<String> = truth.findings.iter().map(ToString::to_string).collect();
-    assert_eq!(findings, [""; 0], "{truth:?}");
-    assert!(truth.lives == 7 && truth.leaders >= 4, "{truth:?}");
+    let report = audit(records.clone());
+    let findings: Vec<String> = report.findings.iter().map(ToString::to_string).collect();
+    assert_eq!(findings, [""; 0], "{report:?}");
+    assert!(report.lives == 7 && report.leaders >= 4, "{report:?}");
     assert!(
-        truth.applied > 200 && truth.promises > 50 && truth.commits > 10,
-        "{truth:?}"
+        report.applied > 200 && report.promises > 50 && report.commits > 10,
+        "{report:?}"
     );
-    let kinds =
-        |wanted: fn(&Event) -> bool| records.iter().filter(|one| wanted(&one.event)).count();
-    assert!(kinds(|event| matches!(event, Event::Snapshot { .. })) > 3);
+    let count = |wanted: fn(&Event) -> bool| {
+        records
+            .iter()
+            .filter(|record| wanted(&record.event))
+            .count()
+    };
+    assert!(count(|event| matches!(event, Event::Snapshot { .. })) > 3);
 
     assert!(audit(forge(records)).findings.len() >= 2);
 }
 
-/// The same traces with one vote changed, and the state after one entry: an early one, that all
-/// have applied; the last one perhaps a single node wrote down before it was killed.
+/// Corrupts one vote and one state hash in the traces. It picks the first applied entry, because
+/// all nodes have applied it. A late entry may appear in only one node's trace.
 fn forge(mut forged: Vec<Record>) -> Vec<Record> {
     let vote = forged
         .iter_mut()
@@ -97,20 +112,21 @@ fn forge(mut forged: Vec<Record>) -> Vec<Record> {
 }
 
 #[test]
-fn a_trace_can_be_begun_asked_for_and_ended() {
+fn trace_can_be_started_fetched_and_stopped() {
     let cluster = Cluster::start(1, &[]);
     cluster.leader();
     let node = cluster.node(1);
     let path = "/v1/admin/trace";
     let lines = |since: u64| {
-        let answer = node.admin("GET", &format!("{path}?since={since}"), &Value::Null);
-        assert_eq!(answer.status, 200);
-        answer.text
+        let response = node.admin("GET", &format!("{path}?since={since}"), &Value::Null);
+        assert_eq!(response.status, 200);
+        response.text
     };
     assert_eq!(lines(0), "");
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("trace.ndjson");
-    node.order(path, &json!({"on": true, "file": file})).ok();
+    node.admin_post(path, &json!({"on": true, "file": file}))
+        .ok();
     node.put("x", &json!(1)).ok();
     let text = lines(0);
     let first: Record = serde_json::from_str(text.lines().next().unwrap()).unwrap();
@@ -120,9 +136,12 @@ fn a_trace_can_be_begun_asked_for_and_ended() {
         "{text}"
     );
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
-    node.order(path, &json!({"on": false})).ok();
+    node.admin_post(path, &json!({"on": false})).ok();
     node.put("x", &json!(2)).ok();
     assert_eq!(lines(text.lines().count() as u64), "");
     let nowhere = json!({"on": true, "file": "/no/such/place"});
-    assert_eq!(node.order(path, &nowhere).error(), (400, "INVALID", true));
+    assert_eq!(
+        node.admin_post(path, &nowhere).error(),
+        (400, "INVALID", true)
+    );
 }

@@ -1,7 +1,7 @@
-//! The file system of the machine, with the failpoints of the storage.
+//! The real file system, with the storage failpoints.
 //!
-//! They sit at the seam, and not in the code above it, so that what handles an error is the code
-//! that would handle one of the machine.
+//! Failpoints are placed at this layer so that an injected error takes the same code path as a real
+//! I/O error.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -14,7 +14,7 @@ use super::{Vfs, VfsFile};
 use crate::defect::{Defects, SeededDefect};
 use crate::failpoint::{Failpoints, Site};
 
-/// The file system of the machine. By default it adds no failure of its own.
+/// The real file system. The default value has no failpoints or seeded defects.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Direct {
     pub(crate) failpoints: Failpoints,
@@ -93,12 +93,13 @@ impl Vfs for Direct {
         File::open(dir)?.sync_all()
     }
 
-    fn carries(&self, defect: SeededDefect) -> bool {
+    fn has_defect(&self, defect: SeededDefect) -> bool {
         self.defects.carries(defect)
     }
 }
 
-/// An open file. Only those of the log have failpoints and defects.
+/// An open file on the real file system. Its failpoints and defects apply only if it is in the log
+/// directory.
 #[derive(Debug)]
 struct DirectFile {
     file: File,
@@ -117,12 +118,12 @@ impl VfsFile for DirectFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        if self.faults.carries(SeededDefect::FsyncNever) {
+        if self.faults.has_defect(SeededDefect::FsyncNever) {
             return Ok(());
         }
         self.faults.failpoints.hit(Site::BeforeSync)?;
         match self.file.sync_data() {
-            Err(_) if self.faults.carries(SeededDefect::FsyncErrorIgnored) => {}
+            Err(_) if self.faults.has_defect(SeededDefect::FsyncErrorIgnored) => {}
             synced => synced?,
         }
         self.faults.failpoints.hit(Site::AfterSync)

@@ -1,16 +1,16 @@
-//! A file system in memory that forgets, at a crash, what was not synced.
+//! An in-memory file system that loses unsynced changes in a simulated crash.
 //!
 //! ```text
-//!   live     what the process sees                 write, rename, remove …
-//!   synced   what a crash leaves for certain       ◀── sync_data, sync_all, sync_dir
-//!   pending  the changes in between                each may survive a crash, or not
+//!   live     the state that reads return            write, rename, remove …
+//!   synced   the state that survives every crash    ◀── sync_data, sync_all, sync_dir
+//!   pending  the changes in between                 each may or may not survive a crash
 //! ```
 //!
-//! Bytes survive by sectors, names one by one, in whatever choice the generator makes. What a sync
-//! has failed to write counts as written from then on: it is read back, no later sync brings it to
-//! the disk, and a crash takes it. Every change and every sync is an operation with a number, and
-//! the operation of a given number can be made to fail, or to be the last of the process, which
-//! ends alone or with the power.
+//! A crash keeps a random subset of the pending sectors and directory changes. Data that a failed
+//! sync dropped is treated as clean: reads return it, later syncs skip it, and a crash loses it.
+//!
+//! Every change and every sync is a numbered operation. A test can make a chosen operation fail, or
+//! end the process at that operation, with or without a power loss.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,26 +22,26 @@ use rand::{RngExt, SeedableRng};
 
 use super::{Vfs, VfsFile};
 
-/// What a disk writes whole or not at all.
+/// The unit of atomic writes, in bytes.
 const SECTOR: usize = 512;
 
-/// How an operation goes wrong.
+/// A failure to inject into a file system operation.
 #[cfg_attr(
     not(test),
-    expect(dead_code, reason = "no disk of the simulation is ever full")
+    expect(dead_code, reason = "the simulation never injects a full disk")
 )]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// It and all later ones fail and change nothing: the process has ended. What becomes of its
-    /// disk, [`Memory::crash`] or [`Memory::restart`] says.
+    /// The process exits: this operation and all later ones fail without effect, until
+    /// [`Memory::crash`] or [`Memory::restart`] is called.
     End,
-    /// It fails with `EIO`. A sync that fails has lost what it should have synced.
+    /// The operation fails with `EIO`. A failed sync may drop the data that it should have written.
     Eio,
-    /// It fails with `ENOSPC`; a write was made in part.
+    /// The operation fails with `ENOSPC`. A failed write is partially applied.
     NoSpace,
 }
 
-/// A file system in memory; clones share it.
+/// An in-memory file system. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(crate) struct Memory {
     state: Arc<Mutex<FileSystemState>>,
@@ -53,7 +53,7 @@ type Id = usize;
 struct FileSystemState {
     files: Vec<Bytes>,
     names: Directory,
-    /// Changes of names since their directory was synced, oldest first.
+    /// The directory changes that have not been synced, oldest first.
     pending: Vec<NameChange>,
     synced: Directory,
     dirs: Vec<PathBuf>,
@@ -72,12 +72,12 @@ enum NameChange {
     Remove(PathBuf),
 }
 
-/// A file's bytes.
+/// The contents of a file.
 #[derive(Debug, Default)]
 struct Bytes {
     live: Vec<u8>,
     synced: Vec<u8>,
-    /// Ranges written since the last sync, oldest first, each cut at the borders of sectors.
+    /// The writes since the last sync, oldest first, split at sector boundaries.
     pending: Vec<(usize, Vec<u8>)>,
 }
 
@@ -106,30 +106,30 @@ impl NameChange {
 impl Bytes {
     fn write(&mut self, bytes: &[u8], offset: usize) {
         put(&mut self.live, bytes, offset);
-        let mut place = offset;
+        let mut position = offset;
         let mut rest = bytes;
         while !rest.is_empty() {
-            let (sector, behind) = rest.split_at(rest.len().min(SECTOR - place % SECTOR));
-            self.pending.push((place, sector.to_vec()));
-            place += sector.len();
-            rest = behind;
+            let (sector, remainder) = rest.split_at(rest.len().min(SECTOR - position % SECTOR));
+            self.pending.push((position, sector.to_vec()));
+            position += sector.len();
+            rest = remainder;
         }
     }
 
-    /// What an earlier sync has failed to keep stays lost.
+    /// Makes the pending writes durable. Data that an earlier failed sync dropped is not restored.
     fn sync(&mut self) {
         self.synced.resize(self.live.len(), 0);
-        for (place, sector) in self.pending.drain(..) {
-            put(&mut self.synced, &sector, place);
+        for (position, sector) in self.pending.drain(..) {
+            put(&mut self.synced, &sector, position);
         }
     }
 
-    /// Of what was not synced only a choice is left.
+    /// Keeps a random subset of the pending sectors and discards the rest.
     fn crash(&mut self, rng: &mut ChaCha8Rng) {
-        let luck = rng.random_range(0..=4);
-        for (place, sector) in self.pending.drain(..) {
-            if rng.random_range(0..4) < luck {
-                put(&mut self.synced, &sector, place);
+        let keep_quarters = rng.random_range(0..=4);
+        for (position, sector) in self.pending.drain(..) {
+            if rng.random_range(0..4) < keep_quarters {
+                put(&mut self.synced, &sector, position);
             }
         }
         self.live.clone_from(&self.synced);
@@ -145,7 +145,7 @@ fn put(bytes: &mut Vec<u8>, new: &[u8], offset: usize) {
 }
 
 impl Memory {
-    /// An empty file system; the seed decides what crashes leave.
+    /// Creates an empty file system. `seed` determines which unsynced changes survive a crash.
     pub(crate) fn new(seed: u64) -> Self {
         let state = FileSystemState {
             files: Vec::new(),
@@ -163,19 +163,19 @@ impl Memory {
         }
     }
 
-    /// The operation after so many more goes wrong.
+    /// Lets the next `operations` operations succeed, and injects `fault` into the one after them.
     pub(crate) fn fail_after(&self, operations: u64, fault: Fault) {
         let mut state = self.lock();
         state.fault = Some((state.operations + operations, fault));
     }
 
-    /// How many operations there were so far.
+    /// Returns the number of operations so far.
     #[cfg(test)]
     pub(crate) fn operations(&self) -> u64 {
         self.lock().operations
     }
 
-    /// The power fails and comes back.
+    /// Simulates a power loss and reboot, which keeps a random subset of the unsynced changes.
     pub(crate) fn crash(&self) {
         let mut state = self.lock();
         let FileSystemState {
@@ -197,8 +197,7 @@ impl Memory {
         state.is_dead = false;
     }
 
-    /// The process has ended, and the machine runs on: the next one finds all that was written,
-    /// durable or not.
+    /// Simulates a process restart without a reboot. All writes remain readable, durable or not.
     pub(crate) fn restart(&self) {
         let mut state = self.lock();
         state.fault = None;
@@ -206,13 +205,13 @@ impl Memory {
     }
 
     fn lock(&self) -> MutexGuard<'_, FileSystemState> {
-        self.state.lock().expect("no holder of this lock panics")
+        self.state.lock().expect("the lock is not poisoned")
     }
 }
 
 impl FileSystemState {
-    /// Counts an operation that changes something or makes it durable.
-    fn operate(&mut self) -> Result<(), Fault> {
+    /// Counts a change or sync operation, and returns the fault to inject into it, if any.
+    fn begin_operation(&mut self) -> Result<(), Fault> {
         let number = self.operations;
         self.operations += 1;
         match self.fault {
@@ -232,7 +231,7 @@ impl FileSystemState {
     }
 
     fn change(&mut self, change: NameChange) -> io::Result<()> {
-        self.operate()?;
+        self.begin_operation()?;
         change.apply(&mut self.names);
         self.pending.push(change);
         Ok(())
@@ -242,7 +241,7 @@ impl FileSystemState {
 impl From<Fault> for io::Error {
     fn from(fault: Fault) -> Self {
         match fault {
-            Fault::End => Self::other("the process has ended"),
+            Fault::End => Self::other("the process has exited"),
             Fault::Eio => Self::from_raw_os_error(nix::libc::EIO),
             Fault::NoSpace => Self::from_raw_os_error(nix::libc::ENOSPC),
         }
@@ -250,10 +249,10 @@ impl From<Fault> for io::Error {
 }
 
 impl Vfs for Memory {
-    /// Directories are few and made once: they are durable at once.
+    /// Creates a directory. For simplicity, it is durable immediately.
     fn make_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.operate()?;
+        state.begin_operation()?;
         state.dirs.push(dir.to_owned());
         Ok(())
     }
@@ -309,7 +308,7 @@ impl Vfs for Memory {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.operate()?;
+        state.begin_operation()?;
         let FileSystemState {
             pending, synced, ..
         } = &mut *state;
@@ -320,7 +319,7 @@ impl Vfs for Memory {
     }
 }
 
-/// A file that is open.
+/// An open file in the in-memory file system.
 #[derive(Debug)]
 struct Handle {
     disk: Memory,
@@ -330,13 +329,13 @@ struct Handle {
 impl VfsFile for Handle {
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock();
-        let outcome = state.operate();
+        let outcome = state.begin_operation();
         let FileSystemState { files, rng, .. } = &mut *state;
         let file = &mut files[self.id];
         match outcome {
             Ok(()) => file.sync(),
-            // The kernel takes the pages for clean after a failed write-back: what the process
-            // still reads is on no disk, and no later sync brings it there.
+            // Linux marks pages clean after a failed write-back. Reads still return the data, but
+            // it may not be on disk, and no later sync writes it.
             Err(Fault::Eio | Fault::NoSpace) => {
                 let live = file.live.clone();
                 file.crash(rng);
@@ -349,7 +348,7 @@ impl VfsFile for Handle {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.disk.lock();
-        let outcome = state.operate();
+        let outcome = state.begin_operation();
         let written = match outcome {
             Ok(()) => bytes.len(),
             Err(Fault::NoSpace) => bytes.len() / 2,
@@ -362,11 +361,11 @@ impl VfsFile for Handle {
 
     fn allocate(&self, size: u64) -> io::Result<()> {
         let mut state = self.disk.lock();
-        state.operate()?;
+        state.begin_operation()?;
         let size = usize::try_from(size).map_err(io::Error::other)?;
         let file = &mut state.files[self.id];
         if file.live.len() < size {
-            // Room without bytes: nothing of it is on the disk before the next sync.
+            // The new size becomes durable only with the next sync.
             file.live.resize(size, 0);
         }
         Ok(())
@@ -385,8 +384,8 @@ mod tests {
         Path::new("/d").join(name)
     }
 
-    /// A file with its name and these bytes safe.
-    fn kept(disk: &Memory, name: &str, bytes: &[u8]) -> Box<dyn VfsFile> {
+    /// Creates a file whose contents and directory entry are durable.
+    fn create_durable(disk: &Memory, name: &str, bytes: &[u8]) -> Box<dyn VfsFile> {
         let file = disk.create(&at(name)).unwrap();
         file.write_at(bytes, 0).unwrap();
         file.sync_data().unwrap();
@@ -395,11 +394,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_survives_and_the_rest_survives_by_chance() {
+    fn crash_keeps_synced_data_and_random_unsynced_sectors() {
         let mut lengths = std::collections::BTreeSet::new();
         for seed in 0..50 {
             let disk = Memory::new(seed);
-            let file = kept(&disk, "a", b"safe");
+            let file = create_durable(&disk, "a", b"safe");
             file.write_at(&[7; 4 * SECTOR], 512).unwrap();
             disk.crash();
             let bytes = disk.read(&at("a")).unwrap();
@@ -408,11 +407,14 @@ mod tests {
             lengths.insert(bytes.iter().filter(|&&byte| byte == 7).count());
         }
         let sectors: Vec<usize> = (0..=4).map(|count| count * SECTOR).collect();
-        assert!(lengths.into_iter().eq(sectors), "torn in every way");
+        assert!(
+            lengths.into_iter().eq(sectors),
+            "every number of surviving sectors should occur"
+        );
     }
 
     #[test]
-    fn a_name_is_safe_only_once_its_directory_is_synced() {
+    fn rename_is_atomic_but_needs_a_directory_sync() {
         let survivors = (0..50).map(|seed| {
             let disk = Memory::new(seed);
             let file = disk.create(&at("draft")).unwrap();
@@ -430,10 +432,10 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_sync_has_lost_what_it_should_have_kept_and_a_second_one_does_not_help() {
+    fn retrying_a_failed_sync_does_not_save_the_data() {
         let is_lost = |seed| {
             let disk = Memory::new(seed);
-            let file = kept(&disk, "a", b"old");
+            let file = create_durable(&disk, "a", b"old");
             file.write_at(b"new", 0).unwrap();
             disk.fail_after(0, Fault::Eio);
             let error = file.sync_data().unwrap_err();
@@ -441,7 +443,7 @@ mod tests {
             assert_eq!(
                 disk.read(&at("a")).unwrap(),
                 b"new",
-                "the page cache has it"
+                "the data should still be in the page cache"
             );
             file.sync_data().unwrap();
             disk.crash();
@@ -451,9 +453,9 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_takes_a_part_of_a_write() {
+    fn full_disk_applies_a_partial_write() {
         let disk = Memory::new(1);
-        let file = kept(&disk, "a", b"");
+        let file = create_durable(&disk, "a", b"");
         disk.fail_after(0, Fault::NoSpace);
         let error = file.write_at(b"abcd", 0).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);

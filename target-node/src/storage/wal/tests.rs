@@ -1,4 +1,5 @@
-//! The log against crashes and damage: cut and changed at every byte.
+//! Tests of log recovery after crashes and corruption, including truncation and changes at every
+//! byte.
 
 mod crash;
 mod damage;
@@ -10,7 +11,7 @@ use std::fs;
 use super::super::vfs::{self, Direct};
 use super::*;
 use crate::raft::{Entry, LogId, Members, Opaque, Payload, Snapshot, Term};
-use crate::storage::recover;
+use crate::storage::{Damage, recover};
 
 const OWNER: u64 = 42;
 const SMALL: u64 = 4096;
@@ -56,8 +57,8 @@ fn batch(id: BatchId, state: Option<(Term, u64)>, cut: Option<u64>, new: &[(Term
     }
 }
 
-/// A history with everything in it: elections, entries, a divergent tail replaced, a snapshot of
-/// the log's beginning, and one that stands for all of it.
+/// Returns batches that cover every kind of change: elections, appends, a replaced divergent
+/// suffix, a snapshot of a prefix, and a snapshot that replaces the entire log.
 fn history() -> Vec<Batch> {
     vec![
         batch(1, Some((1, 2)), None, &[]),
@@ -78,7 +79,7 @@ fn history() -> Vec<Batch> {
     ]
 }
 
-/// What a node knows after the first `count` batches.
+/// Returns the expected state after the first `count` batches of `history`.
 fn after(count: usize) -> Recovered {
     let mut recovered = Recovered::default();
     for batch in &history()[..count] {
@@ -101,27 +102,28 @@ fn after(count: usize) -> Recovered {
     recovered
 }
 
-/// Writes the history, a sync each, and returns the file's bytes after each batch.
+/// Writes `history` with one sync per batch. Returns the segment's contents before the first batch
+/// and after each batch.
 fn write_history(dir: &Path) -> Vec<Vec<u8>> {
     let (mut wal, ..) = open(dir).unwrap();
     let path = segment::path(dir, 1);
-    let mut snapshots = vec![fs::read(&path).unwrap()];
+    let mut images = vec![fs::read(&path).unwrap()];
     for batch in history() {
         assert_eq!(wal.write(std::slice::from_ref(&batch)).unwrap(), batch.id);
-        snapshots.push(fs::read(&path).unwrap());
+        images.push(fs::read(&path).unwrap());
     }
-    snapshots
+    images
 }
 
-/// Writes the first batches of the history, a sync each.
-fn write_beginning(dir: &Path, count: usize) {
+/// Writes the first `count` batches of `history`, with one sync per batch.
+fn write_prefix(dir: &Path, count: usize) {
     let (mut wal, ..) = open(dir).unwrap();
     for batch in &history()[..count] {
         wal.write(std::slice::from_ref(batch)).unwrap();
     }
 }
 
-/// Writes so many entries, a sync each: enough of them go on in new files.
+/// Writes `count` entries with one sync each. A few hundred entries span several segments.
 fn write_entries(dir: &Path, count: u64) {
     let (mut wal, ..) = open(dir).unwrap();
     wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
@@ -131,16 +133,28 @@ fn write_entries(dir: &Path, count: u64) {
     }
 }
 
-/// Reads a log that consists of these bytes.
+/// Replays a log whose only segment contains `bytes`. Returns the state and the torn tail's size.
 fn reread(bytes: &[u8]) -> Result<(Recovered, usize), recover::Corruption> {
     let mut replay = recover::replay(&[(1, bytes.to_vec())], OWNER)?;
-    let named = replay.snapshot.map(|last| snapshot(last.term, last.index));
-    replay.recovered.snapshot = named;
+    let referenced = replay.snapshot.map(|last| snapshot(last.term, last.index));
+    replay.recovered.snapshot = referenced;
     Ok((replay.recovered, replay.torn_bytes))
 }
 
+/// Opens a log that must be corrupt, and returns the damage.
+fn open_corrupt(dir: &Path) -> Damage {
+    expect_corrupt(open(dir).unwrap_err())
+}
+
+fn expect_corrupt(error: StorageError) -> Damage {
+    match error {
+        StorageError::Corrupt(damage) => damage,
+        error => panic!("expected corruption, got: {error}"),
+    }
+}
+
 #[test]
-fn what_was_written_is_read_back_after_every_batch() {
+fn log_is_recovered_after_every_batch() {
     let dir = tempfile::tempdir().unwrap();
     for (count, bytes) in write_history(dir.path()).iter().enumerate() {
         assert_eq!(reread(bytes), Ok((after(count), 0)));
@@ -148,10 +162,10 @@ fn what_was_written_is_read_back_after_every_batch() {
 }
 
 #[test]
-fn a_torn_write_is_cut_off_and_all_before_it_is_kept() {
+fn torn_write_is_discarded_and_earlier_data_kept() {
     let dir = tempfile::tempdir().unwrap();
-    let snapshots = write_history(dir.path());
-    for (count, pair) in snapshots.windows(2).enumerate() {
+    let images = write_history(dir.path());
+    for (count, pair) in images.windows(2).enumerate() {
         let [before, written] = pair else {
             unreachable!()
         };
@@ -172,24 +186,25 @@ fn a_torn_write_is_cut_off_and_all_before_it_is_kept() {
             let (old, new) = (after(count), after(count + 1));
             assert!(
                 is_between(&old, &recovered, &new),
-                "batch {count} cut at {cut}: {recovered:?}"
+                "batch {count} torn at byte {cut}: {recovered:?}"
             );
         }
     }
 }
 
-/// A batch may have been written in part: its records up to some point, nothing else.
+/// Returns true if `found` could result from writing a prefix of the records in the batch that
+/// changes `old` into `new`.
 fn is_between(old: &Recovered, found: &Recovered, new: &Recovered) -> bool {
     let is_state_known = [old.hard_state, new.hard_state].contains(&found.hard_state);
-    let is_prefix_of = |whole: &Recovered| {
-        (whole.base, &whole.snapshot) == (found.base, &found.snapshot)
-            && whole.entries.starts_with(&found.entries)
+    let is_prefix_of = |state: &Recovered| {
+        (state.base, &state.snapshot) == (found.base, &found.snapshot)
+            && state.entries.starts_with(&found.entries)
     };
     is_state_known && (is_prefix_of(new) || is_prefix_of(old))
 }
 
 #[test]
-fn a_file_cut_short_anywhere_is_refused() {
+fn truncated_segment_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = write_history(dir.path()).pop().unwrap();
     for length in 0..bytes.len() {
@@ -198,44 +213,46 @@ fn a_file_cut_short_anywhere_is_refused() {
 }
 
 #[test]
-fn a_changed_byte_in_what_was_durable_is_refused_and_never_read_as_something_else() {
+fn changed_byte_in_durable_data_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let bytes = write_history(dir.path()).pop().unwrap();
     let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
     let last_mark = end / 8 * 8 - 16;
-    for place in 0..bytes.len() {
+    for offset in 0..bytes.len() {
         for flip in [0x01, 0x80, 0xff] {
             let mut bad = bytes.clone();
-            bad[place] ^= flip;
+            bad[offset] ^= flip;
             match reread(&bad) {
-                // Damage in the last mark or behind it is as good as a write cut short.
+                // Damage in or after the last mark is indistinguishable from a torn write.
                 Ok((recovered, _)) => {
-                    assert!(place >= last_mark, "byte {place} went unnoticed");
-                    assert_eq!(recovered, after(history().len()), "byte {place}");
+                    assert!(
+                        offset >= last_mark,
+                        "the change at byte {offset} was not detected"
+                    );
+                    assert_eq!(recovered, after(history().len()), "byte {offset}");
                 }
-                Err(_) => assert!(place <= end, "byte {place} is behind everything"),
+                Err(_) => assert!(offset <= end, "byte {offset} is past the last record"),
             }
         }
     }
 }
 
 #[test]
-fn zeros_over_what_was_durable_are_refused() {
+fn zeroed_durable_records_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut bytes = write_history(dir.path()).pop().unwrap();
-    bytes[HEAD + 48..HEAD + 96].fill(0);
+    bytes[HEADER_BYTES + 48..HEADER_BYTES + 96].fill(0);
     assert!(reread(&bytes).is_err());
     fs::write(segment::path(dir.path(), 1), bytes).unwrap();
-    let refusal = open(dir.path()).unwrap_err();
-    assert!(matches!(refusal, StorageError::Corrupt { .. }), "{refusal}");
+    insta::assert_snapshot!(open_corrupt(dir.path()).reason);
 }
 
 #[test]
-fn a_torn_tail_does_not_come_back_when_new_records_have_its_length() {
+fn torn_tail_does_not_reappear_after_an_append() {
     let dir = tempfile::tempdir().unwrap();
-    let snapshots = write_history(dir.path());
-    let (before, written) = (&snapshots[1], &snapshots[2]);
-    // The first of the two entries of batch 2 did not reach the disk, the second did.
+    let images = write_history(dir.path());
+    let (before, written) = (&images[1], &images[2]);
+    // Of the two entries in batch 2, only the second reached the disk.
     let first = before
         .iter()
         .zip(written)
@@ -256,7 +273,7 @@ fn a_torn_tail_does_not_come_back_when_new_records_have_its_length() {
 }
 
 #[test]
-fn the_log_goes_on_in_new_files_and_is_read_back_from_all_of_them() {
+fn missing_last_segments_are_detected() {
     let dir = tempfile::tempdir().unwrap();
     write_entries(dir.path(), 500);
     let files = list(&Direct::default(), dir.path()).unwrap();
@@ -264,26 +281,29 @@ fn the_log_goes_on_in_new_files_and_is_read_back_from_all_of_them() {
     let (_, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered.entries.len(), 500);
 
-    // Without its last file, then without the last two, and so on.
+    // Remove the last segment, then the last two, and so on.
+    let mut reasons = String::new();
     for &last in files.iter().skip(1).rev() {
         fs::remove_file(segment::path(dir.path(), last)).unwrap();
-        let refusal = open(dir.path()).unwrap_err().to_string();
-        let told = format!("file {last} of the log, in which it goes on, is gone");
-        assert!(refusal.contains(&told), "{refusal}");
+        let damage = open_corrupt(dir.path());
+        assert_eq!(damage.file, segment::path(dir.path(), last - 1));
+        reasons += &format!("{last} => {}\n", damage.reason);
     }
+    insta::assert_snapshot!(reasons);
 }
 
 #[test]
-fn a_file_in_the_middle_is_missed() {
+fn missing_middle_segment_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     write_entries(dir.path(), 500);
     fs::remove_file(segment::path(dir.path(), 3)).unwrap();
-    let refusal = open(dir.path()).unwrap_err();
-    assert!(refusal.to_string().contains("missing"), "{refusal}");
+    let damage = open_corrupt(dir.path());
+    assert_eq!(damage.file, segment::path(dir.path(), 4));
+    insta::assert_snapshot!(damage.reason);
 }
 
 #[test]
-fn a_write_larger_than_a_file_gets_a_file_of_its_size() {
+fn oversized_write_gets_a_larger_segment() {
     let dir = tempfile::tempdir().unwrap();
     let (mut wal, ..) = open(dir.path()).unwrap();
     let payload = Payload::Command(Opaque::from(vec![7; 3 * 4096]));
@@ -309,7 +329,7 @@ fn a_write_larger_than_a_file_gets_a_file_of_its_size() {
 }
 
 #[test]
-fn a_draft_of_an_interrupted_rotation_is_removed() {
+fn temporary_file_of_interrupted_rotation_is_removed() {
     let dir = tempfile::tempdir().unwrap();
     write_history(dir.path());
     fs::write(dir.path().join("next.tmp"), "half").unwrap();
@@ -319,10 +339,10 @@ fn a_draft_of_an_interrupted_rotation_is_removed() {
 }
 
 #[test]
-fn the_log_of_another_node_is_refused() {
+fn log_of_another_node_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     write_history(dir.path());
-    let refusal = Wal::open(
+    let error = Wal::open(
         dir.path(),
         store(dir.path(), OWNER + 1),
         OWNER + 1,
@@ -330,12 +350,12 @@ fn the_log_of_another_node_is_refused() {
         SMALL,
     )
     .unwrap_err();
-    assert!(refusal.to_string().contains("another node"), "{refusal}");
+    insta::assert_snapshot!(expect_corrupt(error).reason);
 }
 
 #[test]
-fn a_log_that_is_gone_is_not_begun_anew() {
+fn missing_log_is_not_recreated() {
     let dir = tempfile::tempdir().unwrap();
-    let refusal = Wal::open(dir.path(), store(dir.path(), OWNER), OWNER, false, SMALL).unwrap_err();
-    assert!(matches!(refusal, StorageError::Corrupt { .. }), "{refusal}");
+    let error = Wal::open(dir.path(), store(dir.path(), OWNER), OWNER, false, SMALL).unwrap_err();
+    assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
 }

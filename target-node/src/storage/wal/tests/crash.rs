@@ -1,6 +1,8 @@
-//! Every operation of a history fails once in each way, and then the power goes, at once or after
-//! another life. What was acknowledged is there afterwards, and what a life began with; what was
-//! not is there in part or not at all, in order, and nothing else is.
+//! Crash tests that inject each kind of fault into each file system operation, and then lose power
+//! immediately or after a restart.
+//!
+//! Recovery must return all acknowledged writes and everything that an earlier startup recovered.
+//! It may also return a prefix of the unacknowledged writes, but nothing else.
 
 use std::path::PathBuf;
 
@@ -11,17 +13,17 @@ use super::super::super::identity::Identity;
 use super::super::super::load;
 use super::super::super::vfs::Files;
 use super::super::super::vfs::memory::{Fault, Memory};
-use super::purge::{next_batch, take};
+use super::purge::{apply_batch, next_batch};
 use super::*;
 
-/// Groups of batches, each written and synced at once.
+/// Groups of batches. Each group is written with a single sync.
 type History = Vec<Vec<Batch>>;
 
 fn random_history(seed: u64, groups: usize) -> History {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut node = Recovered::default();
     let first = batch(1, Some((1, 1)), None, &[]);
-    take(&mut node, &first);
+    apply_batch(&mut node, &first);
     let mut history = vec![vec![first]];
     let (mut id, mut committed) = (1, 0);
     for _ in 1..groups {
@@ -29,7 +31,7 @@ fn random_history(seed: u64, groups: usize) -> History {
         for _ in 0..rng.random_range(1..=3) {
             id += 1;
             let batch = next_batch(&mut rng, id, &node, committed);
-            take(&mut node, &batch);
+            apply_batch(&mut node, &batch);
             let floor = committed.max(node.base.index);
             committed = rng.random_range(floor..=node.last().index);
             group.push(batch);
@@ -51,7 +53,8 @@ fn open_memory(disk: &Memory) -> Result<(Wal, Recovered, Repair), StorageError> 
     load(&files, &dir, &identity, SMALL)
 }
 
-/// Writes the history until something fails: how many groups were acknowledged.
+/// Writes `history` until an operation fails. Returns the number of acknowledged groups and the
+/// error.
 fn write(disk: &Memory, history: &[Vec<Batch>]) -> (usize, Option<StorageError>) {
     let mut wal = match open_memory(disk) {
         Ok((wal, ..)) => wal,
@@ -65,7 +68,8 @@ fn write(disk: &Memory, history: &[Vec<Batch>]) -> (usize, Option<StorageError>)
     (history.len(), None)
 }
 
-/// What may be found: the state after the acknowledged groups, or any beginning of the next one.
+/// Returns the states that recovery may produce: the state after the first `acknowledged` groups,
+/// followed by any prefix of the next group's records.
 pub(super) fn allowed(
     start: &Recovered,
     history: &[Vec<Batch>],
@@ -73,22 +77,22 @@ pub(super) fn allowed(
 ) -> Vec<Recovered> {
     let mut node = start.clone();
     for batch in history[..acknowledged].iter().flatten() {
-        take(&mut node, batch);
+        apply_batch(&mut node, batch);
     }
     let mut states = vec![node.clone()];
     for batch in history.get(acknowledged).into_iter().flatten() {
-        states.extend(beginnings(batch).iter().map(|part| {
+        states.extend(prefixes(batch).iter().map(|part| {
             let mut state = node.clone();
-            take(&mut state, part);
+            apply_batch(&mut state, part);
             state
         }));
-        take(&mut node, batch);
+        apply_batch(&mut node, batch);
     }
     states
 }
 
-/// A batch cut after each of its records.
-fn beginnings(batch: &Batch) -> Vec<Batch> {
+/// Returns a partial batch for each prefix of the records in `batch`.
+fn prefixes(batch: &Batch) -> Vec<Batch> {
     let mut part = Batch {
         truncate_from: None,
         snapshot: None,
@@ -108,7 +112,7 @@ fn beginnings(batch: &Batch) -> Vec<Batch> {
     parts
 }
 
-/// True where the log that was found is this one, but for files that may be gone.
+/// Returns true if `found` equals `state`, ignoring entries that may have been purged.
 pub(super) fn is_same(found: &Recovered, state: &Recovered) -> bool {
     let kept = state
         .entries
@@ -120,19 +124,21 @@ pub(super) fn is_same(found: &Recovered, state: &Recovered) -> bool {
 }
 
 #[test]
-fn whatever_fails_what_was_acknowledged_is_there_and_nothing_is_invented() {
+fn any_fault_preserves_acknowledged_writes_and_invents_none() {
     for seed in 0..3 {
         let history = random_history(seed, 25);
         let disk = Memory::new(seed);
         assert_eq!(write(&disk, &history).0, history.len());
-        for place in 0..disk.operations() {
+        for operation in 0..disk.operations() {
             for fault in [Fault::End, Fault::Eio, Fault::NoSpace] {
-                for luck in 0..3 {
-                    let disk = Memory::new(luck);
-                    disk.fail_after(place, fault);
-                    let name = format!("history {seed}, operation {place}, {fault:?}, {luck}");
+                for disk_seed in 0..3 {
+                    let disk = Memory::new(disk_seed);
+                    disk.fail_after(operation, fault);
+                    let name =
+                        format!("history {seed}, operation {operation}, {fault:?}, {disk_seed}");
                     let (acknowledged, error) = write(&disk, &history);
-                    let error = error.unwrap_or_else(|| panic!("{name}: not told"));
+                    let error =
+                        error.unwrap_or_else(|| panic!("{name}: the fault was not reported"));
                     let is_full = matches!(error, StorageError::Full { .. });
                     assert_eq!(is_full, fault == Fault::NoSpace, "{name}: {error}");
                     disk.crash();
@@ -147,8 +153,8 @@ fn whatever_fails_what_was_acknowledged_is_there_and_nothing_is_invented() {
     }
 }
 
-/// What a log of a node in this state may go on with, each batch synced by itself.
-fn more(
+/// Generates `count` random batches that can follow the state `node`, each in its own group.
+fn random_batches(
     rng: &mut ChaCha8Rng,
     id: &mut BatchId,
     node: &Recovered,
@@ -162,7 +168,7 @@ fn more(
             0 => batch(*id, Some((1, 1)), None, &[]),
             _ => next_batch(rng, *id, &next, *committed),
         };
-        take(&mut next, &batch);
+        apply_batch(&mut next, &batch);
         let floor = (*committed).max(next.base.index);
         *committed = rng.random_range(floor..=next.last().index);
         vec![batch]
@@ -170,24 +176,25 @@ fn more(
     batches.collect()
 }
 
-/// What is known to be committed by a node that has just started.
-fn settled(node: &Recovered) -> u64 {
+/// Returns the highest index that a restarted node knows to be committed: that of its snapshot.
+fn known_commit_index(node: &Recovered) -> u64 {
     let snapshot = node.snapshot.as_ref();
     snapshot.map_or(0, |snapshot| snapshot.last.index)
 }
 
 #[test]
-fn what_a_start_has_read_after_any_failure_survives_the_next_crash() {
+fn recovered_state_survives_the_next_power_loss() {
     for seed in 0..3 {
         let history = random_history(seed, 20);
         let disk = Memory::new(seed);
         write(&disk, &history);
-        for place in 0..disk.operations() {
+        for operation in 0..disk.operations() {
             for fault in [Fault::End, Fault::Eio, Fault::NoSpace] {
-                for luck in 0..3 {
-                    let disk = Memory::new(luck);
-                    disk.fail_after(place, fault);
-                    let name = format!("history {seed}, operation {place}, {fault:?}, {luck}");
+                for disk_seed in 0..3 {
+                    let disk = Memory::new(disk_seed);
+                    disk.fail_after(operation, fault);
+                    let name =
+                        format!("history {seed}, operation {operation}, {fault:?}, {disk_seed}");
                     let (acknowledged, _) = write(&disk, &history);
                     disk.restart();
                     let opened = open_memory(&disk);
@@ -196,13 +203,13 @@ fn what_a_start_has_read_after_any_failure_survives_the_next_crash() {
                     let states = allowed(&Recovered::default(), &history, acknowledged);
                     let state = states.into_iter().find(|state| is_same(&found, state));
                     let mut node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
-                    // With nothing new the start itself must have made it durable.
-                    let mut rng = ChaCha8Rng::seed_from_u64(luck);
-                    let (mut id, mut committed) = (1000, settled(&node));
-                    let count = usize::try_from(luck).unwrap();
-                    for group in more(&mut rng, &mut id, &node, &mut committed, count) {
+                    // If `count` is 0, only the startup can have made the state durable.
+                    let mut rng = ChaCha8Rng::seed_from_u64(disk_seed);
+                    let (mut id, mut committed) = (1000, known_commit_index(&node));
+                    let count = usize::try_from(disk_seed).unwrap();
+                    for group in random_batches(&mut rng, &mut id, &node, &mut committed, count) {
                         wal.write(&group).unwrap();
-                        group.iter().for_each(|batch| take(&mut node, batch));
+                        group.iter().for_each(|batch| apply_batch(&mut node, batch));
                     }
                     disk.crash();
                     let opened = open_memory(&disk);
@@ -215,27 +222,27 @@ fn what_a_start_has_read_after_any_failure_survives_the_next_crash() {
 }
 
 #[test]
-fn a_log_goes_on_through_life_after_life_however_each_of_them_ends() {
+fn log_survives_repeated_faults_and_restarts() {
     for seed in 0..150 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let disk = Memory::new(seed);
         let mut possible = vec![Recovered::default()];
         let mut id = 0;
-        for life in 0..12 {
-            let name = format!("seed {seed}, life {life}");
+        for incarnation in 0..12 {
+            let name = format!("seed {seed}, incarnation {incarnation}");
             let fault = [Fault::End, Fault::Eio, Fault::NoSpace][rng.random_range(0..3)];
             disk.fail_after(rng.random_range(0..40), fault);
             match open_memory(&disk) {
                 Ok((mut wal, found, _)) => {
                     let state = possible.iter().find(|state| is_same(&found, state));
                     let node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
-                    let mut committed = settled(node);
-                    let history = more(&mut rng, &mut id, node, &mut committed, 8);
+                    let mut committed = known_commit_index(node);
+                    let history = random_batches(&mut rng, &mut id, node, &mut committed, 8);
                     let written = history.iter().take_while(|group| wal.write(group).is_ok());
                     let acknowledged = written.count();
                     possible = allowed(node, &history, acknowledged);
                 }
-                // Nobody was promised anything, and nothing is lost.
+                // The failed startup acknowledged nothing, so the possible states are unchanged.
                 Err(StorageError::Io { .. } | StorageError::Full { .. }) => {}
                 Err(error) => panic!("{name}: {error}"),
             }

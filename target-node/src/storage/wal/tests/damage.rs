@@ -1,5 +1,5 @@
-//! A log with any damage: refused, or read back to some point of its history, never as something
-//! that was not written.
+//! Property tests for arbitrary corruption. Recovery must either fail or return a state that the
+//! log once had.
 
 use std::sync::OnceLock;
 
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// One thing that may happen to a file.
+/// One corruption of a file's contents.
 #[derive(Clone, Debug)]
 enum Edit {
     Set(usize, u8),
@@ -17,22 +17,22 @@ enum Edit {
 }
 
 fn edit() -> impl Strategy<Value = Edit> {
-    let place = || 0_usize..1200;
+    let offset = || 0_usize..1200;
     prop_oneof![
-        (place(), any::<u8>()).prop_map(|(at, byte)| Edit::Set(at, byte)),
-        (place(), 1_usize..600).prop_map(|(at, length)| Edit::Zero(at, length)),
-        (place(), place(), 1_usize..200)
+        (offset(), any::<u8>()).prop_map(|(at, byte)| Edit::Set(at, byte)),
+        (offset(), 1_usize..600).prop_map(|(at, length)| Edit::Zero(at, length)),
+        (offset(), offset(), 1_usize..200)
             .prop_map(|(from, to, length)| Edit::Copy(from, to, length)),
-        (place()).prop_map(Edit::Cut),
+        (offset()).prop_map(Edit::Cut),
     ]
 }
 
 fn apply(bytes: &mut [u8], edit: &Edit) {
-    let within = |place: usize| place.min(bytes.len());
+    let within = |offset: usize| offset.min(bytes.len());
     match *edit {
         Edit::Set(at, byte) => {
-            if let Some(place) = bytes.get_mut(at) {
-                *place = byte;
+            if let Some(offset) = bytes.get_mut(at) {
+                *offset = byte;
             }
         }
         Edit::Zero(at, length) => {
@@ -45,7 +45,7 @@ fn apply(bytes: &mut [u8], edit: &Edit) {
                 bytes.copy_within(from..from + length, to);
             }
         }
-        // A file that is cut and laid out anew, as some repair tools do.
+        // Simulates a truncation followed by zero-filling to the old size, as some repair tools do.
         Edit::Cut(at) => {
             let range = within(at)..;
             bytes[range].fill(0);
@@ -53,7 +53,7 @@ fn apply(bytes: &mut [u8], edit: &Edit) {
     }
 }
 
-fn whole() -> &'static [u8] {
+fn intact_segment() -> &'static [u8] {
     static BYTES: OnceLock<Vec<u8>> = OnceLock::new();
     BYTES.get_or_init(|| {
         let dir = tempfile::tempdir().unwrap();
@@ -65,10 +65,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn whatever_is_done_to_a_log_it_is_refused_or_read_back_to_some_point(
+    fn corrupt_log_is_rejected_or_recovers_a_past_state(
         edits in proptest::collection::vec(edit(), 1..5),
     ) {
-        let mut bytes = whole().to_vec();
+        let mut bytes = intact_segment().to_vec();
         edits.iter().for_each(|edit| apply(&mut bytes, edit));
         if let Ok((recovered, _)) = reread(&bytes) {
             let mut points = (0..history().len()).map(|count| (after(count), after(count + 1)));
@@ -78,19 +78,19 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_recovery_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+    fn recovery_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         let _ = reread(&bytes);
-        let mut behind_a_good_head = whole()[..HEAD + 40].to_vec();
-        behind_a_good_head.extend_from_slice(&bytes);
-        behind_a_good_head.resize(whole().len(), 0);
-        let _ = reread(&behind_a_good_head);
+        let mut with_valid_header = intact_segment()[..HEADER_BYTES + 40].to_vec();
+        with_valid_header.extend_from_slice(&bytes);
+        with_valid_header.resize(intact_segment().len(), 0);
+        let _ = reread(&with_valid_header);
     }
 }
 
-/// A disk that brings back what once stood in a sector gives a record that is valid in its place
-/// and for its owner. Only the chain knows that it was not the last one written there.
+/// If a disk returns a sector's old contents, the stale record has a valid checksum for its offset
+/// and owner. Only the checksum chain reveals that it had been overwritten.
 #[test]
-fn a_record_that_once_stood_at_its_place_is_not_taken_for_the_one_written_last() {
+fn checksum_chain_detects_a_stale_record() {
     let image = |byte: u8| {
         let dir = tempfile::tempdir().unwrap();
         let (mut wal, ..) = open(dir.path()).unwrap();
@@ -100,14 +100,13 @@ fn a_record_that_once_stood_at_its_place_is_not_taken_for_the_one_written_last()
         wal.write(&[batch(2, None, None, &[(1, 2)])]).unwrap();
         fs::read(segment::path(dir.path(), 1)).unwrap()
     };
-    let (once, now) = (image(b'o'), image(b'n'));
-    // The entry's record: 12 bytes of head, 17 of its name and kind, 8 of the command.
+    let (old, new) = (image(b'o'), image(b'n'));
+    // The record has a 12-byte header, 17 bytes for the entry's ID and kind, and an 8-byte command.
     const LENGTH: usize = 40;
-    let payload = now.windows(8).position(|bytes| bytes == [b'n'; 8]).unwrap();
+    let payload = new.windows(8).position(|bytes| bytes == [b'n'; 8]).unwrap();
     let start = payload - 29;
-    let mut stale = now.clone();
-    stale[start..start + LENGTH].copy_from_slice(&once[start..start + LENGTH]);
-    assert!(reread(&now).is_ok());
-    let refusal = reread(&stale).unwrap_err();
-    assert!(refusal.reason.contains("written last"), "{refusal:?}");
+    let mut stale = new.clone();
+    stale[start..start + LENGTH].copy_from_slice(&old[start..start + LENGTH]);
+    assert!(reread(&new).is_ok());
+    insta::assert_snapshot!(reread(&stale).unwrap_err().reason);
 }

@@ -1,16 +1,16 @@
-//! A log of several files with a snapshot, torn and changed at every byte of each file.
+//! Exhaustive tests that tear and corrupt a multi-segment log with a snapshot at every byte.
 
 use super::crash::{allowed, is_same};
-use super::purge::take;
+use super::purge::apply_batch;
 use super::*;
 
-/// The smallest file there is.
+/// The smallest segment size, in bytes.
 const CAPACITY: u64 = 4096;
 
-/// The bytes of all files, by their places.
+/// The sequence number and contents of each segment.
 type Image = Vec<(u64, Vec<u8>)>;
 
-/// Elections, entries and a snapshot of the first few, over three files.
+/// Returns batches that span three segments, with elections, entries and a snapshot of a prefix.
 fn history() -> Vec<Batch> {
     let long = |term: Term, index: u64| Entry {
         payload: Payload::Command(Opaque::from(vec![u8::try_from(index).unwrap(); 700])),
@@ -47,14 +47,14 @@ fn entries_in(id: BatchId, term: Term, first: u64, last: u64) -> Batch {
 }
 
 fn image(dir: &Path) -> Image {
-    let places = sequences(&Direct::default(), dir).unwrap();
-    places
+    sequences(&Direct::default(), dir)
+        .unwrap()
         .into_iter()
-        .map(|place| (place, fs::read(segment::path(dir, place)).unwrap()))
+        .map(|sequence| (sequence, fs::read(segment::path(dir, sequence)).unwrap()))
         .collect()
 }
 
-/// What the files are after each batch.
+/// Writes `history`, and returns the segments before the first batch and after each batch.
 fn images() -> Vec<Image> {
     let dir = tempfile::tempdir().unwrap();
     let (mut wal, ..) =
@@ -71,8 +71,8 @@ fn images() -> Vec<Image> {
 
 fn reread(image: &Image) -> Result<Recovered, recover::Corruption> {
     let mut replay = recover::replay(image, OWNER)?;
-    let named = replay.snapshot.map(|last| snapshot(last.term, last.index));
-    replay.recovered.snapshot = named;
+    let referenced = replay.snapshot.map(|last| snapshot(last.term, last.index));
+    replay.recovered.snapshot = referenced;
     Ok(replay.recovered)
 }
 
@@ -80,35 +80,35 @@ fn groups() -> Vec<Vec<Batch>> {
     history().into_iter().map(|batch| vec![batch]).collect()
 }
 
-/// True where it is the state after so many batches, or any beginning of the next one.
-fn is_point(found: &Recovered, acknowledged: usize) -> bool {
+/// Returns true if `found` is the state after `acknowledged` batches and any prefix of the next.
+fn is_allowed(found: &Recovered, acknowledged: usize) -> bool {
     let states = allowed(&Recovered::default(), &groups(), acknowledged);
     states.iter().any(|state| is_same(found, state))
 }
 
 #[test]
-fn every_step_over_every_file_is_read_back() {
+fn multi_segment_log_is_recovered_after_every_batch() {
     let mut node = Recovered::default();
     for (count, image) in images().iter().enumerate() {
         if count > 0 {
-            take(&mut node, &history()[count - 1]);
+            apply_batch(&mut node, &history()[count - 1]);
         }
         let found = reread(image).unwrap();
         assert!(is_same(&found, &node), "{count}: {found:?}");
     }
 }
 
-/// Power is lost in the middle of a batch: what it changes is there up to some byte of each file.
+/// Simulates a power loss during a batch, which leaves only a prefix of its changes to one segment.
 #[test]
-fn a_batch_torn_at_any_byte_is_cut_off_also_where_it_begins_a_file() {
+fn batch_torn_at_any_byte_is_discarded() {
     let images = images();
     for (count, pair) in images.windows(2).enumerate() {
         let [before, after] = pair else {
             unreachable!()
         };
-        for (place, written) in after {
-            let old = before.iter().find(|(old, _)| old == place);
-            // A new file is laid out whole under another name before it gets its own.
+        for (number, written) in after {
+            let old = before.iter().find(|(old, _)| old == number);
+            // A new segment is initialized and synced under a temporary name before it is renamed.
             let is_new = old.is_none();
             let old = old.map_or_else(|| vec![0; written.len()], |(_, bytes)| bytes.clone());
             let mut was_read = false;
@@ -119,7 +119,7 @@ fn a_batch_torn_at_any_byte_is_cut_off_also_where_it_begins_a_file() {
                 let mut torn = written.clone();
                 torn[cut..].copy_from_slice(&old[cut..]);
                 let files = after.iter().map(|(file, bytes)| {
-                    if file == place {
+                    if file == number {
                         (*file, torn.clone())
                     } else {
                         (*file, bytes.clone())
@@ -128,13 +128,13 @@ fn a_batch_torn_at_any_byte_is_cut_off_also_where_it_begins_a_file() {
                 match reread(&files.collect()) {
                     Ok(found) => {
                         was_read = true;
-                        let name = format!("batch {count}, file {place}, byte {cut}");
-                        assert!(is_point(&found, count), "{name}: {found:?}");
+                        let name = format!("batch {count}, file {number}, byte {cut}");
+                        assert!(is_allowed(&found, count), "{name}: {found:?}");
                     }
-                    // The head of a new file cannot be torn; behind it nothing is refused.
-                    Err(refusal) => assert!(
+                    // The start of a new segment cannot be torn. Any later tear must recover.
+                    Err(error) => assert!(
                         is_new && !was_read,
-                        "batch {count}, file {place}, byte {cut}: {refusal:?}"
+                        "batch {count}, file {number}, byte {cut}: {error:?}"
                     ),
                 }
             }
@@ -143,51 +143,61 @@ fn a_batch_torn_at_any_byte_is_cut_off_also_where_it_begins_a_file() {
 }
 
 #[test]
-fn a_file_of_several_that_is_cut_short_or_gone_is_refused() {
-    let whole = images().pop().unwrap();
-    for place in 0..whole.len() {
-        for length in 0..whole[place].1.len() {
-            let mut cut = whole.clone();
-            cut[place].1.truncate(length);
-            assert!(reread(&cut).is_err(), "file {place} of {length} bytes");
+fn truncated_or_missing_segment_is_rejected() {
+    let intact = images().pop().unwrap();
+    for number in 0..intact.len() {
+        for length in 0..intact[number].1.len() {
+            let mut cut = intact.clone();
+            cut[number].1.truncate(length);
+            assert!(reread(&cut).is_err(), "file {number} of {length} bytes");
         }
-        if place > 0 {
-            let mut gone = whole.clone();
-            gone.remove(place);
-            if let Ok(found) = reread(&gone) {
-                panic!("file {place} is not missed: {found:?}");
+        if number > 0 {
+            let mut missing = intact.clone();
+            missing.remove(number);
+            if let Ok(found) = reread(&missing) {
+                panic!("the loss of file {number} was not detected: {found:?}");
             }
         }
     }
 }
 
 #[test]
-fn a_changed_byte_in_any_file_is_refused_or_changes_nothing() {
-    let whole = images().pop().unwrap();
+fn changed_byte_is_rejected_or_harmless() {
+    let intact = images().pop().unwrap();
     let mut node = Recovered::default();
     for batch in history() {
-        take(&mut node, &batch);
+        apply_batch(&mut node, &batch);
     }
-    for place in 0..whole.len() {
-        let is_last = place + 1 == whole.len();
-        let bytes = &whole[place].1;
+    for number in 0..intact.len() {
+        let is_last = number + 1 == intact.len();
+        let bytes = &intact[number].1;
         let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
-        // Of the last file the mark at its end, which nothing protects yet; of those before it the
-        // note that the log goes on, which the next one shows too.
+        // A change may go undetected only in a segment's last record. In the last segment, that is
+        // a mark that no later mark covers. In the others, it is the reference to the next segment,
+        // which is redundant while that segment exists.
         let unprotected = if is_last {
             end / 8 * 8 - 16
         } else {
             end / 8 * 8 - 8
         };
         for at in 0..bytes.len() {
-            let mut bad = whole.clone();
-            bad[place].1[at] ^= 0x41;
+            let mut bad = intact.clone();
+            bad[number].1[at] ^= 0x41;
             match reread(&bad) {
                 Ok(found) => {
-                    assert!(is_same(&found, &node), "file {place}, byte {at}: {found:?}");
-                    assert!(at >= unprotected, "file {place}, byte {at} went unnoticed");
+                    assert!(
+                        is_same(&found, &node),
+                        "file {number}, byte {at}: {found:?}"
+                    );
+                    assert!(
+                        at >= unprotected,
+                        "file {number}: the change at byte {at} was not detected"
+                    );
                 }
-                Err(_) => assert!(at <= end, "file {place}: byte {at} is behind everything"),
+                Err(_) => assert!(
+                    at <= end,
+                    "file {number}: byte {at} is past the last record"
+                ),
             }
         }
     }

@@ -1,11 +1,13 @@
-//! Snapshots named in the log, and the files that they make superfluous.
+//! Tests of snapshot records, snapshot fallback and segment purging.
+
+use std::collections::BTreeSet;
 
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
 
-/// A log of many small files, with two snapshots on the way.
+/// Writes a log of many small segments, with snapshots at indexes 200 and 250.
 fn write_purged(dir: &Path) -> Wal {
     let (mut wal, ..) = open(dir).unwrap();
     wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
@@ -27,7 +29,7 @@ fn write_purged(dir: &Path) -> Wal {
 }
 
 #[test]
-fn files_whose_entries_are_all_in_a_snapshot_are_removed_and_the_rest_is_read_back() {
+fn segments_covered_by_a_snapshot_are_purged() {
     let dir = tempfile::tempdir().unwrap();
     drop(write_purged(dir.path()));
     let files = list(&Direct::default(), dir.path()).unwrap();
@@ -48,13 +50,14 @@ fn files_whose_entries_are_all_in_a_snapshot_are_removed_and_the_rest_is_read_ba
 }
 
 #[test]
-fn a_crash_between_two_removals_leaves_a_log_that_is_read_back() {
+fn crash_during_purge_leaves_a_recoverable_log() {
     let dir = tempfile::tempdir().unwrap();
     drop(write_purged(dir.path()));
     let kept = list(&Direct::default(), dir.path()).unwrap();
-    // Before the snapshot, all files were there; each removal takes the oldest.
-    let whole = tempfile::tempdir().unwrap();
-    let (mut wal, ..) = open(whole.path()).unwrap();
+    // Purging removes the oldest segment first. Restore segments from an unpurged copy, newest
+    // first, to reproduce each intermediate state.
+    let intact = tempfile::tempdir().unwrap();
+    let (mut wal, ..) = open(intact.path()).unwrap();
     wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
     for index in 1..=300 {
         wal.write(&[batch(index, None, None, &[(1, index)])])
@@ -62,7 +65,7 @@ fn a_crash_between_two_removals_leaves_a_log_that_is_read_back() {
     }
     drop(wal);
     for sequence in (1..kept[0]).rev() {
-        let path = segment::path(whole.path(), sequence);
+        let path = segment::path(intact.path(), sequence);
         fs::copy(&path, segment::path(dir.path(), sequence)).unwrap();
         let (_, recovered, _) = open(dir.path()).unwrap();
         assert_eq!(
@@ -81,13 +84,13 @@ fn damage(dir: &Path, index: u64) {
 }
 
 #[test]
-fn without_its_newest_snapshot_a_log_is_read_back_from_the_one_before() {
-    let is_gone = |path: &Path| fs::remove_file(path).unwrap();
-    let is_cut = |path: &Path| fs::write(path, "half").unwrap();
-    for spoil in [is_gone as fn(&Path), is_cut as fn(&Path)] {
+fn unreadable_snapshot_falls_back_to_the_previous_one() {
+    let remove = |path: &Path| fs::remove_file(path).unwrap();
+    let overwrite = |path: &Path| fs::write(path, "half").unwrap();
+    for corrupt in [remove as fn(&Path), overwrite as fn(&Path)] {
         let dir = tempfile::tempdir().unwrap();
         drop(write_purged(dir.path()));
-        spoil(&store(dir.path(), OWNER).path(LogId::new(1, 250)));
+        corrupt(&store(dir.path(), OWNER).path(LogId::new(1, 250)));
         for _ in 0..2 {
             let (_, recovered, repair) = open(dir.path()).unwrap();
             assert_eq!(repair.unreadable, Some(LogId::new(1, 250)));
@@ -95,7 +98,7 @@ fn without_its_newest_snapshot_a_log_is_read_back_from_the_one_before() {
             assert_eq!(recovered.last(), LogId::new(1, 301));
             assert!(recovered.holds(LogId::new(1, 201)) && recovered.base.index <= 200);
         }
-        // The next snapshot may be older than the one that is gone.
+        // The next snapshot may be older than the one that was lost.
         let (mut wal, ..) = open(dir.path()).unwrap();
         wal.write(&[Batch {
             snapshot: Some(snapshot(1, 240)),
@@ -109,23 +112,19 @@ fn without_its_newest_snapshot_a_log_is_read_back_from_the_one_before() {
 }
 
 #[test]
-fn a_log_without_any_snapshot_that_leads_to_its_end_is_refused() {
+fn log_without_a_usable_snapshot_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     drop(write_purged(dir.path()));
     damage(dir.path(), 200);
     damage(dir.path(), 250);
-    let refusal = open(dir.path()).unwrap_err();
-    let names_newest = refusal.to_string().contains("00fa-");
-    assert!(
-        matches!(refusal, StorageError::Corrupt { .. }) && names_newest,
-        "{refusal}"
-    );
+    let latest = store(dir.path(), OWNER).path(LogId::new(1, 250));
+    assert_eq!(open_corrupt(dir.path()).file, latest);
 }
 
 #[test]
-fn the_first_snapshot_can_be_done_without_and_one_that_stands_for_the_log_cannot() {
+fn first_snapshot_is_dispensable_but_installed_one_is_not() {
     let dir = tempfile::tempdir().unwrap();
-    write_beginning(dir.path(), 6);
+    write_prefix(dir.path(), 6);
     fs::remove_file(store(dir.path(), OWNER).path(LogId::new(3, 4))).unwrap();
     let (mut wal, recovered, _) = open(dir.path()).unwrap();
     assert_eq!((recovered.snapshot, recovered.base), (None, LogId::ZERO));
@@ -137,57 +136,61 @@ fn the_first_snapshot_can_be_done_without_and_one_that_stands_for_the_log_cannot
 }
 
 #[test]
-fn a_log_whose_first_file_is_gone_without_a_snapshot_is_refused() {
+fn missing_first_segment_without_snapshot_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     write_entries(dir.path(), 300);
     fs::remove_file(segment::path(dir.path(), 1)).unwrap();
-    let refusal = open(dir.path()).unwrap_err();
-    assert!(refusal.to_string().contains("missing"), "{refusal}");
+    let damage = open_corrupt(dir.path());
+    assert_eq!(damage.file, segment::path(dir.path(), 2));
+    insta::assert_snapshot!(damage.reason);
 }
 
 #[test]
-fn a_snapshot_whose_mark_was_torn_is_forgotten_and_the_one_before_it_counts() {
+fn snapshot_without_a_log_record_is_discarded() {
     let dir = tempfile::tempdir().unwrap();
-    write_beginning(dir.path(), 6);
+    write_prefix(dir.path(), 6);
     let path = segment::path(dir.path(), 1);
     let before = fs::read(&path).unwrap();
-    // The next snapshot's file is there, but of its mark nothing reached the disk.
+    // The next snapshot's file exists, but its log record never reached the disk.
     store(dir.path(), OWNER).write(&snapshot(4, 9), 6).unwrap();
     let (_, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered, after(6));
     assert_eq!(fs::read_dir(dir.path().join("snap")).unwrap().count(), 1);
-    assert!(fs::read(&path).unwrap().starts_with(&before[..HEAD]));
+    assert!(
+        fs::read(&path)
+            .unwrap()
+            .starts_with(&before[..HEADER_BYTES])
+    );
 }
 
 #[test]
-fn a_log_that_ends_before_what_an_own_snapshot_saw_of_it_is_refused() {
+fn local_snapshot_reveals_a_lost_log_suffix() {
     let dir = tempfile::tempdir().unwrap();
-    write_beginning(dir.path(), 6);
+    write_prefix(dir.path(), 6);
     let path = segment::path(dir.path(), 1);
-    let whole = fs::read(&path).unwrap();
-    // As if the end had never been written: the marks are gone with it, and the records before the
-    // place are whole. Only the snapshot at 4 knows better.
-    let lost = (HEAD..whole.len()).step_by(8).filter_map(|end| {
-        let mut bytes = whole.clone();
+    let intact = fs::read(&path).unwrap();
+    // Zero a suffix of the segment, including its marks. The remaining records are valid, so only
+    // the snapshot at index 4 shows that entries were lost.
+    let lost = (HEADER_BYTES..intact.len()).step_by(8).filter_map(|end| {
+        let mut bytes = intact.clone();
         bytes[end..].fill(0);
         let (recovered, _) = reread(&bytes).ok()?;
         (recovered.last().index < 4).then_some((bytes, recovered.last().index))
     });
     let lost: Vec<_> = lost.collect();
     assert!(lost.len() > 10);
+    let mut reasons = BTreeSet::new();
     for (bytes, last) in lost {
         fs::write(&path, bytes).unwrap();
-        let refusal = open(dir.path()).unwrap_err().to_string();
-        let told = format!("the log ends with entry {last} here");
-        assert!(refusal.contains(&told), "{refusal}");
-        assert!(refusal.contains("durable up to entry 4"), "{refusal}");
+        reasons.insert(format!("{last} => {}\n", open_corrupt(dir.path()).reason));
     }
-    fs::write(&path, whole).unwrap();
+    insta::assert_snapshot!(String::from_iter(reasons));
+    fs::write(&path, intact).unwrap();
     assert_eq!(open(dir.path()).unwrap().1, after(6));
 }
 
 #[test]
-fn a_cut_before_the_place_where_the_first_file_began_is_read_back() {
+fn truncation_into_purged_segments_is_recovered() {
     let dir = tempfile::tempdir().unwrap();
     let (mut wal, ..) = open(dir.path()).unwrap();
     wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
@@ -197,8 +200,8 @@ fn a_cut_before_the_place_where_the_first_file_began_is_read_back() {
         wal.write(&[batch(index, None, None, &[(1, index)])])
             .unwrap();
     }
-    // The newest file began where the log ended at `base`; now the log is cut before that, goes on
-    // with another tail, and a snapshot lets all files but this one go.
+    // The newest segment was created when the log ended at `base`. Truncate the log below `base`,
+    // append a different suffix, and take snapshots that purge all the older segments.
     let (newest, base) = *wal.files.back().unwrap();
     let cut = base - 2;
     let tail: Vec<(Term, u64)> = (cut..=base + 3).map(|index| (2, index)).collect();
@@ -219,7 +222,8 @@ fn a_cut_before_the_place_where_the_first_file_began_is_read_back() {
     assert!(recovered.holds(LogId::new(2, base + 2)));
 }
 
-/// The next thing that may happen to a log whose end is `last` and of which `committed` never goes.
+/// Generates a random batch that can follow the state `node` and keeps all entries up to
+/// `committed`.
 pub(super) fn next_batch(
     rng: &mut ChaCha8Rng,
     id: BatchId,
@@ -261,7 +265,7 @@ pub(super) fn next_batch(
     batch
 }
 
-pub(super) fn take(node: &mut Recovered, batch: &Batch) {
+pub(super) fn apply_batch(node: &mut Recovered, batch: &Batch) {
     node.hard_state = batch.hard_state.unwrap_or(node.hard_state);
     if let Some(first) = batch.truncate_from {
         node.entries.retain(|entry| entry.id.index < first);
@@ -277,7 +281,7 @@ pub(super) fn take(node: &mut Recovered, batch: &Batch) {
 }
 
 #[test]
-fn whatever_happens_to_a_log_it_is_read_back_from_its_snapshot_on() {
+fn random_histories_are_recovered_after_purging() {
     for seed in 0..8 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let dir = tempfile::tempdir().unwrap();
@@ -289,7 +293,7 @@ fn whatever_happens_to_a_log_it_is_read_back_from_its_snapshot_on() {
         for id in 2..250 {
             let batch = next_batch(&mut rng, id, &node, committed);
             wal.write(std::slice::from_ref(&batch)).unwrap();
-            take(&mut node, &batch);
+            apply_batch(&mut node, &batch);
             let floor = committed.max(node.base.index);
             committed = rng.random_range(floor..=node.last().index);
             if rng.random_bool(0.2) {
@@ -308,6 +312,6 @@ fn whatever_happens_to_a_log_it_is_read_back_from_its_snapshot_on() {
                 removed = removed.max(list(&Direct::default(), dir.path()).unwrap()[0] - 1);
             }
         }
-        assert!(removed > 0, "seed {seed} never let a file go");
+        assert!(removed > 0, "seed {seed} never purged a segment");
     }
 }

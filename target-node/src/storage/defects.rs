@@ -1,11 +1,11 @@
-//! What seeded defects make of the files that a start reads.
+//! Seeded defects in log recovery.
 
 use super::recover::{self, Corruption, Replay};
 use super::vfs::Vfs;
 use crate::defect::SeededDefect;
 
-/// As [`recover::replay`], by a node with the defects of these files. Segments that it takes for no
-/// part of the log are dropped.
+/// Replays `segments` like [`recover::replay`], but with the seeded defects enabled in `files`. A
+/// defect that treats corruption as the end of the log also removes the later data from `segments`.
 pub(super) fn replay(
     files: &dyn Vfs,
     segments: &mut Vec<(u64, Vec<u8>)>,
@@ -13,19 +13,19 @@ pub(super) fn replay(
 ) -> Result<Replay, Corruption> {
     let replayed = recover::replay(segments, owner);
     let is_torn = replayed.as_ref().is_ok_and(|replay| replay.torn_bytes > 0);
-    if files.carries(SeededDefect::ChecksumIgnored)
-        || files.carries(SeededDefect::TornTailAccepted) && is_torn
+    if files.has_defect(SeededDefect::ChecksumIgnored)
+        || files.has_defect(SeededDefect::TornTailAccepted) && is_torn
     {
-        let (replay, corruption) = recover::survey(segments, owner, true);
+        let (replay, corruption) = recover::replay_prefix(segments, owner, true);
         return corruption.map_or(Ok(replay), Err);
     }
     match replayed {
-        Ok(replay) if is_torn && files.carries(SeededDefect::TornTailRefused) => {
-            Err(replay.corrupt_end("the last record is not whole".to_owned()))
+        Ok(replay) if is_torn && files.has_defect(SeededDefect::TornTailRefused) => {
+            Err(replay.corrupt_end("the last record is incomplete".to_owned()))
         }
         Err(corruption)
-            if files.carries(SeededDefect::CorruptionEndsLog)
-                || files.carries(SeededDefect::SecondHeader) =>
+            if files.has_defect(SeededDefect::CorruptionEndsLog)
+                || files.has_defect(SeededDefect::SecondHeader) =>
         {
             segments.retain(|(sequence, _)| *sequence <= corruption.sequence);
             if let (Some((_, bytes)), Ok(end)) =
