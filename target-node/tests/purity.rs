@@ -21,38 +21,20 @@ const PURE: &[&str] = &[
 ];
 
 const BANNED: &[(&str, &str)] = &[
+    ("std::fs", "only the storage layer may access files"),
+    ("std::net", "only the peer connections may use sockets"),
+    ("std::time", "the core measures time in ticks"),
+    ("std::thread", "the core is single-threaded"),
+    ("std::process", "only the driver may control the process"),
+    ("tokio", "only the driver may run tasks"),
+    ("axum", "only the server may use HTTP"),
+    ("HashMap", "iteration order is nondeterministic"),
+    ("HashSet", "iteration order is nondeterministic"),
     (
-        "only the storage layer may access files",
-        "files belong to the storage",
-    ),
-    (
-        "only the peer connections may use sockets",
-        "sockets belong to the peer links",
-    ),
-    ("the core measures time in ticks", "the core counts ticks"),
-    ("the core is single-threaded", "the core is one thread"),
-    (
-        "only the driver may control the process",
-        "the driver owns the process",
-    ),
-    ("only the driver may run tasks", "the driver owns the tasks"),
-    ("only the server may use HTTP", "the server owns HTTP"),
-    (
-        "iteration order is nondeterministic",
-        "its order differs from run to run",
-    ),
-    (
-        "iteration order is nondeterministic",
-        "its order differs from run to run",
-    ),
-    (
+        "allow(clippy::disallowed",
         "the core must not opt out of the bans",
-        "there is no exception here",
     ),
-    (
-        "the core must emit events instead of printing",
-        "the core tells events, it does not print",
-    ),
+    ("println!", "the core must emit events instead of printing"),
 ];
 
 fn sources(path: &Path) -> Vec<PathBuf> {

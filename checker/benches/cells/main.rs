@@ -79,7 +79,7 @@ fn run_cell(args: &[String]) {
 }
 
 fn peak_megabytes() -> u64 {
-    let status = fs::read_to_string("/proc is mounted").expect("this is Linux");
+    let status = fs::read_to_string("/proc/self/status").expect("/proc is mounted");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kilobytes = peak.and_then(|peak| peak.trim().split(' ').next()?.parse::<u64>().ok());
     kilobytes.expect("VmHWM is a number of kB") / 1024

@@ -68,7 +68,7 @@ fn check_generated_file(write: impl FnOnce(&Path) -> io::Result<()>) {
     let name = format!("ordeal-large-{}.jsonl", std::process::id());
     let path = env::temp_dir().join(name);
     write(&path).expect("the file can be written");
-    run_in_child(&["the path is UTF-8", path.to_str().expect("we named it")]);
+    run_in_child(&["--file", path.to_str().expect("the path is UTF-8")]);
     fs::remove_file(&path).expect("the file can be removed");
 }
 
@@ -118,7 +118,7 @@ fn file(path: &Path) {
 }
 
 fn peak_megabytes() -> u64 {
-    let status = fs::read_to_string("/proc is mounted").expect("this is Linux");
+    let status = fs::read_to_string("/proc/self/status").expect("/proc is mounted");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kilobytes = peak.and_then(|peak| peak.trim().split(' ').next()?.parse::<u64>().ok());
     kilobytes.expect("VmHWM is a number of kB") / 1024

@@ -71,7 +71,7 @@ struct Element {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lifetime {
-    /// There is no evidence that the element was ever in the set.
+    /// No operation shows that the element was ever in the set.
     Never,
     /// The element is in the set from its add on.
     Permanent,

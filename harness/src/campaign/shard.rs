@@ -146,10 +146,7 @@ mod tests {
         ];
         let from = |first| [slurm[0], slurm[1], ("SLURM_ARRAY_TASK_MIN", first)];
         assert_eq!(shard_of(&from("10")), shard("3/8"));
-        assert!(
-            shard_of(&from("job 12 of 8")).is_err(),
-            "the twelfth of eight"
-        );
+        assert!(shard_of(&from("1")).is_err(), "job 12 of 8");
         // A GitLab job that is not parallel has no index.
         assert_eq!(shard_of(&[("CI_NODE_TOTAL", "1")]), Ok(None));
         let half = shard_of(&[("JOB_COMPLETION_INDEX", "0")]).unwrap_err();

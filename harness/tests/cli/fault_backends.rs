@@ -44,8 +44,8 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
         assert!(printed.contains(class), "{printed}");
         assert!(printed.contains("/dev/fuse"), "{printed}");
         assert!(
-            !results.path().join("no run must be started").exists(),
-            "nothing was started"
+            !results.path().join("runs").exists(),
+            "no run must be started"
         );
     }
 }

@@ -100,10 +100,7 @@ fn run_directory_with_compiled_client_is_self_contained() {
         .current_dir(&directory)
         .output()
     else {
-        return lacks(
-            "rustc is not installed",
-            "its compiler is not on this machine",
-        );
+        return lacks("rust", "rustc is not installed");
     };
     assert!(built.status.success(), "{}", stderr(&built));
 

@@ -104,10 +104,7 @@ impl RaftClient {
                 }
             }
         }
-        let reply = Reply::fail(
-            "every attempt conflicted with another client",
-            "others were faster each time",
-        );
+        let reply = Reply::fail("CONTENDED", "every attempt conflicted with another client");
         interrupted(reply, taken, limit)
     }
 }
@@ -189,7 +186,7 @@ mod tests {
 
     #[test]
     fn partial_drain_is_indeterminate() {
-        let failed = || Reply::fail("connection refused", "nobody there");
+        let failed = || Reply::fail("REFUSED", "connection refused");
         assert!(!interrupted(failed(), Vec::new(), 9).outcome.is_info());
         let partly = interrupted(failed(), vec![json!(4)], 9);
         assert!(partly.outcome.is_info());

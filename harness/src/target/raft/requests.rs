@@ -241,8 +241,8 @@ impl RaftClient {
         let ops = serde_json::from_value(named.collect());
         let ops: Vec<MicroOp> = ops.map_err(|error| {
             Reply::fail(
-                "the bundled node does not support this transaction: {error}",
-                format!("no transaction of this node: {error}"),
+                "UNSERVED",
+                format!("the bundled node does not support this transaction: {error}"),
             )
         })?;
         let response = self.transact(Vec::new(), ops).await?;
@@ -299,8 +299,8 @@ impl RaftClient {
             Ok(ok(Value::Null, &response.meta))
         } else {
             Err(Reply::fail(
-                "a concurrent transfer changed one of the accounts",
-                "another transfer came first",
+                "CONTENDED",
+                "the transfer conflicted with another one",
             ))
         }
     }
@@ -317,10 +317,7 @@ impl RaftClient {
         if response.succeeded {
             Ok(ok(response.meta.index, &response.meta))
         } else {
-            Err(Reply::fail(
-                "the lock is already held",
-                "somebody else has it",
-            ))
+            Err(Reply::fail("HELD", "the lock is already held"))
         }
     }
 
