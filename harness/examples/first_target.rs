@@ -91,7 +91,7 @@ impl Http {
         Ok(Http { http, node })
     }
 
-    async fn ask(&self, path: &str) -> Result<String, reqwest::Error> {
+    async fn get(&self, path: &str) -> Result<String, reqwest::Error> {
         let request = self.http.get(format!("http://{}/{path}", self.node));
         request.send().await?.text().await
     }
@@ -108,8 +108,8 @@ impl Client for Http {
                 Op::Cas { key, expect, new } => format!("{}/{}/{new}", key.0, old(expect)),
                 Op::Add { .. } | Op::ReadSet => return Completion::fail("UNSERVED", "no sets"),
             };
-            let said = match self.ask(&path).await {
-                Ok(said) => said,
+            let body = match self.get(&path).await {
+                Ok(body) => body,
                 Err(error) if error.is_connect() => {
                     return Completion::fail("NOT_CONNECTED", error.to_string());
                 }
@@ -120,8 +120,8 @@ impl Client for Http {
             };
             Completion::ok(match op {
                 Op::Write { .. } => Ret::Written,
-                Op::Cas { .. } => Ret::Swapped(said == "true"),
-                _ => Ret::Value(said.parse().ok()),
+                Op::Cas { .. } => Ret::Swapped(body == "true"),
+                _ => Ret::Value(body.parse().ok()),
             })
         })
     }
@@ -130,7 +130,7 @@ impl Client for Http {
 impl Probe for Http {
     fn look(&mut self) -> Boxed<'_, Option<View>> {
         Box::pin(async move {
-            self.ask("0").await.ok()?;
+            self.get("0").await.ok()?;
             Some(View {
                 role: "leader".to_owned(),
                 leads: true,
@@ -155,14 +155,14 @@ fn serve(address: &str) -> ExitCode {
     let node = TcpListener::bind(address).expect("the node's address is free");
     for connection in node.incoming().flatten() {
         let registers = registers.clone();
-        std::thread::spawn(move || answer(&connection, &registers));
+        std::thread::spawn(move || respond(&connection, &registers));
     }
     ExitCode::SUCCESS
 }
 
 /// Serves `GET /KEY` (read), `GET /KEY/NEW` (write) and `GET /KEY/OLD/NEW` (compare-and-set) until
 /// the connection closes.
-fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
+fn respond(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
     let mut lines = BufReader::new(connection).lines().map_while(Result::ok);
     loop {
         let first = lines.next()?;
@@ -171,7 +171,7 @@ fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
         let mut registers = registers.lock().ok()?;
         let key = (*path.first()?).to_owned();
         let held = registers.get(&key).cloned().unwrap_or("null".to_owned());
-        let said = match path[1..] {
+        let body = match path[1..] {
             [new] => {
                 registers.insert(key, new.to_owned());
                 "null".to_owned()
@@ -184,8 +184,8 @@ fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
             _ => held,
         };
         drop(registers);
-        let length = said.len();
-        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{said}");
-        connection.write_all(answer.as_bytes()).ok()?;
+        let length = body.len();
+        let respond = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{body}");
+        connection.write_all(respond.as_bytes()).ok()?;
     }
 }

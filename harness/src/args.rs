@@ -15,7 +15,7 @@ pub(crate) use mutants::MutantsArgs;
 pub(crate) use replay::{ReplayArgs, RerunArgs, ShrinkArgs};
 pub(crate) use serve::ServeArgs;
 
-use crate::evidence::plan_in;
+use crate::evidence::resolve_plan;
 use crate::names::{self, UnknownName};
 use crate::plan::{Draft, PlanError};
 use crate::target::{Targets, system};
@@ -197,8 +197,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) with_parent: Option<u32>,
     /// Treat the plan's faults as just generated, so that they may be regenerated for this machine
-    #[arg(long, hide = true)]
-    pub(crate) drawn: bool,
+    #[arg(long = "drawn", hide = true)]
+    pub(crate) is_generated: bool,
     /// Results directory
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
@@ -345,7 +345,7 @@ impl Command {
         match self {
             Command::Run(args) => {
                 if let Some(plan) = &mut args.plan {
-                    *plan = plan_in(plan);
+                    *plan = resolve_plan(plan);
                 }
                 args.complete(targets)
             }
@@ -356,7 +356,7 @@ impl Command {
             }
             Command::Target(TargetCommand::New(args)) => {
                 if let Some(name) = &mut args.like {
-                    let known = system::ready_made_names();
+                    let known = system::built_in_names();
                     *name = names::meant("built-in system", name, known)?.to_owned();
                 }
                 Ok(())

@@ -7,19 +7,39 @@
 
 #![allow(deprecated, reason = "this module implements the deprecated API")]
 
-use crate::target::{Boxed, Client, ClockOffset, OrderFailure, Reply, http};
+use crate::target::{Auditor, BoxFuture, Client, ClockOffset, NodeReport, Reply, http};
+use ordeal_checker::finding;
 use ordeal_checker::history::{EventError, Outcome, Reason};
 use ordeal_workloads::{Request, WorkloadName};
 
+pub use ordeal_checker::verdict::{Anomaly, Finding};
 pub use ordeal_workloads::{Name, Op, Ret};
+
+// A type alias cannot name a trait, and does not support `use Old::*` for an enum.
+/// Deprecated: renamed to [`AdminClient`](crate::target::AdminClient).
+pub use crate::target::AdminClient as Administrator;
+/// Deprecated: renamed to [`AdminFailure`](crate::target::AdminFailure).
+pub use crate::target::AdminFailure as Disobedience;
+/// Deprecated: renamed to [`AdminFailure`](crate::target::AdminFailure).
+pub use crate::target::AdminFailure as OrderFailure;
 
 /// The former name of [`ClockOffset`].
 #[deprecated(note = "use `ClockOffset`")]
 pub type Ahead = ClockOffset;
 
-/// The former name of [`OrderFailure`].
-#[deprecated(note = "use `OrderFailure`")]
-pub type Disobedience = OrderFailure;
+/// The former name of [`BoxFuture`].
+#[deprecated(note = "use `BoxFuture`")]
+pub type Boxed<'a, T> = BoxFuture<'a, T>;
+
+/// The former name of [`NodeReport`].
+#[deprecated(note = "use `NodeReport`")]
+pub type View = NodeReport;
+
+/// The former name of [`http::root_cause`].
+#[deprecated(note = "use `root_cause`")]
+pub fn innermost(error: &reqwest::Error) -> String {
+    http::root_cause(error)
+}
 
 /// The response to an operation on a register or the set.
 #[deprecated(note = "use `Reply`")]
@@ -125,7 +145,7 @@ fn completion(reply: Reply, op: &Op) -> Completion {
 }
 
 /// Implements `Client::invoke` for a client that overrides [`Client::invoke_request`].
-pub(crate) fn invoke<'a>(client: &'a mut impl Client, op: &'a Op) -> Boxed<'a, Completion> {
+pub(crate) fn invoke<'a>(client: &'a mut impl Client, op: &'a Op) -> BoxFuture<'a, Completion> {
     Box::pin(async move { completion(client.invoke_request(&op.into()).await, op) })
 }
 
@@ -133,7 +153,7 @@ pub(crate) fn invoke<'a>(client: &'a mut impl Client, op: &'a Op) -> Boxed<'a, C
 pub(crate) fn invoke_request<'a>(
     client: &'a mut (impl Client + ?Sized),
     request: &'a Request,
-) -> Boxed<'a, Reply> {
+) -> BoxFuture<'a, Reply> {
     Box::pin(async move {
         match request.op() {
             Some(op) => client.invoke(&op).await.into(),
@@ -143,6 +163,16 @@ pub(crate) fn invoke_request<'a>(
             }
         }
     })
+}
+
+/// Implements [`Auditor::conclude`] for an auditor that overrides [`Auditor::into_finding`].
+pub(crate) fn conclude(auditor: Box<impl Auditor>) -> Option<Finding> {
+    auditor.into_finding().map(Into::into)
+}
+
+/// Implements [`Auditor::into_finding`] for an auditor that overrides only [`Auditor::conclude`].
+pub(crate) fn into_finding(auditor: Box<impl Auditor + ?Sized>) -> Option<finding::Finding> {
+    auditor.conclude().map(Into::into)
 }
 
 /// Implements `Target::workloads` for a target that supports the workloads in `served`.
@@ -167,7 +197,7 @@ mod tests {
     struct Current(Value);
 
     impl Client for Current {
-        fn invoke_request<'a>(&'a mut self, _: &'a Request) -> Boxed<'a, Reply> {
+        fn invoke_request<'a>(&'a mut self, _: &'a Request) -> BoxFuture<'a, Reply> {
             Box::pin(async { Reply::ok(self.0.clone()) })
         }
     }
@@ -176,7 +206,7 @@ mod tests {
     struct FirstGeneration;
 
     impl Client for FirstGeneration {
-        fn invoke<'a>(&'a mut self, _: &'a Op) -> Boxed<'a, Completion> {
+        fn invoke<'a>(&'a mut self, _: &'a Op) -> BoxFuture<'a, Completion> {
             Box::pin(async { Completion::ok(Ret::Value(Some(17))) })
         }
     }

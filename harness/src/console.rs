@@ -6,7 +6,7 @@ use crate::verdict::Exit;
 use std::io::{self, ErrorKind, Write};
 
 /// Writes a line to stderr, ignoring errors.
-pub(crate) fn say(line: impl std::fmt::Display) {
+pub(crate) fn print_error_line(line: impl std::fmt::Display) {
     let line = line.to_string();
     let line = printable::block(&line);
     drop(writeln!(io::stderr().lock(), "{line}"));
@@ -27,11 +27,11 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 
 /// Returns `exit` if the command's output was `printed`. Otherwise reports the error and returns
 /// the more severe of `exit` and a harness failure, so that a violation is never hidden.
-pub(crate) fn end(printed: io::Result<()>, exit: Exit) -> Exit {
+pub(crate) fn exit_after_printing(printed: io::Result<()>, exit: Exit) -> Exit {
     match printed {
         Ok(()) => exit,
         Err(error) => {
-            say(format_args!("ordeal: cannot write to stdout: {error}"));
+            print_error_line(format_args!("ordeal: cannot write to stdout: {error}"));
             exit.worse(Exit::Harness)
         }
     }

@@ -19,7 +19,7 @@ pub(crate) use record::{Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, R
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::printable;
-use crate::store::{HistoryFile, RunFolder};
+use crate::store::{HistoryFile, RunDirectory};
 use crate::verdict::Verdict;
 use ordeal_nemesis::scenario::StepEvent;
 use std::fs;
@@ -45,27 +45,27 @@ pub(crate) struct Evidence {
 /// A finished run, read from its directory.
 #[derive(Debug)]
 pub(crate) struct StoredRun {
-    pub(crate) folder: RunFolder,
+    pub(crate) directory: RunDirectory,
     pub(crate) evidence: Evidence,
     /// The contents of `verdict.read_json`, if it exists.
     pub(crate) verdict: Option<Verdict>,
     /// Whether the evidence suffices to repeat all checks. Early versions did not write
     /// `course.read_json`.
-    pub(crate) is_whole: bool,
+    pub(crate) is_complete: bool,
 }
 
 /// Returns the directories that `path` may refer to as a run: itself, or the latest run below it in
 /// ordeal's or Jepsen's layout.
-pub(crate) fn places(path: &Path) -> [PathBuf; 3] {
+pub(crate) fn run_candidates(path: &Path) -> [PathBuf; 3] {
     ["", "latest", "runs/latest"].map(|inside| path.join(inside))
 }
 
 /// Resolves `path` to a run directory, preferring the first candidate whose run has finished. The
 /// directory of a campaign case also has a `plan.toml`, but its results are in a subdirectory.
-pub(crate) fn run_in(path: &Path) -> Option<PathBuf> {
+pub(crate) fn resolve_run(path: &Path) -> Option<PathBuf> {
     let is_run = |directory: &&PathBuf| directory.join("plan.toml").is_file();
-    let places = places(path);
-    let mut runs = places.iter().filter(is_run);
+    let candidates = run_candidates(path);
+    let mut runs = candidates.iter().filter(is_run);
     let finished = runs.clone().find(|directory| is_finished(directory));
     let found = finished.or_else(|| runs.next_back())?.clone();
     // Resolve the `latest` link, because the next run replaces it.
@@ -73,8 +73,8 @@ pub(crate) fn run_in(path: &Path) -> Option<PathBuf> {
 }
 
 /// Resolves `path` to a plan file. For a run directory, that is the plan as it was run.
-pub(crate) fn plan_in(path: &Path) -> PathBuf {
-    match run_in(path) {
+pub(crate) fn resolve_plan(path: &Path) -> PathBuf {
+    match resolve_run(path) {
         Some(run) => run.join("plan.toml"),
         None if path.is_dir() => path.join("plan.toml"),
         None => path.to_owned(),
@@ -89,7 +89,7 @@ pub(crate) fn is_finished(run: &Path) -> bool {
 }
 
 impl Evidence {
-    /// Reads the run that `path` refers to; see [`run_in`].
+    /// Reads the run that `path` refers to; see [`resolve_run`].
     ///
     /// # Errors
     /// If `path` is not a run directory, the run has not finished, or a file is malformed.
@@ -100,7 +100,7 @@ impl Evidence {
                 "{path} is not a run directory: it has no plan.toml"
             ))
         };
-        let path = run_in(path).ok_or_else(no_run)?;
+        let path = resolve_run(path).ok_or_else(no_run)?;
         let unfinished = || {
             Failure::usage(format!(
                 "{} has neither {RECORD_FILE} nor verdict.json, so the run is still in progress \
@@ -111,12 +111,12 @@ impl Evidence {
         if !is_finished(&path) {
             return Err(unfinished());
         }
-        let directory = RunFolder::existing(path.clone());
+        let directory = RunDirectory::existing(path.clone());
         let plan = Plan::stored(&path.join("plan.toml"))?;
         let (faults, steps) = FaultLine::split(lines::all(&path.join("faults.jsonl"))?);
         let verdict: Option<Verdict> = read_json(&path.join("verdict.json"))?;
         let record: Option<RunRecord> = read_json(&path.join(RECORD_FILE))?;
-        let is_whole = record.is_some();
+        let is_complete = record.is_some();
         let record = match (record, &verdict) {
             (Some(record), _) => record.check_format(&path)?,
             (None, Some(verdict)) => {
@@ -133,10 +133,10 @@ impl Evidence {
             record,
         };
         Ok(StoredRun {
-            folder: directory,
+            directory,
             evidence,
             verdict,
-            is_whole,
+            is_complete,
         })
     }
 }
@@ -164,7 +164,7 @@ pub(crate) mod tests {
 
     /// Creates in `run` a run with a violation that has `course.read_json` but no
     /// `verdict.read_json`, as if the disk had filled up.
-    pub(crate) fn unjudged(run: &Path) {
+    pub(crate) fn run_without_verdict(run: &Path) {
         let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         let record = Evidence::open(&fixture).unwrap().evidence.record;
         fs::create_dir_all(run).unwrap();
@@ -184,20 +184,27 @@ pub(crate) mod tests {
         let directory = tempfile::tempdir().unwrap();
         let case = directory.path().canonicalize().unwrap();
         let run = case.join("runs/latest");
-        assert_eq!(run_in(&case), None);
+        assert_eq!(resolve_run(&case), None);
         fs::create_dir_all(&run).unwrap();
         fs::write(case.join("plan.toml"), "").unwrap();
-        assert_eq!(run_in(&case), Some(case.clone()));
+        assert_eq!(resolve_run(&case), Some(case.clone()));
         fs::write(run.join("plan.toml"), "").unwrap();
-        assert_eq!(run_in(&case), Some(run.clone()), "the run is in progress");
+        assert_eq!(
+            resolve_run(&case),
+            Some(run.clone()),
+            "the run is in progress"
+        );
         fs::write(run.join(RECORD_FILE), "").unwrap();
-        assert_eq!(run_in(&case), Some(run.clone()));
-        assert_eq!(run_in(&case.join("runs")), Some(run.clone()));
+        assert_eq!(resolve_run(&case), Some(run.clone()));
+        assert_eq!(resolve_run(&case.join("runs")), Some(run.clone()));
         // The run's own plan wins, because its schedule may have been regenerated.
-        assert_eq!(plan_in(&case), run.join("plan.toml"));
-        assert_eq!(plan_in(&case.join("plan.toml")), case.join("plan.toml"));
+        assert_eq!(resolve_plan(&case), run.join("plan.toml"));
+        assert_eq!(
+            resolve_plan(&case.join("plan.toml")),
+            case.join("plan.toml")
+        );
         // A finished run takes precedence over the runs below it.
         fs::write(case.join("verdict.json"), "").unwrap();
-        assert_eq!(run_in(&case), Some(case));
+        assert_eq!(resolve_run(&case), Some(case));
     }
 }

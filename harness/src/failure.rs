@@ -1,6 +1,6 @@
 //! The error type of all commands: a message for the user and an exit code.
 
-use crate::console::say;
+use crate::console::print_error_line;
 use crate::names::UnknownName;
 use crate::plan::PlanError;
 use crate::printable;
@@ -53,7 +53,7 @@ impl Failure {
 
     /// Prints the message to stderr and returns the exit code.
     pub(crate) fn report(self) -> Exit {
-        say(format_args!("ordeal: {self}"));
+        print_error_line(format_args!("ordeal: {self}"));
         self.exit
     }
 }

@@ -94,7 +94,7 @@ fn cpu_time() -> Duration {
 }
 
 /// Returns the contents of the file `name` from each run in `results/findings`.
-pub(crate) fn kept(name: &str) -> Vec<String> {
+pub(crate) fn finding_files(name: &str) -> Vec<String> {
     let findings = Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/findings");
     let runs = fs::read_dir(findings)
         .unwrap()

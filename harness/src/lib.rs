@@ -64,12 +64,12 @@ fn report_clap_error(error: &clap::Error) -> Exit {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
     );
     // clap echoes the arguments, which may contain control characters from a file name.
-    let is_fit = |arg: OsString| printable::is_fit(&arg.to_string_lossy());
-    if std::env::args_os().all(is_fit) {
+    let is_printable = |arg: OsString| printable::is_printable(&arg.to_string_lossy());
+    if std::env::args_os().all(is_printable) {
         // This uses color if the terminal supports it. A failure to print cannot be reported.
         drop(error.print());
     } else {
-        console::say(error.render().to_string().trim_end());
+        console::print_error_line(error.render().to_string().trim_end());
     }
     if is_requested {
         Exit::Valid

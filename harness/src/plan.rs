@@ -38,8 +38,8 @@ use self::schedule::ExcludedFaults;
 use crate::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, Times};
-use ordeal_nemesis::disk::{Directories, DiskWanted};
-use ordeal_nemesis::network::{TcpBackoff, Wanted};
+use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
+use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, Node, PlannedFault, Schedule};
 use ordeal_workloads::workload::Workload;
@@ -70,12 +70,12 @@ pub(crate) struct Plan {
     /// The number of nodes in the initial cluster.
     pub(crate) nodes: u16,
     /// The requested network backend.
-    pub(crate) network: Wanted,
+    pub(crate) network: BackendPreference,
     /// The network backend that was selected, and the reason. Set after probing the machine.
     pub(crate) network_used: Option<String>,
     /// The requested disk fault backend.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) disk: DiskWanted,
+    pub(crate) disk: DiskBackendPreference,
     /// The disk fault backend that was selected, and the reason. Set after probing the machine.
     pub(crate) disk_used: Option<String>,
     /// The duration of the main phase, during which faults are injected and healed.
@@ -89,7 +89,7 @@ pub(crate) struct Plan {
     /// The number of additional workers that have a longer timeout.
     #[serde(rename = "patient", alias = "long_timeout_clients")]
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) patient: u32,
+    pub(crate) long_timeout_clients: u32,
     /// The number of additional workers that only read and have a short timeout.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) readers: u32,
@@ -99,7 +99,7 @@ pub(crate) struct Plan {
     /// workload's recovery probe and the final reads.
     #[serde(rename = "whole_read_timeout", alias = "full_read_timeout")]
     #[serde(default = "stored::unset")]
-    pub(crate) whole_read_timeout: Span,
+    pub(crate) full_read_timeout: Span,
     /// The time after the last heal within which every node must serve requests again.
     pub(crate) recovery_bound: Span,
     /// The seed from which every random choice is derived.
@@ -133,7 +133,7 @@ pub(crate) struct Plan {
     /// the run to be valid.
     #[serde(rename = "orders_between", alias = "admin_commands")]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) orders_between: bool,
+    pub(crate) admin_commands: bool,
     /// The faults in order of injection. Their times are relative to the start of the main phase.
     #[serde(default, rename = "fault")]
     pub(crate) schedule: Schedule,
@@ -162,7 +162,7 @@ impl Plan {
     }
 
     /// Returns the target under test.
-    pub(crate) fn on_trial(&self, targets: &Targets) -> Arc<dyn Target> {
+    pub(crate) fn resolve_target(&self, targets: &Targets) -> Arc<dyn Target> {
         match &self.system {
             None => targets
                 .get(&self.target)
@@ -176,13 +176,13 @@ impl Plan {
     }
 
     /// Returns the fixed primary, if the target has no failover.
-    pub(crate) fn only_primary(&self) -> Option<Node> {
+    pub(crate) fn fixed_primary(&self) -> Option<Node> {
         let system = self.system.as_ref();
         system.filter(|system| !system.failover).map(|_| Node(1))
     }
 
     /// Returns the time that the target may take to elect a new leader.
-    pub(crate) fn elects_within(&self) -> Duration {
+    pub(crate) fn election_timeout(&self) -> Duration {
         let system = self.system.as_ref();
         system.map_or_else(Times::default, Description::times).elect
     }

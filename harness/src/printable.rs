@@ -8,13 +8,13 @@ use std::borrow::Cow;
 use std::path::Path;
 
 /// Returns true if `text` can be printed without escaping.
-pub(crate) fn is_fit(text: &str) -> bool {
+pub(crate) fn is_printable(text: &str) -> bool {
     !text.contains(needs_escape)
 }
 
 /// Escapes the control characters in `text`, and keeps its line breaks and tabs.
 pub(crate) fn block(text: &str) -> Cow<'_, str> {
-    if is_fit(text) {
+    if is_printable(text) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len() + 16);

@@ -44,24 +44,24 @@ mod recording;
 mod watch;
 
 // Checks.
+mod check;
 mod coverage;
 mod finished;
-mod judge;
 mod page_cache;
 mod recovery;
 mod steps;
 
+pub(crate) use check::{attach_operations, check_run, restore_values, unplanned_deaths};
 pub(crate) use error::RunError;
-pub(crate) use finished::open_judged;
+pub(crate) use finished::open_with_verdict;
 pub(crate) use inspection::{InspectionResult, inspect};
 pub(crate) use interrupt::{Interrupt, on_signals};
-pub(crate) use judge::{attach_operations, judge, restore_values, unplanned_deaths};
 pub(crate) use watch::FirstViolation;
 
 use crate::clock::RunClock;
 use crate::evidence::{Evidence, Rerun};
 use crate::plan::Plan;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::target::Target;
 use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::network::Backend;
@@ -78,7 +78,7 @@ pub(crate) struct RunSetting {
     /// The workload that generates and checks the clients' operations.
     pub(crate) workload: Arc<dyn Workload>,
     /// The run directory.
-    pub(crate) folder: RunFolder,
+    pub(crate) directory: RunDirectory,
     pub(crate) clock: RunClock,
     /// The namespaces that contain the run's processes.
     pub(crate) sandbox: Sandbox,
@@ -103,7 +103,7 @@ pub(crate) async fn run(plan: Plan, setting: &RunSetting) -> Result<Evidence, Ru
 }
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
-    let recordings = Recordings::start(&setting.folder, &plan)?;
+    let recordings = Recordings::start(&setting.directory, &plan)?;
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
         runner.first_write().await?;

@@ -35,15 +35,15 @@ impl fmt::Display for Span {
 /// The error for an invalid duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid duration {0:?}: expected a number with a unit, such as 30s, 500ms or 2m")]
-pub(crate) struct NotASpan(String);
+pub(crate) struct ParseSpanError(String);
 
 impl FromStr for Span {
-    type Err = NotASpan;
+    type Err = ParseSpanError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         humantime::parse_duration(text)
             .map(Span)
-            .map_err(|_| NotASpan(text.to_owned()))
+            .map_err(|_| ParseSpanError(text.to_owned()))
     }
 }
 

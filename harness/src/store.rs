@@ -13,8 +13,8 @@ pub(crate) use alarm::Alarm;
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
 pub(crate) use log::last_lines;
-pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, hold};
-pub(crate) use temporary::{TemporaryFolder, abandoned};
+pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, lock_directory};
+pub(crate) use temporary::{TemporaryDirectory, abandoned};
 
 use crate::printable;
 use nix::sys::statvfs::statvfs;
@@ -32,27 +32,27 @@ const FREE_BYTES_MIN: u64 = 1 << 20;
 
 /// The directory of one run.
 #[derive(Clone, Debug)]
-pub(crate) struct RunFolder {
+pub(crate) struct RunDirectory {
     path: PathBuf,
     alarm: Alarm,
-    /// The lock that is held while the run is in progress; see [`hold`].
+    /// The lock that is held while the run is in progress; see [`lock_directory`].
     _held: Option<Arc<File>>,
 }
 
 /// A failed operation on the results directory.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {what} {path}: {source}; {advice}", path = printable::path(path))]
+#[error("cannot {action} {path}: {source}; {advice}", path = printable::path(path))]
 pub(crate) struct StoreError {
-    what: &'static str,
+    action: &'static str,
     path: PathBuf,
     source: io::Error,
     advice: String,
 }
 
-fn fails(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+fn error_context(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
     let path = path.to_owned();
     move |source| StoreError {
-        what,
+        action,
         path,
         source,
         advice: "use --results to choose another directory".to_owned(),
@@ -67,7 +67,7 @@ impl StoreError {
     }
 }
 
-impl RunFolder {
+impl RunDirectory {
     /// Creates `<results>/runs/<UTC time>-<name>/`, locks it, and points `latest` at it.
     ///
     /// # Errors
@@ -75,15 +75,15 @@ impl RunFolder {
     /// starts.
     pub(crate) fn create(results: &Path, name: &str) -> Result<Self, StoreError> {
         let runs = results.join("runs");
-        fs::create_dir_all(&runs).map_err(fails("create the directory", &runs))?;
+        fs::create_dir_all(&runs).map_err(error_context("create the directory", &runs))?;
         let stamp = utc_stamp(SystemTime::now());
         let path = create_unique(&runs, &format!("{stamp}-{name}"))?;
         let path = path
             .canonicalize()
-            .map_err(fails("resolve the directory", &path))?;
-        let held = hold(&path).map_err(fails("open the directory", &path))?;
-        point_latest(&runs, &path)?;
-        Ok(RunFolder {
+            .map_err(error_context("resolve the directory", &path))?;
+        let held = lock_directory(&path).map_err(error_context("open the directory", &path))?;
+        link_latest(&runs, &path)?;
+        Ok(RunDirectory {
             path,
             alarm: Alarm::default(),
             _held: held.map(Arc::new),
@@ -92,7 +92,7 @@ impl RunFolder {
 
     /// Refers to the directory of a finished run, without locking it.
     pub(crate) fn existing(path: PathBuf) -> Self {
-        RunFolder {
+        RunDirectory {
             path,
             alarm: Alarm::default(),
             _held: None,
@@ -133,7 +133,7 @@ impl RunFolder {
     /// If it cannot be created.
     pub(crate) fn node(&self, node: Node) -> Result<PathBuf, StoreError> {
         let path = self.path.join(format!("nodes/{node}"));
-        fs::create_dir_all(&path).map_err(self.fails("create the directory", &path))?;
+        fs::create_dir_all(&path).map_err(self.error_context("create the directory", &path))?;
         Ok(path)
     }
 
@@ -143,7 +143,7 @@ impl RunFolder {
     /// If it cannot be created.
     pub(crate) fn node_data(&self, node: Node) -> Result<PathBuf, StoreError> {
         let path = self.node(node)?.join("data");
-        fs::create_dir_all(&path).map_err(self.fails("create the directory", &path))?;
+        fs::create_dir_all(&path).map_err(self.error_context("create the directory", &path))?;
         Ok(path)
     }
 
@@ -161,18 +161,18 @@ impl RunFolder {
         };
         write().map_err(|error| {
             drop(fs::remove_file(&part));
-            self.fails("write", &path)(error)
+            self.error_context("write", &path)(error)
         })
     }
 
-    /// Returns a function for `map_err` that describes a failure to do `what` to `path`. If the
+    /// Returns a function for `map_err` that describes a failure to do `action` to `path`. If the
     /// disk is full, the error also names the run's largest file.
-    pub(crate) fn fails(
+    pub(crate) fn error_context(
         &self,
-        what: &'static str,
+        action: &'static str,
         path: &Path,
     ) -> impl FnOnce(io::Error) -> StoreError {
-        let error = fails(what, path);
+        let error = error_context(action, path);
         move |source| {
             let mut error = error(source);
             if error.is_full() {
@@ -215,12 +215,12 @@ impl RunFolder {
         let full = io::Error::new(io::ErrorKind::StorageFull, message);
         let path = self.file("history.jsonl");
         self.alarm
-            .raise(self.fails("continue writing", &path)(full));
+            .raise(self.error_context("continue writing", &path)(full));
     }
 
     /// Makes the nodes' data files sparse, without changing their contents. All nodes must have
     /// exited.
-    pub(crate) fn pack_node_data(&self) {
+    pub(crate) fn sparsify_node_data(&self) {
         node_data(&self.path)
             .iter()
             .for_each(|data| packing::pack(data));
@@ -231,9 +231,9 @@ impl RunFolder {
     ///
     /// # Errors
     /// If a directory cannot be removed.
-    pub(crate) fn drop_node_data(&self) -> Result<(), StoreError> {
+    pub(crate) fn remove_node_data(&self) -> Result<(), StoreError> {
         for data in node_data(&self.path) {
-            fs::remove_dir_all(&data).map_err(self.fails("remove", &data))?;
+            fs::remove_dir_all(&data).map_err(self.error_context("remove", &data))?;
         }
         Ok(())
     }
@@ -265,7 +265,7 @@ fn create_unique(runs: &Path, name: &str) -> Result<PathBuf, StoreError> {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 path = runs.join(format!("{name}-{copy}"));
             }
-            Err(error) => return Err(fails("create the directory", &path)(error)),
+            Err(error) => return Err(error_context("create the directory", &path)(error)),
         }
     }
     Ok(path)
@@ -273,12 +273,12 @@ fn create_unique(runs: &Path, name: &str) -> Result<PathBuf, StoreError> {
 
 /// Points the link `runs/latest` at `run`. The link is replaced by a rename, so it always exists
 /// even if two runs race.
-pub(crate) fn point_latest(runs: &Path, run: &Path) -> Result<(), StoreError> {
+pub(crate) fn link_latest(runs: &Path, run: &Path) -> Result<(), StoreError> {
     let name = run.file_name().unwrap_or_default();
     let latest = runs.join("latest");
     let swap = runs.join(format!(".latest-{}", name.to_string_lossy()));
-    symlink(name, &swap).map_err(fails("create the link", &swap))?;
-    fs::rename(&swap, &latest).map_err(fails("create the link", &latest))
+    symlink(name, &swap).map_err(error_context("create the link", &swap))?;
+    fs::rename(&swap, &latest).map_err(error_context("create the link", &latest))
 }
 
 fn utc_stamp(now: SystemTime) -> String {
@@ -304,8 +304,8 @@ mod tests {
     #[test]
     fn simultaneous_runs_get_distinct_directories() {
         let results = tempfile::tempdir().unwrap();
-        let first = RunFolder::create(results.path(), "raft-set-1").unwrap();
-        let second = RunFolder::create(results.path(), "raft-set-1").unwrap();
+        let first = RunDirectory::create(results.path(), "raft-set-1").unwrap();
+        let second = RunDirectory::create(results.path(), "raft-set-1").unwrap();
         assert_ne!(first.path(), second.path());
         let latest = results.path().join("runs/latest").canonicalize().unwrap();
         assert_eq!(latest, second.path());
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn failed_write_keeps_the_previous_file() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         directory.write("verdict.json", b"whole").unwrap();
         fs::create_dir(directory.file(".verdict.json.part")).unwrap();
         let error = directory.write("verdict.json", b"half").unwrap_err();
@@ -339,16 +339,16 @@ mod tests {
     #[test]
     fn directory_is_locked_during_the_run() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         let path = directory.path().to_owned();
-        assert!(hold(&path).unwrap().is_none());
+        assert!(lock_directory(&path).unwrap().is_none());
         drop(directory);
-        assert!(hold(&path).unwrap().is_some());
+        assert!(lock_directory(&path).unwrap().is_some());
     }
 
     #[test]
     fn unusable_results_directory_is_an_error() {
-        let error = RunFolder::create(Path::new("/dev/null/results"), "x").unwrap_err();
+        let error = RunDirectory::create(Path::new("/dev/null/results"), "x").unwrap_err();
         assert!(error.path.starts_with("/dev/null/results") && !error.is_full());
         insta::assert_snapshot!(error);
     }

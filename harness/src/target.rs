@@ -10,19 +10,21 @@ mod reply;
 pub(crate) mod system;
 
 #[allow(deprecated, reason = "released path")]
-pub use crate::compat::{Ahead, Completion, Disobedience, Name, Op, Ret};
+pub use crate::compat::{
+    Administrator, Ahead, Anomaly, Boxed, Completion, Disobedience, Finding, Name, Op,
+    OrderFailure, Ret, View,
+};
 pub use raft::Raft;
 pub use reply::Reply;
 pub use system::{System, SystemError};
 
+pub use ordeal_checker::finding::Validity;
 pub use ordeal_checker::history::{Outcome, Reason};
-#[allow(deprecated, reason = "released path")]
-pub use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 pub use ordeal_nemesis::FaultClass;
 pub use ordeal_workloads::{Key, Kind, Request, WorkloadName};
 
 use crate::compat;
-use ordeal_nemesis::lever::{Order, OrderKind, Standing};
+use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind, NodeStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::future::Future;
@@ -33,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A boxed future, as returned by the methods of this module's traits.
-pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A system under test.
 ///
@@ -122,7 +124,7 @@ pub trait Target: Send + Sync {
         &self,
         node: SocketAddr,
         deadline: Duration,
-    ) -> Boxed<'_, Result<Box<dyn Client>, ClientError>> {
+    ) -> BoxFuture<'_, Result<Box<dyn Client>, ClientError>> {
         Box::pin(async move { self.client(node, deadline) })
     }
 
@@ -142,7 +144,7 @@ pub trait Target: Send + Sync {
     }
 
     /// Returns the kinds of admin commands that nodes support if they are started with `flags`.
-    fn orders(&self, _flags: &[String]) -> BTreeSet<OrderKind> {
+    fn orders(&self, _flags: &[String]) -> BTreeSet<AdminCommandKind> {
         BTreeSet::new()
     }
 
@@ -156,7 +158,7 @@ pub trait Target: Send + Sync {
         &self,
         _node: Ipv4Addr,
         _deadline: Duration,
-    ) -> Result<Option<Box<dyn Administrator>>, ClientError> {
+    ) -> Result<Option<Box<dyn AdminClient>>, ClientError> {
         Ok(None)
     }
 
@@ -191,7 +193,7 @@ pub trait Target: Send + Sync {
     /// # Errors
     /// If a client violated the client protocol. The run then ends without a verdict, because the
     /// system under test is not at fault.
-    fn finish(&self) -> Boxed<'_, Result<(), ClientError>> {
+    fn finish(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -203,7 +205,7 @@ pub trait Target: Send + Sync {
 
     /// Initializes the cluster through `node` after the nodes have started, for example by creating
     /// a table. The harness retries until this succeeds.
-    fn set_up(&self, _node: SocketAddr, _deadline: Duration) -> Boxed<'_, Result<(), String>> {
+    fn set_up(&self, _node: SocketAddr, _deadline: Duration) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -299,7 +301,7 @@ pub trait Client: Send {
     /// Performs an operation on a register or the set once, without retrying.
     #[deprecated(note = "use `invoke_request`")]
     #[allow(deprecated, reason = "part of the deprecated API")]
-    fn invoke<'a>(&'a mut self, _op: &'a Op) -> Boxed<'a, Completion> {
+    fn invoke<'a>(&'a mut self, _op: &'a Op) -> BoxFuture<'a, Completion> {
         let reason = "this client does not implement `invoke`; call or implement `invoke_request`";
         Box::pin(async move { Completion::fail("UNSERVED", reason) })
     }
@@ -309,7 +311,7 @@ pub trait Client: Send {
     /// Must not retry: the system could apply the request twice, while the history shows it once.
     // Not named `request`: this method would shadow an inherent `&self` method of that name inside
     // an existing implementation of `invoke`.
-    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> Boxed<'a, Reply> {
+    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
         compat::invoke_request(self, request)
     }
 }
@@ -327,24 +329,24 @@ pub trait Auditor: Send {
 
     /// Returns the finding for the complete traces, or `None` if the nodes wrote none. Called after
     /// all nodes have exited. A reported violation must be certain, because it fails the run.
-    #[allow(deprecated, reason = "released signature")]
+    #[allow(deprecated, reason = "part of the deprecated API")]
     fn conclude(self: Box<Self>) -> Option<Finding>;
 
     /// Returns the result of [`conclude`](Auditor::conclude) as a typed finding. The harness calls
     /// only this method. Override it to store typed details in `verdict.json`.
     fn into_finding(self: Box<Self>) -> Option<ordeal_checker::finding::Finding> {
-        self.conclude().map(Into::into)
+        compat::into_finding(self)
     }
 }
 
 /// A client that polls the status of one node.
 pub trait Probe: Send {
     /// Returns the status that the node reports, or `None` if it does not respond.
-    fn look(&mut self) -> Boxed<'_, Option<View>>;
+    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>>;
 
     /// Promotes the node to leader, for systems that rely on external failover. Returns the new
     /// epoch, or the reason for the failure. Targets that elect their own leaders keep the default.
-    fn promote(&mut self) -> Boxed<'_, Result<u64, String>> {
+    fn promote(&mut self) -> BoxFuture<'_, Result<u64, String>> {
         Box::pin(async {
             Err("this target elects its own leaders and does not support promotion".to_owned())
         })
@@ -352,18 +354,21 @@ pub trait Probe: Send {
 }
 
 /// A client that sends admin commands to one node.
-pub trait Administrator: Send {
+pub trait AdminClient: Send {
     /// Sends an admin command once, without retrying.
-    fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), OrderFailure>>;
+    fn order<'a>(
+        &'a mut self,
+        command: &'a AdminCommand,
+    ) -> BoxFuture<'a, Result<(), AdminFailure>>;
 
     /// Returns the node's view of the membership and of its log, or the reason why it is
     /// unavailable.
-    fn standing(&mut self) -> Boxed<'_, Result<Standing, String>>;
+    fn standing(&mut self) -> BoxFuture<'_, Result<NodeStatus, String>>;
 }
 
 /// The reason why an admin command is not known to have been accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OrderFailure {
+pub enum AdminFailure {
     /// The node rejected the command, and nothing changed.
     Refused(String),
     /// The outcome is unknown: there was no response, or an inconclusive one.
@@ -372,7 +377,7 @@ pub enum OrderFailure {
 
 /// The status that a node reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct View {
+pub struct NodeReport {
     /// The node's role in the target's own terms, such as `leader` or `follower`.
     pub role: String,
     /// Whether the node believes that it is the leader.
@@ -423,7 +428,7 @@ impl From<reqwest::Error> for ClientError {
     fn from(error: reqwest::Error) -> Self {
         ClientError::new(format!(
             "cannot create an HTTP client: {}",
-            http::innermost(&error)
+            http::root_cause(&error)
         ))
     }
 }
@@ -463,7 +468,7 @@ impl Targets {
 
     /// Returns the names of these targets, followed by the names of the built-in systems.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        let built_in: Vec<&str> = system::ready_made_names().collect();
+        let built_in: Vec<&str> = system::built_in_names().collect();
         self.iter().map(|target| target.name()).chain(built_in)
     }
 }

@@ -134,7 +134,7 @@ impl Verdict {
     }
 
     /// Returns the four [axes](Self::axes), followed by the trace if there is one.
-    pub(crate) fn answers(&self) -> impl Iterator<Item = (&'static str, &AxisVerdict)> {
+    pub(crate) fn all_axes(&self) -> impl Iterator<Item = (&'static str, &AxisVerdict)> {
         let trace = self.trace.as_ref().map(|trace| ("trace", trace));
         self.axes().into_iter().chain(trace)
     }
@@ -142,7 +142,7 @@ impl Verdict {
     /// Merges this recomputed verdict with the one that an older version stored, for a run
     /// directory that lacks some evidence. Only the consistency and durability checks that ran
     /// again replace their stored findings.
-    pub(crate) fn over(self, before: Verdict) -> Verdict {
+    pub(crate) fn merge_stored(self, before: Verdict) -> Verdict {
         let over = |new: AxisVerdict, before: AxisVerdict| {
             let mut findings = new.findings;
             let is_new = |check: &str| findings.iter().any(|finding| finding.check == check);
@@ -161,7 +161,7 @@ impl Verdict {
     /// Returns the exit status of the command. It is [`exit`](Self::exit), except that an
     /// interrupted run that did not fail exits with its signal, so that a shell loop over many runs
     /// stops.
-    pub(crate) fn ends_with(&self) -> Exit {
+    pub(crate) fn exit_status(&self) -> Exit {
         self.exit().or_interrupted(self.signal)
     }
 
@@ -288,7 +288,7 @@ impl fmt::Display for Exit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::{fuzz, kept};
+    use crate::fuzz::{finding_files, fuzz};
 
     fn axis(validity: Validity) -> AxisVerdict {
         AxisVerdict {
@@ -366,13 +366,13 @@ mod tests {
     #[test]
     fn interrupted_run_exits_with_signal_unless_failed() {
         use Validity::{Invalid, Unknown, Valid};
-        let ends_with = |axes, signal| verdict(axes, signal).ends_with().code();
+        let exit_code = |axes, signal| verdict(axes, signal).exit_status().code();
         let valid = [Valid; 4];
-        assert_eq!(ends_with(valid, None), 0);
-        assert_eq!(ends_with(valid, Some(2)), 130);
-        assert_eq!(ends_with([Valid, Valid, Valid, Unknown], Some(15)), 143);
-        assert_eq!(ends_with([Valid, Invalid, Valid, Unknown], Some(2)), 1);
-        assert_eq!(ends_with([Valid, Valid, Invalid, Valid], Some(2)), 3);
+        assert_eq!(exit_code(valid, None), 0);
+        assert_eq!(exit_code(valid, Some(2)), 130);
+        assert_eq!(exit_code([Valid, Valid, Valid, Unknown], Some(15)), 143);
+        assert_eq!(exit_code([Valid, Invalid, Valid, Unknown], Some(2)), 1);
+        assert_eq!(exit_code([Valid, Valid, Invalid, Valid], Some(2)), 3);
     }
 
     #[test]
@@ -395,7 +395,7 @@ mod tests {
     #[test]
     fn fuzzed_verdicts_round_trip() {
         // Keep one anomaly per finding, because the others add no structure.
-        let kept = kept("verdict.json").into_iter().map(|text| {
+        let kept = finding_files("verdict.json").into_iter().map(|text| {
             let mut verdict: Verdict = serde_json::from_str(&text).unwrap();
             let axes = [&mut verdict.consistency, &mut verdict.durability];
             let findings = axes.into_iter().flat_map(|axis| &mut axis.findings);

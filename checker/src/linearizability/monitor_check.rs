@@ -31,15 +31,15 @@ impl Random {
 /// A simulated object and its clients.
 pub(super) trait SimulatedSystem<M: Model> {
     /// Returns the next operation to invoke. `begun` is the number of operations invoked so far.
-    fn invoke(&mut self, random: &mut Random, begun: u64) -> M::Op;
+    fn next_operation(&mut self, random: &mut Random, begun: u64) -> M::Op;
     /// Applies `op` to the object and returns its result, which may be wrong if `lies` is true.
-    fn answer(&mut self, random: &mut Random, op: &M::Op, lies: bool) -> M::Ret;
+    fn apply(&mut self, random: &mut Random, op: &M::Op, lies: bool) -> M::Ret;
     /// Returns `n` such that one in `n` responses to this operation is lost.
     fn lost_in(&self, _: &M::Op) -> u64 {
         8
     }
     /// Notifies the system that the response to an operation reached its client.
-    fn observe(&mut self, _: &M::Op) {}
+    fn on_response(&mut self, _: &M::Op) {}
 }
 
 /// Generates a history of `count` operations, up to `clients` of them concurrent. Each takes effect
@@ -60,7 +60,7 @@ where
     let mut begun = 0;
     for now in (0..).map(Time) {
         if begun < count && open.len() < clients && (open.is_empty() || random.next(2) > 0) {
-            let (process, op) = (Process(begun), simulated.invoke(&mut random, begun));
+            let (process, op) = (Process(begun), simulated.next_operation(&mut random, begun));
             builder.invoke(process, now, op.clone()).unwrap();
             open.push((process, op, None));
             begun += 1;
@@ -73,13 +73,13 @@ where
         let lies = random.next(honest) == 0;
         let (process, op, ret) = &mut open[index];
         let Some(ret) = ret.take() else {
-            *ret = Some(simulated.answer(&mut random, op, lies));
+            *ret = Some(simulated.apply(&mut random, op, lies));
             continue;
         };
         let outcome = match random.next(simulated.lost_in(op)) {
             0 => Outcome::Info(Reason::default()),
             _ => {
-                simulated.observe(op);
+                simulated.on_response(op);
                 Outcome::Ok(ret)
             }
         };

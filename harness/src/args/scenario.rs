@@ -1,6 +1,6 @@
 //! Resolves the argument of `ordeal scenario` to a built-in scenario or a file.
 
-use crate::evidence::plan_in;
+use crate::evidence::resolve_plan;
 use crate::names::{UnknownName, meant};
 use crate::plan;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ pub(super) fn scenario(argument: &Path) -> Result<PathBuf, UnknownName> {
         return Ok(name.into());
     }
     if argument.exists() && !names.clone().any(|name| name == text) {
-        return Ok(plan_in(argument));
+        return Ok(resolve_plan(argument));
     }
     meant("scenario", &text, names).map(PathBuf::from)
 }

@@ -4,8 +4,8 @@ use super::pool::RunPool;
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
 use crate::printable;
-use crate::run::open_judged;
-use crate::store::hold;
+use crate::run::open_with_verdict;
+use crate::store::lock_directory;
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::internal::log_excerpt;
 use std::fmt::Display;
@@ -18,7 +18,7 @@ use std::process::{Command, ExitStatus, Stdio};
 #[derive(Debug)]
 pub(crate) enum ChildRun {
     /// The run has a verdict, either stored or computed from its evidence.
-    Judged(Box<(StoredRun, Verdict)>),
+    Checked(Box<(StoredRun, Verdict)>),
     /// The run was interrupted before it had a verdict.
     Interrupted,
     /// The run has no readable verdict. Holds an error message and the exit code.
@@ -31,7 +31,7 @@ pub(crate) enum ChildRun {
 /// # Errors
 /// If the directory cannot be created, or is already locked.
 pub(crate) fn claim(directory: &Path) -> Result<File, Failure> {
-    let held = fs::create_dir_all(directory).and_then(|()| hold(directory));
+    let held = fs::create_dir_all(directory).and_then(|()| lock_directory(directory));
     let held = held.map_err(Failure::writing(directory))?;
     held.ok_or_else(|| {
         Failure::usage(format!(
@@ -43,7 +43,7 @@ pub(crate) fn claim(directory: &Path) -> Result<File, Failure> {
 }
 
 /// Runs `plan` in `directory`, which receives `plan.toml`, the child's output in `log.txt`, and
-/// `runs`. Replaces the results of an earlier attempt. If `is_drawn` is true, the child may
+/// `runs`. Replaces the results of an earlier attempt. If `is_generated` is true, the child may
 /// regenerate the schedule without the faults that this machine lacks.
 ///
 /// # Errors
@@ -51,7 +51,7 @@ pub(crate) fn claim(directory: &Path) -> Result<File, Failure> {
 pub(crate) fn run(
     pool: &RunPool,
     plan: &str,
-    is_drawn: bool,
+    is_generated: bool,
     directory: &Path,
 ) -> Result<ChildRun, Failure> {
     let (path, log) = (directory.join("plan.toml"), directory.join("log.txt"));
@@ -66,7 +66,7 @@ pub(crate) fn run(
     };
     let out = write().map_err(Failure::writing(directory))?;
     let again = out.try_clone().map_err(not_started)?;
-    let mut command = command(&path, is_drawn, directory);
+    let mut command = command(&path, is_generated, directory);
     command.stdin(Stdio::null()).stdout(out).stderr(again);
     // In its own process group, the child gets Ctrl-C only when this process forwards it.
     let ended = pool.run(command.process_group(0));
@@ -77,20 +77,20 @@ pub(crate) fn run(
     })
 }
 
-fn command(plan: &Path, is_drawn: bool, directory: &Path) -> Command {
+fn command(plan: &Path, is_generated: bool, directory: &Path) -> Command {
     // This path stays valid even if the binary has been replaced on disk.
     let mut command = Command::new("/proc/self/exe");
     let own = std::process::id().to_string();
     command.args(["run", "--with-parent", &own]).arg(plan);
-    command.args(is_drawn.then_some("--drawn"));
+    command.args(is_generated.then_some("--drawn"));
     command.arg("--results").arg(directory);
     command
 }
 
 fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildRun {
     match status.code() {
-        Some(0..=3) => match open_judged(runs) {
-            Ok(found) => ChildRun::Judged(Box::new(found)),
+        Some(0..=3) => match open_with_verdict(runs) {
+            Ok(found) => ChildRun::Checked(Box::new(found)),
             // On a full disk, the exit code may be the only record of a violation.
             Err(why) => ChildRun::Failed(
                 format!("cannot read the run's results: {why}"),
@@ -122,9 +122,9 @@ fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> C
 /// Returns the run in `directory` if it found a violation. A run that is missing from the journal,
 /// for example because the disk was full, must not be repeated: the violation might not recur.
 pub(crate) fn earlier_violation(directory: &Path) -> Option<ChildRun> {
-    let found = open_judged(&directory.join("runs")).ok()?;
+    let found = open_with_verdict(&directory.join("runs")).ok()?;
     let is_violated = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
-    is_violated.then(|| ChildRun::Judged(Box::new(found)))
+    is_violated.then(|| ChildRun::Checked(Box::new(found)))
 }
 
 /// Returns the error for a child process that cannot be started.
@@ -143,7 +143,7 @@ pub(crate) fn no_verdict(reason: &str, directory: &Path) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::tests::unjudged;
+    use crate::evidence::tests::run_without_verdict;
     use std::os::unix::process::ExitStatusExt as _;
 
     fn ended(code: i32, runs: &Path) -> ChildRun {
@@ -153,8 +153,8 @@ mod tests {
     #[test]
     fn violation_counts_even_if_files_are_missing() {
         let runs = tempfile::tempdir().unwrap();
-        unjudged(&runs.path().join("latest"));
-        let ChildRun::Judged(found) = ended(1, runs.path()) else {
+        run_without_verdict(&runs.path().join("latest"));
+        let ChildRun::Checked(found) = ended(1, runs.path()) else {
             panic!("the evidence is complete, so there must be a verdict");
         };
         assert_eq!(found.1.exit(), Exit::Violated);
@@ -173,10 +173,10 @@ mod tests {
         let case = tempfile::tempdir().unwrap();
         let run = case.path().join("runs/latest");
         assert!(earlier_violation(case.path()).is_none());
-        unjudged(&run);
+        run_without_verdict(&run);
         assert!(matches!(
             earlier_violation(case.path()),
-            Some(ChildRun::Judged(_))
+            Some(ChildRun::Checked(_))
         ));
         let verdict = include_str!("../../tests/runs/earlier/verdict.json");
         let valid = verdict.replace("\"invalid\"", "\"valid\"");
@@ -186,8 +186,8 @@ mod tests {
 
     #[test]
     fn child_may_regenerate_only_generated_schedules() {
-        let has_flag = |is_drawn| {
-            let command = command(Path::new("plan.toml"), is_drawn, Path::new("x"));
+        let has_flag = |is_generated| {
+            let command = command(Path::new("plan.toml"), is_generated, Path::new("x"));
             command.get_args().any(|arg| arg == "--drawn")
         };
         assert!(has_flag(true) && !has_flag(false));

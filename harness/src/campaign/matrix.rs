@@ -75,7 +75,7 @@ pub(crate) struct Case {
     pub(crate) plan: Plan,
     /// Whether the schedule was generated rather than given. If so, a machine that lacks some of
     /// its faults generates it again without them.
-    pub(crate) is_drawn: bool,
+    pub(crate) is_generated: bool,
 }
 
 /// The identity of a run, as listed in `cases.jsonl`.
@@ -167,8 +167,8 @@ impl Campaign {
                 let flags = self.flags(&choice, seed);
                 let made =
                     flags.and_then(|flags| plan::over(flags, file.clone(), targets, || seed));
-                let (plan, is_drawn) = made.map_err(|error| invalid_run(&name, error))?;
-                cases.push(Case::new(plan, is_drawn, &choice));
+                let (plan, is_generated) = made.map_err(|error| invalid_run(&name, error))?;
+                cases.push(Case::new(plan, is_generated, &choice));
             }
         }
         deduplicate(cases)
@@ -272,7 +272,7 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 }
 
 impl Case {
-    fn new(plan: Plan, is_drawn: bool, choice: &CaseChoice<'_>) -> Self {
+    fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>) -> Self {
         // A mix is named after its file.
         let mix = choice[1].filter(|name| names::is_path(name));
         let mix = mix.and_then(|path| Path::new(path).file_stem());
@@ -296,7 +296,7 @@ impl Case {
                 nemesis,
             },
             plan,
-            is_drawn,
+            is_generated,
         }
     }
 }
@@ -304,7 +304,7 @@ impl Case {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::target::system::ready_made_files;
+    use crate::target::system::built_in_files;
 
     fn cases(text: &str) -> Result<Vec<String>, String> {
         let campaign: Campaign = toml::from_str(text).map_err(|error| error.to_string())?;
@@ -351,13 +351,13 @@ mod tests {
 
     #[test]
     fn explicit_faults_are_never_regenerated() {
-        let is_drawn = |text: &str| {
+        let is_generated = |text: &str| {
             let campaign: Campaign = toml::from_str(text).unwrap();
-            campaign.cases(&Targets::default()).unwrap()[0].is_drawn
+            campaign.cases(&Targets::default()).unwrap()[0].is_generated
         };
-        assert!(is_drawn("seeds = 1"));
+        assert!(is_generated("seeds = 1"));
         let fault = "id = 1\nat_ms = 10\nfor_ms = 500\nfault = \"kill n1\"";
-        assert!(!is_drawn(&format!("seeds = 1\n[[run.fault]]\n{fault}")));
+        assert!(!is_generated(&format!("seeds = 1\n[[run.fault]]\n{fault}")));
     }
 
     #[test]
@@ -377,7 +377,7 @@ mod tests {
     #[test]
     fn different_targets_cannot_share_a_name() {
         let directory = tempfile::tempdir().unwrap();
-        for (name, text) in ready_made_files("etcd") {
+        for (name, text) in built_in_files("etcd") {
             let text = text.replace("summary = \"", "summary = \"my own ");
             fs::write(directory.path().join(name), text).unwrap();
         }

@@ -108,7 +108,7 @@ impl CaseOutcome {
 
     /// Returns true if the run has a verdict. Runs without one are repeated when the campaign
     /// resumes, because the cause, such as a missing program, may have been fixed.
-    pub(crate) fn is_judged(&self) -> bool {
+    pub(crate) fn has_verdict(&self) -> bool {
         self.ended() != Exit::Harness
     }
 
@@ -116,7 +116,7 @@ impl CaseOutcome {
     /// severe, then the shorter, so the order in which journals are merged does not matter.
     pub(crate) fn or<'a>(&'a self, other: &'a CaseOutcome) -> &'a CaseOutcome {
         let (one, two) = (self.ended(), other.ended());
-        let is_other = match (self.is_judged(), other.is_judged()) {
+        let is_other = match (self.has_verdict(), other.has_verdict()) {
             (false, _) => true,
             (true, false) => false,
             (true, true) if one == two => other.length() < self.length(),
@@ -170,24 +170,24 @@ struct DecisiveFinding<'a> {
 /// Returns the most severe finding. Violations rank above undecided results, and ties go to the
 /// earlier check category.
 fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
-    let rank = |(axis, answer): &(&str, &AxisVerdict)| match (*axis, answer.validity) {
+    let rank = |(axis, result): &(&str, &AxisVerdict)| match (*axis, result.validity) {
         (_, Validity::Valid) | ("trace", Validity::Unknown) => 0,
         ("coverage", _) | (_, Validity::Unknown) => 1,
         ("progress", Validity::Invalid) => 2,
         (_, Validity::Invalid) => 3,
     };
-    let wrong = verdict.answers().filter(|answer| rank(answer) > 0);
+    let wrong = verdict.all_axes().filter(|result| rank(result) > 0);
     // `min_by_key` returns the first of equal elements.
-    let (axis, answer) = wrong.min_by_key(|answer| Reverse(rank(answer)))?;
-    let findings = answer.findings.iter();
-    let findings = findings.filter(|finding| finding.validity == answer.validity);
+    let (axis, result) = wrong.min_by_key(|result| Reverse(rank(result)))?;
+    let findings = result.findings.iter();
+    let findings = findings.filter(|finding| finding.validity == result.validity);
     // Prefer a crash: that the node did not recover is only its consequence.
     let finding = findings.min_by_key(|finding| finding.check != UNPLANNED_DEATHS);
     Some(DecisiveFinding {
         axis,
         finding,
-        summary: &answer.summary,
-        validity: answer.validity,
+        summary: &result.summary,
+        validity: result.validity,
     })
 }
 
@@ -209,7 +209,7 @@ impl DecisiveFinding<'_> {
                     .and_then(|finding| finding.details["type"].as_str());
                 outcome.unwrap_or_default().replace('_', " ")
             }
-            Some(death) => masked(death.death.last_words().unwrap_or_default()),
+            Some(death) => masked(death.death.exit_message().unwrap_or_default()),
             None if self.axis == "trace" => String::new(),
             None => cause(&evidence.record.faults, self.time(evidence)?),
         };
@@ -323,8 +323,8 @@ mod tests {
             opened.evidence.plan.load(),
             ordeal_workloads::check::DEFAULT_BUDGET,
         );
-        let judged = crate::run::judge("earlier", &opened.evidence, &*load, &effort);
-        let mut verdict = judged.unwrap().verdict;
+        let checked = crate::run::check_run("earlier", &opened.evidence, &*load, &effort);
+        let mut verdict = checked.unwrap().verdict;
         verdict.consistency.validity = Validity::Valid;
         verdict.progress.findings[0].validity = Validity::Invalid;
         let signature = Signature::of(&verdict, &opened.evidence).unwrap().unwrap();

@@ -5,7 +5,7 @@
 //! low, falls by one as it approaches 1, and is halved if it reaches 1.
 
 /// Below this strain, one more run is allowed.
-const ROOM_BELOW: f64 = 0.35;
+const SCALE_UP_BELOW: f64 = 0.35;
 /// Above this strain, one run fewer is allowed.
 const FULL_ABOVE: f64 = 0.7;
 
@@ -35,14 +35,14 @@ impl Parallelism {
         }
     }
 
-    /// Returns the concurrency after a run that reported `strain`.
+    /// Returns the concurrency after a run that reported `load_ratio`.
     #[must_use]
-    pub(crate) fn after(self, strain: f64) -> Self {
+    pub(crate) fn after(self, load_ratio: f64) -> Self {
         let jobs = self.jobs;
-        let jobs = match strain {
-            strain if strain < ROOM_BELOW => jobs.saturating_add(1),
-            strain if strain < FULL_ABOVE => jobs,
-            strain if strain < 1.0 => jobs - 1,
+        let jobs = match load_ratio {
+            load_ratio if load_ratio < SCALE_UP_BELOW => jobs.saturating_add(1),
+            load_ratio if load_ratio < FULL_ABOVE => jobs,
+            load_ratio if load_ratio < 1.0 => jobs - 1,
             _ => jobs / 2,
         };
         let jobs = jobs.clamp(self.least, self.most);

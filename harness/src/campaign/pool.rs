@@ -18,7 +18,7 @@ use std::time::Instant;
 #[derive(Debug)]
 pub(crate) struct JobResult<T> {
     /// The CPU contention that the run experienced. At 1, its verdict is unreliable.
-    pub(crate) strain: Option<f64>,
+    pub(crate) load_ratio: Option<f64>,
     /// A job to append to the queue.
     pub(crate) again: Option<T>,
     /// Whether to cancel all other jobs.
@@ -28,7 +28,7 @@ pub(crate) struct JobResult<T> {
 impl<T> Default for JobResult<T> {
     fn default() -> Self {
         JobResult {
-            strain: None,
+            load_ratio: None,
             again: None,
             is_last: false,
         }
@@ -76,7 +76,7 @@ impl RunPool {
     /// Returns true if no more jobs may start.
     fn is_over(&self) -> bool {
         let is_late = self.until.is_some_and(|until| Instant::now() >= until);
-        self.interrupt.is_asked() || is_late
+        self.interrupt.is_requested() || is_late
     }
 
     /// Calls `work` for each job in `open`.
@@ -123,8 +123,8 @@ impl RunPool {
                 match done {
                     Err(failure) => queue.failure = queue.failure.take().or(Some(failure)),
                     Ok(done) => {
-                        if let Some(strain) = done.strain {
-                            queue.parallelism = queue.parallelism.after(strain);
+                        if let Some(load_ratio) = done.load_ratio {
+                            queue.parallelism = queue.parallelism.after(load_ratio);
                         }
                         let again = done.again.filter(|_| !self.has_ended());
                         queue.open.extend(again);
@@ -194,8 +194,8 @@ impl RunPool {
     }
 
     fn forward(&self, signal: Signal) {
-        if self.interrupt.ask(signal as u8) {
-            crate::console::say(
+        if self.interrupt.request(signal as u8) {
+            crate::console::print_error_line(
                 "ordeal: interrupted; waiting for the active runs to stop (interrupt again to \
                  abort them)",
             );

@@ -5,7 +5,7 @@ use super::outcome::Signature;
 use super::parallelism::Parallelism;
 use super::pool::{JobResult, RunPool};
 use super::rate::Rate;
-use crate::console::say;
+use crate::console::print_error_line;
 use crate::failure::Failure;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
@@ -60,7 +60,7 @@ impl Replays<'_> {
             seen.add(is_hit.0);
             report(*seen);
             Ok(JobResult {
-                strain: Some(is_hit.1),
+                load_ratio: Some(is_hit.1),
                 again: None,
                 is_last: enough(*seen),
             })
@@ -76,26 +76,26 @@ impl Replays<'_> {
     /// the run was interrupted or undecided.
     fn once(&self, plan: &str, directory: &Path) -> Result<Option<(bool, f64)>, Failure> {
         // Never regenerate the schedule: that would be a different plan.
-        let judged = match run(self.pool, plan, false, directory)? {
+        let checked = match run(self.pool, plan, false, directory)? {
             ChildRun::Interrupted => return Ok(None),
             ChildRun::Failed(summary, _) => return Err(no_verdict(&summary, directory)),
-            ChildRun::Judged(judged) => judged,
+            ChildRun::Checked(checked) => checked,
         };
-        let (opened, verdict) = &*judged;
+        let (opened, verdict) = &*checked;
         let is_hit = self.signature.is_in(verdict);
-        if matches!(verdict.ends_with(), Exit::Interrupted(_)) && !is_hit {
+        if matches!(verdict.exit_status(), Exit::Interrupted(_)) && !is_hit {
             return Ok(None);
         }
         if verdict.exit() == Exit::Undecided && !is_hit {
-            say("one run was undecided and is not counted");
+            print_error_line("one run was undecided and is not counted");
             return Ok(None);
         }
-        let strain = opened.evidence.record.strain();
+        let load_ratio = opened.evidence.record.load_ratio();
         if !is_hit {
             // Keep only the runs that reproduce the violation.
             drop(fs::remove_dir_all(directory));
         }
-        Ok(Some((is_hit, strain)))
+        Ok(Some((is_hit, load_ratio)))
     }
 }
 
@@ -111,9 +111,9 @@ impl Signature {
         let is_about_missing = is_missing(&self.kind);
         let is_it = |kind: &str| kind == self.kind || is_about_missing && is_missing(kind);
         let on_its_axis = |axis: &str| axis == self.axis || is_about_missing;
-        let mut answers = verdict.answers().filter(|(axis, _)| on_its_axis(axis));
-        answers.any(|(_, answer)| {
-            let findings = answer.findings.iter();
+        let mut axes = verdict.all_axes().filter(|(axis, _)| on_its_axis(axis));
+        axes.any(|(_, result)| {
+            let findings = result.findings.iter();
             let mut findings = findings.filter(|finding| finding.validity > Validity::Valid);
             findings.any(|finding| {
                 let mut anomalies = finding.anomalies.iter();

@@ -134,7 +134,7 @@ impl Shrink {
     }
 
     /// Records whether the last candidate reproduced the violation often enough, and its rate.
-    pub(crate) fn judged(&mut self, is_held: bool, rate: Rate) {
+    pub(crate) fn record_result(&mut self, is_held: bool, rate: Rate) {
         let Some((one, plan)) = self.tried.take() else {
             return;
         };
@@ -211,11 +211,11 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
                 .for_each(|fault| fault.for_ms /= 2);
         }
         Reduction::NoExtraWorkers => {
-            let workers = plan.concurrency + plan.patient + plan.readers;
+            let workers = plan.concurrency + plan.long_timeout_clients + plan.readers;
             plan.rate = (plan.rate * plan.concurrency)
                 .div_ceil(workers.max(1))
                 .max(1);
-            (plan.patient, plan.readers) = (0, 0);
+            (plan.long_timeout_clients, plan.readers) = (0, 0);
         }
         Reduction::HalfOfWorkers => {
             let fewer = plan.concurrency.div_ceil(2);
@@ -272,7 +272,7 @@ mod tests {
         let (mut shrink, mut tried) = (Shrink::of(plan, before), 0);
         while let Some((_, plan)) = shrink.next(&Targets::default()) {
             tried += 1;
-            shrink.judged(shows(&plan), Rate::default());
+            shrink.record_result(shows(&plan), Rate::default());
         }
         (shrink.best().clone(), tried)
     }
@@ -341,7 +341,7 @@ mod tests {
         let first = shrink.best().clone();
         shrink.next(&Targets::default()).unwrap();
         shrink.seen(Rate { hits: 3, runs: 6 });
-        shrink.judged(true, Rate { hits: 6, runs: 6 });
+        shrink.record_result(true, Rate { hits: 6, runs: 6 });
         assert_eq!(shrink.rate().hits, 6);
         assert!(*shrink.best() != first && shrink.give_up());
         assert_eq!(shrink.rate().hits, 3, "the remaining plan's rate");

@@ -1,14 +1,14 @@
 //! `ordeal campaign` and `ordeal run --runs`: executes many runs and summarizes them.
 
-use super::report::rendered;
+use super::report::regenerate;
 use super::run::fresh_seed;
-use super::run_report::quoted;
+use super::run_report::shell_quote;
 use crate::args::{CampaignArgs, CampaignOptions, RunArgs};
 use crate::campaign::{
     self, Campaign, Case, CaseEntry, CaseOutcome, ChildRun, JobResult, Journal, Parallelism,
     RunPool, Shard, Summary,
 };
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
 use crate::plan;
@@ -129,7 +129,7 @@ fn run_campaign(
     let budget = options.budget.or(campaign.budget);
     let until = budget.and_then(|budget| started.checked_add(budget.0));
     let (planned, left) = (entries.len(), open.len());
-    say(format_args!(
+    print_error_line(format_args!(
         "ordeal: {planned} runs in shard {shard}, {} already finished\nordeal: to resume after \
          an interruption: {}",
         planned - left,
@@ -168,22 +168,22 @@ fn resume_command(directory: &Path, options: &CampaignOptions, shard: Shard) -> 
         options.jobs.map(|jobs| format!(" --jobs {jobs}")),
         options
             .budget
-            .map(|budget| format!(" --budget {}", quoted(&budget.to_string()))),
+            .map(|budget| format!(" --budget {}", shell_quote(&budget.to_string()))),
         options.stop_at_first.then(|| " --stop-at-first".to_owned()),
     ];
     let flags: String = flags.into_iter().flatten().collect();
     format!(
         "ordeal campaign {}{flags}",
-        quoted(&directory.to_string_lossy())
+        shell_quote(&directory.to_string_lossy())
     )
 }
 
 /// Returns the cases that have no verdict yet.
 fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
-    let judged = before.iter().filter(|outcome| outcome.is_judged());
-    let judged: BTreeSet<_> = judged.map(CaseOutcome::run).collect();
+    let checked = before.iter().filter(|outcome| outcome.has_verdict());
+    let checked: BTreeSet<_> = checked.map(CaseOutcome::run).collect();
     let own = own.into_iter();
-    own.filter(|case| !judged.contains(&case.entry.run()))
+    own.filter(|case| !checked.contains(&case.entry.run()))
         .map(|case| CaseAttempt { case, number: 1 })
         .collect()
 }
@@ -235,7 +235,7 @@ pub(super) fn publish(
     };
     let page = printable::path(&directory.join("index.html"));
     let text = format!("{}\nreport  {page}\n", report::text(&view));
-    let exit = end(print(&text), summary.exit());
+    let exit = exit_after_printing(print(&text), summary.exit());
     let forms = [
         ("index.html", report::page(&view)),
         ("summary.md", report::markdown(&view)),
@@ -265,30 +265,30 @@ impl CampaignRunner<'_> {
         let plan = case.plan.to_toml();
         let ran = match campaign::earlier_violation(&directory) {
             Some(before) => before,
-            None => campaign::run(&self.pool, &plan, case.is_drawn, &directory)?,
+            None => campaign::run(&self.pool, &plan, case.is_generated, &directory)?,
         };
-        let (mut outcome, strain) = match ran {
+        let (mut outcome, load_ratio) = match ran {
             ChildRun::Interrupted => return Ok(JobResult::default()),
             ChildRun::Failed(summary, exit) => {
                 let mut outcome = CaseOutcome::failed(entry, summary, exit);
                 outcome.kept = Some(relative);
                 (outcome, None)
             }
-            ChildRun::Judged(judged) => {
-                let (opened, verdict) = &*judged;
-                if matches!(verdict.ends_with(), Exit::Interrupted(_)) {
+            ChildRun::Checked(checked) => {
+                let (opened, verdict) = &*checked;
+                if matches!(verdict.exit_status(), Exit::Interrupted(_)) {
                     return Ok(JobResult::default());
                 }
-                let strain = opened.evidence.record.strain();
-                if should_retry(verdict.exit(), strain) && number < ATTEMPTS_MAX {
+                let load_ratio = opened.evidence.record.load_ratio();
+                if should_retry(verdict.exit(), load_ratio) && number < ATTEMPTS_MAX {
                     let number = number + 1;
                     return Ok(JobResult {
-                        strain: Some(strain),
+                        load_ratio: Some(load_ratio),
                         again: Some(CaseAttempt { case, number }),
                         is_last: false,
                     });
                 }
-                (self.outcome(entry, opened, verdict), Some(strain))
+                (self.outcome(entry, opened, verdict), Some(load_ratio))
             }
         };
         let exit = outcome.ended();
@@ -301,7 +301,7 @@ impl CampaignRunner<'_> {
             drop(fs::remove_dir_all(&directory));
         }
         Ok(JobResult {
-            strain,
+            load_ratio,
             again: None,
             is_last: self.stop_at_first && exit == Exit::Violated,
         })
@@ -309,11 +309,11 @@ impl CampaignRunner<'_> {
 
     /// Returns the outcome of a run. It keeps the verdict even if other files are unreadable.
     fn outcome(&self, entry: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> CaseOutcome {
-        let run = &opened.folder;
+        let run = &opened.directory;
         if opened.verdict.is_none()
-            && let Err(failure) = rendered(run.path())
+            && let Err(failure) = regenerate(run.path())
         {
-            say(format_args!("ordeal: {}: {failure}", entry.case));
+            print_error_line(format_args!("ordeal: {}: {failure}", entry.case));
         }
         let outcome = CaseOutcome::of(entry, opened, verdict);
         let mut outcome = outcome.unwrap_or_else(|error| {
@@ -328,7 +328,7 @@ impl CampaignRunner<'_> {
     fn record(&self, outcome: CaseOutcome) -> Result<(), Failure> {
         let mut count = self.count.lock();
         count.1 += 1;
-        say(report::line(&outcome, count.1, count.0));
+        print_error_line(report::line(&outcome, count.1, count.0));
         let noted = self.journal.record(outcome);
         noted.map_err(writing(self.journal.path()))
     }
@@ -348,8 +348,8 @@ impl CampaignRunner<'_> {
 
 /// Returns true if a run may be undecided only because the machine was overloaded. A violation is
 /// never retried, since the checks already account for overload.
-fn should_retry(exit: Exit, strain: f64) -> bool {
-    strain >= 1.0 && exit == Exit::Undecided
+fn should_retry(exit: Exit, load_ratio: f64) -> bool {
+    load_ratio >= 1.0 && exit == Exit::Undecided
 }
 
 /// Like [`Failure::writing`], with a suggested fix.

@@ -6,9 +6,9 @@
 mod run;
 mod text;
 
-use super::source::{history_in, unknown_format, without_verdict};
+use super::source::{history_in, incomplete_run_warning, unknown_format};
 use crate::args::{CheckArgs, Limit};
-use crate::console::{end, print};
+use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::run::attach_operations;
@@ -16,7 +16,7 @@ use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, check_file};
 use ordeal_checker::finding::Finding;
-use ordeal_checker::format::{Format, Reading};
+use ordeal_checker::format::{EventReader, Format};
 use ordeal_checker::history::Event;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
@@ -139,14 +139,14 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
         printed = printed.and_then(|()| print(&text::table(&outcomes)));
     }
     let worst = outcomes.iter().map(FileOutcome::exit).reduce(Exit::worse);
-    end(printed, worst.unwrap_or(Exit::Usage))
+    exit_after_printing(printed, worst.unwrap_or(Exit::Usage))
 }
 
 /// The worker count assumed for a history without a plan. It does not affect the checks.
 const WORKERS: u32 = 10;
 
 /// Returns the warning that the truncated last line, number `line`, was ignored.
-pub(super) fn torn(line: usize) -> String {
+pub(super) fn truncated_line_warning(line: usize) -> String {
     format!("ignored line {line}: the last line is truncated (its writer may have been killed)")
 }
 
@@ -164,7 +164,7 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         (args.model.is_none(), "model"),
     ];
     Ok(CheckedFile {
-        note: without_verdict(&path),
+        note: incomplete_run_warning(&path),
         notes: result.notes.iter().map(ToString::to_string).collect(),
         path,
         validity: result.finding.validity,
@@ -195,10 +195,10 @@ fn is_run_history(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
 }
 
 /// Opens a run's history as a stream of events with their line numbers.
-fn open_history(path: &Path) -> Result<Reading, Failure> {
+fn open_history(path: &Path) -> Result<EventReader, Failure> {
     let io = |source| Failure::in_file(path, source);
     let file = BufReader::new(File::open(path).map_err(io)?);
-    let open_history = Reading::open(file, Some(Format::Jsonl)).map_err(io)?;
+    let open_history = EventReader::open(file, Some(Format::Jsonl)).map_err(io)?;
     Ok(open_history.expect("the format was specified"))
 }
 
@@ -352,7 +352,7 @@ fn check_run_history(
         attach_operations(&mut findings, reopen)?;
     }
     Ok(CheckedFile {
-        note: without_verdict(path),
+        note: incomplete_run_warning(path),
         notes: Vec::from_iter(workload.unreadable_plan.clone()),
         guessed: Vec::from_iter(workload.is_guessed.then_some("workload")),
         torn_line,
@@ -366,7 +366,7 @@ fn check_run_history(
 mod tests {
     use super::*;
     use crate::args::{Cli, Command};
-    use crate::fuzz::{fuzz, kept};
+    use crate::fuzz::{finding_files, fuzz};
     use clap::Parser;
     use std::fs;
 
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn fuzzed_run_histories_never_panic() {
-        let histories = kept("history.jsonl");
+        let histories = finding_files("history.jsonl");
         let samples: Vec<String> = histories.iter().map(|text| excerpt(text)).collect();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("history.jsonl");

@@ -7,10 +7,12 @@
 mod retention;
 
 use crate::args::CleanArgs;
-use crate::console::say;
+use crate::console::print_error_line;
 use crate::evidence::is_finished;
 use crate::printable;
-use crate::store::{PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, hold, node_data};
+use crate::store::{
+    PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, lock_directory, node_data,
+};
 use crate::verdict::Exit;
 use ordeal_nemesis::sandbox::kill_init;
 use std::fs;
@@ -24,14 +26,14 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     let mut directories: Vec<PathBuf> = match fs::read_dir(&runs) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            say(format_args!("no runs in {shown}"));
+            print_error_line(format_args!("no runs in {shown}"));
             if checks.is_empty() {
                 return Exit::Valid;
             }
             Vec::new()
         }
         Err(error) => {
-            say(format_args!("ordeal: cannot read {shown}: {error}"));
+            print_error_line(format_args!("ordeal: cannot read {shown}: {error}"));
             return Exit::Usage;
         }
     };
@@ -43,7 +45,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     for directory in &directories {
         match orphaned_resources(directory) {
             Ok(left) => left.iter().for_each(|one| remover.remove_orphan(one)),
-            Err(why) => remover.fails(&why),
+            Err(why) => remover.report_failure(&why),
         }
     }
     for check in checks {
@@ -51,9 +53,9 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     }
     let (removed, failed) = (remover.removed, remover.failed);
     if remover.is_dry {
-        say(format_args!("{removed} leftovers would be removed"));
+        print_error_line(format_args!("{removed} leftovers would be removed"));
     } else {
-        say(format_args!("{removed} leftovers removed, {failed} failed"));
+        print_error_line(format_args!("{removed} leftovers removed, {failed} failed"));
     }
     if args.runs && runs.exists() {
         retention::prune(&runs, &directories, args, &mut remover);
@@ -79,9 +81,9 @@ impl Remover {
         let removed = if self.is_dry { Ok(true) } else { action() };
         match &removed {
             Ok(false) => {}
-            Ok(true) if self.is_dry => say(format_args!("would remove {label}")),
-            Ok(true) => say(format_args!("removed {label}")),
-            Err(error) => self.fails(&format!("cannot remove {label}: {error}")),
+            Ok(true) if self.is_dry => print_error_line(format_args!("would remove {label}")),
+            Ok(true) => print_error_line(format_args!("removed {label}")),
+            Err(error) => self.report_failure(&format!("cannot remove {label}: {error}")),
         }
         let is_removed = removed.unwrap_or(false);
         self.removed += usize::from(is_removed);
@@ -92,9 +94,9 @@ impl Remover {
         self.remove(&orphan.describe(), || orphan.destroy().map(|()| true));
     }
 
-    fn fails(&mut self, why: &str) {
+    fn report_failure(&mut self, why: &str) {
         self.failed += 1;
-        say(format_args!("ordeal: {why}"));
+        print_error_line(format_args!("ordeal: {why}"));
     }
 }
 
@@ -134,7 +136,7 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         return Ok(link.into_iter().collect());
     }
     if name.starts_with(retention::REMOVED) {
-        let is_free = hold(directory).is_ok_and(|held| held.is_some());
+        let is_free = lock_directory(directory).is_ok_and(|held| held.is_some());
         let rest = is_free.then(|| OrphanedResource::Directory(directory.to_owned()));
         return Ok(rest.into_iter().collect());
     }
@@ -148,11 +150,12 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         // Without a record, this is an older version's run or not a run at all. Leave it alone.
         return Ok(Vec::new());
     };
-    if is_going_on(&processes) {
+    if is_running(&processes) {
         return Ok(Vec::new());
     }
     let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
-    let is_elsewhere = left.is_empty() && hold(directory).is_ok_and(|held| held.is_none());
+    let is_elsewhere =
+        left.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
     // A finished run cleans up its node data itself. For a killed run, remove the data but keep the
     // evidence.
     if !is_elsewhere && !is_finished(directory) {
@@ -167,7 +170,7 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
 
 /// Returns true if the run's outer process is alive. If the run is in a container, the process has
 /// a different pid here, and is found as the parent of the init process.
-fn is_going_on(processes: &RunProcesses) -> bool {
+fn is_running(processes: &RunProcesses) -> bool {
     let is_outer = |pid: u32| {
         let own = status(pid, "NSpid:").and_then(|pids| pids.last().copied());
         own == Some(processes.outer.pid)

@@ -1,7 +1,7 @@
 //! `ordeal doctor`: tests which faults can be injected on this machine.
 
 use crate::args::RESULTS;
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::plan::Draft;
 use crate::target::Targets;
 use crate::verdict::Exit;
@@ -22,8 +22,8 @@ pub(crate) fn doctor() -> Exit {
             let table = table("NO   cannot create namespaces", &settings, &[]);
             let why = "faults cannot be injected without a sandbox".to_owned();
             let text = format!("{table}{}", last_line(&Err(why)));
-            let exit = end(print(&text), Exit::Harness);
-            say(format_args!("ordeal: {error}"));
+            let exit = exit_after_printing(print(&text), Exit::Harness);
+            print_error_line(format_args!("ordeal: {error}"));
             return exit;
         }
     };
@@ -37,7 +37,7 @@ pub(crate) fn doctor() -> Exit {
     let default = default_run(&rows);
     let printed = print(&(table(privileges, &settings, &rows) + &last_line(&default)));
     let exit = default.map_or(Exit::Undecided, |_| Exit::Valid);
-    end(printed, exit)
+    exit_after_printing(printed, exit)
 }
 
 /// Returns the fault classes that a default run would omit on this machine. It adapts a plan in the
@@ -50,7 +50,7 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
     let mut plan = plan.map_err(|error| error.to_string())?;
     let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
-        class.is_offered_by_target() || rows.any(Row::is_available)
+        class.uses_admin_commands() || rows.any(Row::is_available)
     };
     let mut left_out = Vec::new();
     while let Some(class) = plan
@@ -59,10 +59,10 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
         .find(|class| !is_available(class))
     {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
-        let is_drawn_again = plan
-            .do_without(&missing)
+        let is_regenerated = plan
+            .exclude_unavailable(&missing)
             .map_err(|error| error.to_string())?;
-        if !is_drawn_again || missing.is_empty() {
+        if !is_regenerated || missing.is_empty() {
             return Err(format!("it needs {class} faults, which failed above"));
         }
         left_out.push(class);
@@ -121,7 +121,7 @@ fn table(sandbox: &str, settings: &[Setting], rows: &[Row]) -> String {
 
 /// Formats one test result, for the table and for the error about a plan that needs the fault.
 pub(super) fn row_text(row: &Row) -> String {
-    let (answer, seen) = match &row.result {
+    let (availability, seen) = match &row.result {
         Ok(seen) => ("yes", seen.as_str()),
         Err(_) => ("NO", row.reason().unwrap_or_default()),
     };
@@ -135,7 +135,7 @@ pub(super) fn row_text(row: &Row) -> String {
         .remedy()
         .map(|remedy| format!("\n{margin}fix: {remedy}"));
     format!(
-        "{subject:<10} {answer:<3}  {of}{mechanism}\n{margin}test: {probe}\n{margin}{seen}{}",
+        "{subject:<10} {availability:<3}  {of}{mechanism}\n{margin}test: {probe}\n{margin}{seen}{}",
         fix.unwrap_or_default()
     )
 }

@@ -2,13 +2,13 @@
 //!
 //! After a short lookahead the conversion streams, so it handles files of any size.
 
-use super::source::{history_in, unknown_format, without_verdict};
+use super::source::{history_in, incomplete_run_warning, unknown_format};
 use crate::args::ExportArgs;
-use crate::console::say;
+use crate::console::print_error_line;
 use crate::failure::Failure;
 use crate::printable;
 use crate::verdict::Exit;
-use ordeal_checker::format::{EdnLines, FormatError, Reading};
+use ordeal_checker::format::{EdnLines, EventReader, FormatError};
 use ordeal_checker::history::Event;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
@@ -21,7 +21,7 @@ pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     let path = &history_in(&args.file)?;
     let io = |error| Failure::in_file(path, error);
     let input = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
-    let reading = Reading::open(input, args.format).map_err(io)?;
+    let reading = EventReader::open(input, args.format).map_err(io)?;
     let mut reading = reading.ok_or_else(|| unknown_format(path))?;
     let event = |line: Result<(usize, Event), FormatError>| {
         line.map(|(_, event)| event)
@@ -29,21 +29,21 @@ pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     };
     let ahead = reading.by_ref().take(LOOKAHEAD).map(event);
     let ahead: Vec<Event> = ahead.collect::<Result<_, _>>()?;
-    let (is_empty, mut lines) = (ahead.is_empty(), EdnLines::ahead_of(&ahead));
+    let (is_empty, mut lines) = (ahead.is_empty(), EdnLines::with_lookahead(&ahead));
     let mut ahead = ahead.into_iter().map(Ok);
     let mut output = BufWriter::new(io::stdout().lock());
     while let Some(event) = ahead.next().or_else(|| reading.next().map(event)) {
         let event = event?;
-        let line = lines.line_by(&event, reading.client(event.process));
+        let line = lines.line_with_client(&event, reading.client(event.process));
         // Control characters occur only inside strings, where the escapes are valid EDN.
         if let Err(error) = writeln!(output, "{}", printable::block(&line)) {
             return handle_write_error(&error);
         }
     }
-    let torn = reading.torn().map(super::check::torn);
-    let note = without_verdict(path).map(str::to_owned);
+    let torn = reading.torn().map(super::check::truncated_line_warning);
+    let note = incomplete_run_warning(path).map(str::to_owned);
     for warning in torn.into_iter().chain(note) {
-        say(format_args!("ordeal: {}: {warning}", printable::path(path)));
+        print_error_line(format_args!("ordeal: {}: {warning}", printable::path(path)));
     }
     if is_empty {
         let why = "nothing to export: the history has no client operations";

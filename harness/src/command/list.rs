@@ -1,9 +1,9 @@
 //! `ordeal list`: prints the available targets, workloads, nemeses and scenarios.
 
-use crate::console::{end, print};
+use crate::console::{exit_after_printing, print};
 use crate::plan;
 use crate::target::Targets;
-use crate::target::system::{Description, ready_made, ready_made_names};
+use crate::target::system::{Description, built_in, built_in_names};
 use crate::verdict::Exit;
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
@@ -13,17 +13,17 @@ use std::fmt::Display;
 
 /// Prints every name that the other commands accept, with a summary of each.
 pub(crate) fn list(targets: &Targets) -> Exit {
-    end(print(&all(targets)), Exit::Valid)
+    exit_after_printing(print(&all(targets)), Exit::Valid)
 }
 
 fn all(targets: &Targets) -> String {
     let mut out = section("targets", targets.iter().map(|t| (t.name(), t.summary())));
     let systems: Vec<Description> = built_in_systems(targets).collect();
-    let needs = systems.iter().map(|one| (&one.name, one.in_words()));
+    let needs = systems.iter().map(|one| (&one.name, one.describe()));
     out += &section("built-in systems and their requirements", needs);
     for system in systems.iter().filter(|system| !system.options.is_empty()) {
         let options = system.options.iter();
-        let options = options.map(|(name, choice)| (name, choice.in_words()));
+        let options = options.map(|(name, choice)| (name, choice.describe()));
         out += &section(&format!("options of {}", system.name), options);
     }
     let workloads = WorkloadName::all();
@@ -37,12 +37,12 @@ fn all(targets: &Targets) -> String {
     out += &section("nemeses", Nemesis::ALL.map(|n| (n.name(), n.description())));
     out += &section("scenarios", plan::summaries());
     for target in targets.iter() {
-        let orders = target.orders(&[]).into_iter();
-        let orders: Vec<String> = orders.map(|kind| kind.to_string()).collect();
-        let takes = if orders.is_empty() {
+        let commands = target.orders(&[]).into_iter();
+        let commands: Vec<String> = commands.map(|kind| kind.to_string()).collect();
+        let takes = if commands.is_empty() {
             "none".to_owned()
         } else {
-            orders.join(", ")
+            commands.join(", ")
         };
         let title = format!("admin commands supported by {}", target.name());
         out += &section(&title, [("", takes)]);
@@ -59,8 +59,8 @@ fn all(targets: &Targets) -> String {
 
 /// Returns the built-in systems, except those shadowed by a Rust target of the same name.
 fn built_in_systems(targets: &Targets) -> impl Iterator<Item = Description> {
-    let free = ready_made_names().filter(|name| targets.get(name).is_none());
-    free.filter_map(ready_made)
+    let free = built_in_names().filter(|name| targets.get(name).is_none());
+    free.filter_map(built_in)
 }
 
 /// Returns each target with the workloads that it supports.

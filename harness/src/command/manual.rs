@@ -2,7 +2,7 @@
 //! definition.
 
 use crate::args::{Cli, CompletionsArgs, ManArgs};
-use crate::console::{end, print};
+use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
 use crate::target::{Targets, system};
 use crate::verdict::Exit;
@@ -21,7 +21,7 @@ pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
     let mut command = names.shown(&Cli::command()).version("");
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut command, "ordeal", &mut script);
-    end(print(&String::from_utf8_lossy(&script)), Exit::Valid)
+    exit_after_printing(print(&String::from_utf8_lossy(&script)), Exit::Valid)
 }
 
 /// Writes a man page for the program and for each subcommand.
@@ -59,7 +59,7 @@ impl NameCompletions<'_> {
                 let defects = self.targets.iter().flat_map(|target| target.defects());
                 owned(defects.map(|(name, _)| name))
             }
-            "like" => owned(system::ready_made_names()),
+            "like" => owned(system::built_in_names()),
             "plan" if is_scenario => owned(plan::summaries().into_iter().map(|(name, _)| name)),
             // A target may also be a path, and only bash falls back to file names.
             "target" if self.shell == Shell::Bash => owned(self.targets.names()),

@@ -14,7 +14,7 @@ mod table;
 
 use crate::args::MutantsArgs;
 use crate::campaign::{self, ChildRun, JobResult, Journal, Parallelism, RunPool};
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
 use crate::plan::{self, Draft};
@@ -67,7 +67,7 @@ pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Result<Exit, Fai
     let table = measure_and_write(args, targets)?;
     let printed = print(&table.text);
     Ok(if table.is_enough {
-        end(printed, Exit::Valid)
+        exit_after_printing(printed, Exit::Valid)
     } else {
         Exit::Violated
     })
@@ -173,7 +173,7 @@ impl MutantRunner<'_> {
             |run: &&MutantRun| !done.iter().any(|outcome| outcome.is_of(run, self.time_ms));
         let open: Vec<MutantRun> = runs.iter().filter(is_open).cloned().collect();
         if open.len() < runs.len() {
-            say(format_args!(
+            print_error_line(format_args!(
                 "ordeal: reusing {} of {} runs from {}; delete that file to measure a new build",
                 runs.len() - open.len(),
                 runs.len(),
@@ -204,9 +204,9 @@ impl MutantRunner<'_> {
             ..Draft::default()
         };
         let made = plan::over(draft, Draft::default(), self.targets, || run.seed)?;
-        let (mut plan, is_drawn) = made;
+        let (mut plan, is_generated) = made;
         plan.defects.extend(run.defect.clone());
-        Ok((plan.to_toml(), is_drawn))
+        Ok((plan.to_toml(), is_generated))
     }
 
     fn run(&self, run: &MutantRun) -> Result<JobResult<MutantRun>, Failure> {
@@ -214,9 +214,9 @@ impl MutantRunner<'_> {
         // The name includes the length, so that runs of other lengths are not overwritten.
         let directory = format!("{name}-{}-{}ms", run.seed, self.time_ms);
         let directory = self.directory.join(directory);
-        let (plan, is_drawn) = self.plan(run)?;
-        let verdict = match campaign::run(&self.pool, &plan, is_drawn, &directory)? {
-            ChildRun::Judged(judged) => judged.1,
+        let (plan, is_generated) = self.plan(run)?;
+        let verdict = match campaign::run(&self.pool, &plan, is_generated, &directory)? {
+            ChildRun::Checked(checked) => checked.1,
             ChildRun::Interrupted => return Ok(JobResult::default()),
             ChildRun::Failed(summary, _) => return Err(campaign::no_verdict(&summary, &directory)),
         };
@@ -231,9 +231,9 @@ impl MutantRunner<'_> {
         }
         let (by, summary): (_, Vec<_>) = found_by(&verdict).unzip();
         let unknown = verdict
-            .answers()
-            .find(|(_, answer)| answer.validity == Validity::Unknown);
-        let doubt = unknown.map(|(_, answer)| answer.summary.clone());
+            .all_axes()
+            .find(|(_, result)| result.validity == Validity::Unknown);
+        let unknown_summary = unknown.map(|(_, result)| result.summary.clone());
         let outcome = MutantOutcome {
             defect: run.defect.clone(),
             seed: run.seed,
@@ -241,9 +241,13 @@ impl MutantRunner<'_> {
             exit: verdict.exit().code(),
             by,
             took_ms: verdict.timing.main_ms,
-            summary: summary.into_iter().next().or(doubt).unwrap_or_default(),
+            summary: summary
+                .into_iter()
+                .next()
+                .or(unknown_summary)
+                .unwrap_or_default(),
         };
-        say(table::line(&outcome));
+        print_error_line(table::line(&outcome));
         let noted = self.journal.record(outcome);
         noted.map_err(Failure::writing(self.journal.path()))?;
         Ok(JobResult::default())
@@ -252,7 +256,7 @@ impl MutantRunner<'_> {
 
 /// Returns the category and summary of each invalid check, other than coverage.
 fn found_by(verdict: &Verdict) -> impl Iterator<Item = (String, String)> {
-    let checks = verdict.answers().filter(|(axis, _)| *axis != "coverage");
-    let invalid = checks.filter(|(_, answer)| answer.validity == Validity::Invalid);
-    invalid.map(|(axis, answer)| (axis.to_owned(), answer.summary.clone()))
+    let checks = verdict.all_axes().filter(|(axis, _)| *axis != "coverage");
+    let invalid = checks.filter(|(_, result)| result.validity == Validity::Invalid);
+    invalid.map(|(axis, result)| (axis.to_owned(), result.summary.clone()))
 }

@@ -6,10 +6,10 @@ pub(crate) use shrink::shrink;
 
 use crate::args::{ReplayArgs, RerunArgs};
 use crate::campaign::{self, Parallelism, Rate, Replays, RunPool, Signature};
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
-use crate::run::open_judged;
+use crate::run::open_with_verdict;
 use crate::verdict::{Exit, Verdict};
 use std::fmt::Display;
 use std::fs::File;
@@ -17,14 +17,14 @@ use std::path::Path;
 
 /// Opens `run` and returns it with its verdict and the signature of its violation.
 fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
-    let (mut opened, verdict) = open_judged(run)?;
+    let (mut opened, verdict) = open_with_verdict(run)?;
     if let Some(system) = &mut opened.evidence.plan.system {
-        system.find_beside(opened.folder.path());
+        system.resolve_programs(opened.directory.path());
     }
     match Signature::of(&verdict, &opened.evidence)? {
         None => Err(Failure::usage(format!(
             "run {} is valid, so there is no violation to reproduce",
-            opened.folder.name()
+            opened.directory.name()
         ))),
         Some(signature) => Ok((opened, verdict, signature)),
     }
@@ -38,7 +38,7 @@ fn replays<'a>(
     signature: Signature,
     pool: &'a RunPool,
 ) -> Result<(Replays<'a>, File), Failure> {
-    let directory = args.results.join(kind).join(run.folder.name());
+    let directory = args.results.join(kind).join(run.directory.name());
     let held = campaign::claim(&directory)?;
     let replays = Replays {
         pool,
@@ -57,7 +57,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     let (replays, _held) = replays(&args.rerun, "replays", &opened, signature, &pool)?;
     let plan = opened.evidence.plan.to_toml();
     let report = |rate: Rate| {
-        say(format_args!(
+        print_error_line(format_args!(
             "{label} recurred in {} of {} runs",
             rate.hits, rate.runs
         ));
@@ -68,7 +68,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     if rate.hits > 0 {
         text += &format!("those runs are in {}\n", replays.directory.display());
     }
-    let exit = end(print(&text), ended(rate, pool.signal()));
+    let exit = exit_after_printing(print(&text), ended(rate, pool.signal()));
     let failed = worked.err().map(Failure::report);
     Ok(failed.map_or(exit, |failed| exit.worse(failed)))
 }

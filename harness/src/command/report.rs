@@ -2,10 +2,10 @@
 
 use super::run_report::{store, with_report};
 use crate::args::ReportArgs;
-use crate::console::{end, print};
+use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
 use crate::report;
-use crate::run::open_judged;
+use crate::run::open_with_verdict;
 use crate::verdict::Exit;
 use std::path::Path;
 
@@ -13,8 +13,8 @@ use std::path::Path;
 pub(crate) fn report(args: &ReportArgs) -> Exit {
     let mut worst = Exit::Valid;
     for path in &args.runs {
-        let exit = match rendered(path) {
-            Ok(text) => end(print(&text), Exit::Valid),
+        let exit = match regenerate(path) {
+            Ok(text) => exit_after_printing(print(&text), Exit::Valid),
             Err(failure) => failure.report(),
         };
         worst = worst.worse(exit);
@@ -24,9 +24,9 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
 
 /// Rewrites the report files of the run at `path` and returns its terminal verdict. A stored
 /// verdict is used as it is; the run is checked only if it has none.
-pub(super) fn rendered(path: &Path) -> Result<String, Failure> {
-    let (opened, verdict) = open_judged(path)?;
-    let (dir, evidence) = (&opened.folder, &opened.evidence);
+pub(super) fn regenerate(path: &Path) -> Result<String, Failure> {
+    let (opened, verdict) = open_with_verdict(path)?;
+    let (dir, evidence) = (&opened.directory, &opened.evidence);
     let text = with_report(dir, evidence, &verdict, |report| {
         store(dir, report).map(|()| report::text(report))
     });

@@ -4,12 +4,12 @@ use super::doctor::row_text;
 use super::run_report::{publish, rerun};
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::RunClock;
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
 use crate::plan::{self, Plan, PlanError};
 use crate::run::{self, FirstViolation, Interrupt, RunError, RunSetting, on_signals};
-use crate::store::{PROCESSES_FILE, ProcessIdentity, RunFolder, RunProcesses, StoreError};
+use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
 use nix::sys::prctl::set_pdeathsig;
@@ -49,7 +49,7 @@ impl From<RunError> for Failure {
 }
 
 /// Converts an error from creating the async runtime or installing signal handlers.
-pub(super) fn no_runtime(error: impl Display) -> Failure {
+pub(super) fn runtime_failure(error: impl Display) -> Failure {
     Failure::harness(format!("cannot start the async runtime: {error}"))
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn run(args: &RunArgs, targets: &Targets) -> Exit {
 /// different one.
 pub(crate) fn scenario(args: &ScenarioArgs, targets: &Targets) -> Exit {
     if args.run.runs.is_some() {
-        say(
+        print_error_line(
             "ordeal: `ordeal scenario` does not support --runs; pass the scenario file to \
              `ordeal run`",
         );
@@ -92,9 +92,11 @@ fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
     attempt(args, targets, clock, make).unwrap_or_else(|failure| {
         let (meaning, exit) = (failure.meaning, failure.report());
         if let Some(reason) = meaning {
-            say(format_args!("ordeal: no verdict: {reason}"));
+            print_error_line(format_args!("ordeal: no verdict: {reason}"));
         } else if exit == Exit::Harness {
-            say("ordeal: no verdict: this is a failure of the harness, not of the target");
+            print_error_line(
+                "ordeal: no verdict: this is a failure of the harness, not of the target",
+            );
         }
         exit
     })
@@ -110,7 +112,7 @@ fn attempt(
     if args.dry_run {
         let workload = plan.load();
         let printed = dry_run(&plan, is_generated, &*workload, args.operations);
-        return Ok(end(printed, Exit::Valid));
+        return Ok(exit_after_printing(printed, Exit::Valid));
     }
     let mut setting = set_up(
         &mut plan,
@@ -121,14 +123,14 @@ fn attempt(
         sandbox::enter,
     )?;
     setting.rerun = rerun(args);
-    let path = setting.folder.path().display();
-    say(format_args!(
+    let path = setting.directory.path().display();
+    print_error_line(format_args!(
         "ordeal {}\n{plan}  results   {path}\n",
-        setting.folder.name()
+        setting.directory.name()
     ));
-    let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
+    let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut evidence = runtime.block_on(async {
-        handle_signals(&setting.interrupt).map_err(no_runtime)?;
+        handle_signals(&setting.interrupt).map_err(runtime_failure)?;
         run_plan(plan, &setting, args.keep_data).await
     })?;
     let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
@@ -136,14 +138,14 @@ fn attempt(
         && verdict.signal.is_none()
         && scenario.exit != verdict.exit().code()
     {
-        say(format_args!(
+        print_error_line(format_args!(
             "ordeal: scenario {} expects exit code {}, but the run's exit code is {}",
             scenario.name,
             scenario.exit,
             verdict.exit().code()
         ));
     }
-    let published = publish(&setting.folder, &evidence, &verdict, args.keep_data);
+    let published = publish(&setting.directory, &evidence, &verdict, args.keep_data);
     if let Err(error) = stored.map_err(Failure::from).and(published) {
         let failure = Failure::harness(format!("the run finished, but {error}"));
         // A violation takes precedence over any error, including a full disk.
@@ -152,7 +154,7 @@ fn attempt(
         }
         failure.report();
     }
-    Ok(verdict.ends_with())
+    Ok(verdict.exit_status())
 }
 
 fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
@@ -164,14 +166,14 @@ fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanErro
             || args.settings.nodes.is_some()
             || args.settings.seed.is_some())
     {
-        say(format_args!(
+        print_error_line(format_args!(
             "ordeal: using the fault schedule in {} unchanged; remove its [[fault]] tables to \
              generate a new one",
             path.display()
         ));
     }
     let (plan, is_generated) = built;
-    Ok((plan, is_generated || args.drawn))
+    Ok((plan, is_generated || args.is_generated))
 }
 
 fn make_scripted_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
@@ -197,8 +199,8 @@ fn dry_run(
     workload: &dyn Workload,
     operations: u32,
 ) -> io::Result<()> {
-    if is_generated && plan.nemesis.is_a_choice() {
-        say(format_args!(
+    if is_generated && plan.nemesis.is_combined() {
+        print_error_line(format_args!(
             "ordeal: this schedule uses every fault class of {}; a real run generates a new one \
              without any class that this machine does not support (see `ordeal doctor`)",
             plan.nemesis
@@ -224,7 +226,7 @@ pub(super) fn set_up(
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
 ) -> Result<RunSetting, Failure> {
-    let target = plan.on_trial(targets);
+    let target = plan.resolve_target(targets);
     if let Some(reason) = target.unavailable() {
         let reason = format!(
             "target {} is not available on this machine: {reason}",
@@ -237,17 +239,19 @@ pub(super) fn set_up(
     let sandbox = enter().map_err(Failure::harness)?;
     let (backend, disks) = select_backends(plan, is_generated, &sandbox)?;
     let name = format!("{}-{}-{}", plan.target, plan.workload, plan.seed);
-    let directory = RunFolder::create(results, &name)?;
+    let directory = RunDirectory::create(results, &name)?;
     outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
     if let Some(system) = &mut plan.system {
-        let copied = system.bring_along(directory.path());
-        copied.map_err(directory.fails("copy the target's executables to", directory.path()))?;
+        let copied = system.copy_programs(directory.path());
+        copied.map_err(
+            directory.error_context("copy the target's executables to", directory.path()),
+        )?;
     }
     directory.write("plan.toml", plan.to_toml().as_bytes())?;
     Ok(RunSetting {
         target,
         workload: plan.load().into(),
-        folder: directory,
+        directory,
         clock,
         sandbox,
         backend,
@@ -260,7 +264,7 @@ pub(super) fn set_up(
 
 /// Records the run's processes in its directory, so that `ordeal clean` can find them if the run is
 /// killed.
-fn record_processes(directory: &RunFolder, outer: ProcessIdentity) -> Result<(), StoreError> {
+fn record_processes(directory: &RunDirectory, outer: ProcessIdentity) -> Result<(), StoreError> {
     let processes = serde_json::to_vec(&RunProcesses::inside(outer)?)
         .expect("process ids can be represented as JSON");
     directory.write(PROCESSES_FILE, &processes)
@@ -284,7 +288,7 @@ fn select_backends(
             plan.disk_used = disks.as_ref().map(ToString::to_string);
             return Ok((network.backend, disks.map(|choice| choice.backend)));
         }
-        if !is_generated || !plan.do_without(&missing)? {
+        if !is_generated || !plan.exclude_unavailable(&missing)? {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
             return Err(Failure::usage(format!(
                 "this machine does not support all faults in the plan (see `ordeal doctor`):\n{}",
@@ -300,11 +304,11 @@ fn handle_signals(interrupt: &Interrupt) -> io::Result<()> {
     let interrupt = interrupt.clone();
     on_signals(move |signal| {
         let number = signal as u8;
-        if !interrupt.ask(number) {
-            say("ordeal: interrupted again; exiting without a verdict");
+        if !interrupt.request(number) {
+            print_error_line("ordeal: interrupted again; exiting without a verdict");
             std::process::exit(i32::from(Exit::Interrupted(number).code()));
         }
-        say(
+        print_error_line(
             "ordeal: interrupted; healing faults and checking the history (interrupt again to \
              exit)",
         );
@@ -321,7 +325,7 @@ async fn run_plan(plan: Plan, setting: &RunSetting, keep_data: bool) -> Result<E
     match (&error, setting.interrupt.signal()) {
         (RunError::InterruptedEarly, Some(signal)) => {
             if !keep_data {
-                setting.folder.drop_node_data()?;
+                setting.directory.remove_node_data()?;
             }
             Err(Failure::new(Exit::Interrupted(signal), error))
         }
@@ -337,16 +341,16 @@ fn store_and_check(
 ) -> Result<(Verdict, Result<(), StoreError>), Failure> {
     let store = |evidence: &Evidence| {
         setting
-            .folder
+            .directory
             .write(RECORD_FILE, &evidence.record.to_json())
     };
     let mut stored = store(evidence);
-    say(format_args!(
+    print_error_line(format_args!(
         "checking {}…",
         counted(evidence.history.len(), "event")
     ));
-    let (name, workload) = (setting.folder.name(), &*setting.workload);
-    let mut verdict = run::judge(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
+    let (name, workload) = (setting.directory.name(), &*setting.workload);
+    let mut verdict = run::check_run(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
     // A signal that arrives during checking must also stop a series of runs.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {
@@ -367,17 +371,17 @@ mod tests {
     fn stored_schedule_is_fixed_unless_marked_as_generated() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("plan.toml");
-        let drawn = Draft::default()
+        let generated = Draft::default()
             .validate(&Targets::default(), || 7)
             .unwrap();
-        std::fs::write(&path, drawn.to_toml()).unwrap();
+        std::fs::write(&path, generated.to_toml()).unwrap();
         for (flags, expected) in [(&[][..], false), (&["--drawn"], true)] {
             let arguments = [&["ordeal", "run", path.to_str().unwrap()], flags].concat();
             let Command::Run(args) = Cli::try_parse_from(arguments).unwrap().command else {
                 unreachable!("the arguments name the `run` command");
             };
             let (plan, is_generated) = make_plan(&args, &Targets::default()).unwrap();
-            assert_eq!((plan == drawn, is_generated), (true, expected));
+            assert_eq!((plan == generated, is_generated), (true, expected));
         }
     }
 }

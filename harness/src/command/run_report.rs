@@ -1,14 +1,14 @@
 //! Publishes the result of a run: the report files and the terminal verdict.
 
 use crate::args::{RESULTS, RunArgs};
-use crate::console::{print, say};
+use crate::console::{print, print_error_line};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
 use crate::printable;
 use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
-use crate::store::{HistoryError, RunFolder, StoreError, last_lines};
+use crate::store::{HistoryError, RunDirectory, StoreError, last_lines};
 use crate::verdict::{Exit, Verdict};
-use ordeal_nemesis::process::Death;
+use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::{Effect, Node};
 use std::path::Path;
 
@@ -21,21 +21,21 @@ const LOG_LINES: usize = 40;
 /// # Errors
 /// If a file cannot be written or the history cannot be read.
 pub(crate) fn publish(
-    dir: &RunFolder,
+    dir: &RunDirectory,
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
 ) -> Result<(), Failure> {
     with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
-        dir.pack_node_data();
+        dir.sparsify_node_data();
         let stored = store(dir, view);
         if stored.is_ok() && verdict.exit() == Exit::Valid && !keep_data {
-            dir.drop_node_data()?;
+            dir.remove_node_data()?;
         }
         // Print the verdict even if the files could not be written.
         if let Err(error) = print(&report::text(view)) {
-            say(format_args!(
+            print_error_line(format_args!(
                 "ordeal: cannot write to stdout: {error}; the results are in {}",
                 view.run.directory
             ));
@@ -49,7 +49,7 @@ pub(crate) fn publish(
 /// # Errors
 /// If the history cannot be read.
 pub(super) fn with_report<T>(
-    dir: &RunFolder,
+    dir: &RunDirectory,
     evidence: &Evidence,
     verdict: &Verdict,
     render: impl FnOnce(&Report<'_>) -> T,
@@ -62,14 +62,16 @@ pub(super) fn with_report<T>(
         .map(|node| node_view(node, dir, record))
         .collect();
     let path = display_path(dir.path());
-    let program = quoted(match record.rerun.program.as_str() {
+    let program = shell_quote(match record.rerun.program.as_str() {
         "" => "ordeal",
         program => program,
     });
     // The stored plan includes the fault schedule.
-    let plan = quoted(&format!("{path}/plan.toml"));
+    let plan = shell_quote(&format!("{path}/plan.toml"));
     let flags = record.rerun.flags.iter();
-    let flags: String = flags.map(|flag| format!(" {}", quoted(flag))).collect();
+    let flags: String = flags
+        .map(|flag| format!(" {}", shell_quote(flag)))
+        .collect();
     let until = report::last_instant(&faults, &evidence.cluster);
     let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
     Ok(render(&Report::new(RunView {
@@ -90,7 +92,7 @@ pub(super) fn with_report<T>(
 
 /// Writes the verdict and the reports, and returns the first error. Every file is attempted,
 /// because a small one may still fit on a full disk.
-pub(super) fn store(dir: &RunFolder, view: &Report<'_>) -> Result<(), StoreError> {
+pub(super) fn store(dir: &RunDirectory, view: &Report<'_>) -> Result<(), StoreError> {
     let json = serde_json::to_vec_pretty(view.run.verdict).expect("a verdict is serializable");
     let files = [
         dir.write("verdict.json", &json),
@@ -117,15 +119,15 @@ pub(super) fn rerun(args: &RunArgs) -> Rerun {
 }
 
 /// Quotes `word` as a single shell argument that is safe to print on a terminal.
-pub(super) fn quoted(word: &str) -> String {
+pub(super) fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         return word.to_owned();
     }
-    if word.contains('\n') || !printable::is_fit(word) {
+    if word.contains('\n') || !printable::is_printable(word) {
         let chars = word.chars().map(|c| match c {
             '\'' | '\\' => format!("\\{c}"),
-            c if c.is_control() || !printable::is_fit(c.encode_utf8(&mut [0; 4])) => {
+            c if c.is_control() || !printable::is_printable(c.encode_utf8(&mut [0; 4])) => {
                 format!("\\u{:04x}", u32::from(c))
             }
             c => c.to_string(),
@@ -142,7 +144,7 @@ fn display_path(path: &Path) -> String {
     below.as_deref().unwrap_or(path).display().to_string()
 }
 
-fn node_view(node: Node, dir: &RunFolder, record: &RunRecord) -> NodeView {
+fn node_view(node: Node, dir: &RunDirectory, record: &RunRecord) -> NodeView {
     let deaths = record.deaths.iter();
     NodeView {
         restarts: restarts(node, record),
@@ -156,7 +158,7 @@ fn node_view(node: Node, dir: &RunFolder, record: &RunRecord) -> NodeView {
 }
 
 /// Describes an unplanned exit by its status and panic message.
-fn describe_exit(death: &Death) -> String {
+fn describe_exit(death: &UnexpectedExit) -> String {
     match &death.panic {
         Some(message) => format!("{}: {message}", death.status),
         None => death.status.clone(),
@@ -179,11 +181,11 @@ mod tests {
     #[test]
     fn quoting_escapes_shell_and_control_characters() {
         assert_eq!(
-            quoted("results/runs/x-1/plan.toml"),
+            shell_quote("results/runs/x-1/plan.toml"),
             "results/runs/x-1/plan.toml"
         );
-        assert_eq!(quoted("my results/ünï"), "'my results/ünï'");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
-        assert_eq!(quoted("a\u{1b}'\n"), r"$'a\u001b\'\u000a'");
+        assert_eq!(shell_quote("my results/ünï"), "'my results/ünï'");
+        assert_eq!(shell_quote("it's"), r"'it'\''s'");
+        assert_eq!(shell_quote("a\u{1b}'\n"), r"$'a\u001b\'\u000a'");
     }
 }

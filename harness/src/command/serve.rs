@@ -11,7 +11,7 @@ mod archive;
 mod results;
 
 use crate::args::ServeArgs;
-use crate::console::{print, say};
+use crate::console::{print, print_error_line};
 use crate::failure::Failure;
 use crate::printable;
 use crate::report::{Filter, comparison, run_list_page};
@@ -57,7 +57,7 @@ async fn listen(results: PathBuf, port: u16) -> io::Result<()> {
     let port = listener.local_addr()?.port();
     let path = printable::path(&results);
     print(&format!("http://127.0.0.1:{port}/\n"))?;
-    say(format_args!(
+    print_error_line(format_args!(
         "serving the runs in {path}; press Ctrl-C to stop"
     ));
     axum::serve(listener, routes(results, port)).await

@@ -1,6 +1,6 @@
 //! Finds the history file that a path argument refers to, for the commands that read histories.
 
-use crate::evidence::{is_finished, places};
+use crate::evidence::{is_finished, run_candidates};
 use crate::failure::Failure;
 use crate::printable;
 use std::fs::{self, File};
@@ -23,7 +23,7 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
-    let directories = places(path);
+    let directories = run_candidates(path);
     let names = || {
         HISTORIES
             .iter()
@@ -61,7 +61,7 @@ fn dated_directories(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns a warning if `history` belongs to a run that has no verdict.
-pub(super) fn without_verdict(history: &Path) -> Option<&'static str> {
+pub(super) fn incomplete_run_warning(history: &Path) -> Option<&'static str> {
     let is_named = history
         .file_name()
         .is_some_and(|name| name == "history.jsonl");

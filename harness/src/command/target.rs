@@ -1,18 +1,18 @@
 //! `ordeal target new`, which creates a starter target, and `ordeal target check`, which tests a
 //! target's client.
 
-use super::run::{no_runtime, set_up};
-use super::run_report::quoted;
+use super::run::{runtime_failure, set_up};
+use super::run_report::shell_quote;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::clock::RunClock;
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
 use crate::plan::Draft;
 use crate::run::{InspectionResult, RunError, inspect};
-use crate::store::TemporaryFolder;
+use crate::store::TemporaryDirectory;
 use crate::target::Targets;
-use crate::target::system::{build_command, ready_made, ready_made_files};
+use crate::target::system::{build_command, built_in, built_in_files};
 use crate::verdict::Exit;
 use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::{Node, sandbox};
@@ -28,7 +28,7 @@ const LOG_LINES: usize = 10;
 pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
     match command {
         TargetCommand::New(args) => match new(args) {
-            Ok(message) => end(print(&message), Exit::Valid),
+            Ok(message) => exit_after_printing(print(&message), Exit::Valid),
             Err(error) => {
                 Failure::usage(format!("cannot write to {}: {error}", args.dir.display())).report()
             }
@@ -38,7 +38,7 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
             Err(failure) => {
                 let exit = failure.report();
                 if exit == Exit::Harness && args.results.is_none() {
-                    say(
+                    print_error_line(
                         "ordeal: the check's files were deleted; pass --results DIR to keep its \
                          logs",
                     );
@@ -91,7 +91,7 @@ fn new(args: &NewArgs) -> io::Result<String> {
     let name = if name.is_empty() { "my-system" } else { &name };
     let files = match &args.like {
         Some(like) => {
-            let files = ready_made_files(like).into_iter();
+            let files = built_in_files(like).into_iter();
             files.map(|(name, text)| (name, text.to_owned())).collect()
         }
         None => starter(name, args.client),
@@ -107,7 +107,7 @@ fn new(args: &NewArgs) -> io::Result<String> {
     } else {
         Path::new(".").join(&args.dir)
     };
-    let target = quoted(&path.to_string_lossy());
+    let target = shell_quote(&path.to_string_lossy());
     let build = files.iter().find_map(|(_, text)| build_command(text));
     let build = build.map_or_else(String::new, |build| format!("  (cd {target} && {build})\n"));
     let files: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
@@ -129,23 +129,23 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         ..Draft::default()
     };
     draft.read_files()?;
-    let description = draft.system.clone().or_else(|| ready_made(&args.target));
+    let description = draft.system.clone().or_else(|| built_in(&args.target));
     let options = draft.options.clone().unwrap_or_default();
     let min_nodes = description.map_or(1, |system| system.min_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
     let mut plan = draft.validate(targets, || 1)?;
     let temporary = match args.results {
-        None => Some(TemporaryFolder::create()?),
+        None => Some(TemporaryDirectory::create()?),
         Some(_) => None,
     };
-    let temporary_path = temporary.as_ref().map(TemporaryFolder::path);
+    let temporary_path = temporary.as_ref().map(TemporaryDirectory::path);
     let results = temporary_path.or(args.results.as_deref());
     let results = results.expect("the results directory is either temporary or given");
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || drop(temporary_path.map(fs::remove_dir_all));
-    let enter = || sandbox::enter_until(remove);
+    let enter = || sandbox::enter_with_cleanup(remove);
     let setting = set_up(&mut plan, false, results, RunClock::start(), targets, enter)?;
-    let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
+    let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut failures = 0;
     let mut print_result = |inspection: InspectionResult| {
         failures += usize::from(inspection.result.is_err());
@@ -153,7 +153,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
             Ok(detail) => ("ok   ", detail),
             Err(detail) => ("WRONG", detail),
         };
-        say(format_args!("{mark}  {:<32} {detail}", inspection.what));
+        print_error_line(format_args!("{mark}  {:<32} {detail}", inspection.name));
     };
     let nodes = plan.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
@@ -161,8 +161,8 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         let logs = relevant_logs(error, nodes);
         let tails = logs
             .iter()
-            .filter_map(|log| log_tail(setting.folder.path(), log));
-        tails.for_each(say);
+            .filter_map(|log| log_tail(setting.directory.path(), log));
+        tails.for_each(print_error_line);
     }
     inspected?;
     Ok(match failures {

@@ -4,7 +4,7 @@
 
 use super::{Milestones, RunRecord};
 use crate::plan::Plan;
-use crate::store::{HistoryError, HistoryFile, RunFolder};
+use crate::store::{HistoryError, HistoryFile, RunDirectory};
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, Time};
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord};
@@ -20,7 +20,7 @@ pub(super) fn record(
     run: &Path,
 ) -> Result<RunRecord, HistoryError> {
     let faults = records(&plan.faults().faults, faults);
-    let history = HistoryFile::of(&RunFolder::existing(run.to_owned()), u64::MAX);
+    let history = HistoryFile::of(&RunDirectory::existing(run.to_owned()), u64::MAX);
     let span = span(history.events()?)?;
     let ms = |ms: u64| ms.saturating_mul(1_000_000);
     let timing = &verdict.timing;
@@ -46,7 +46,7 @@ pub(super) fn record(
         signal: verdict.signal,
         facts,
         commit: None,
-        ..RunRecord::begun()
+        ..RunRecord::new()
     })
 }
 

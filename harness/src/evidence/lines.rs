@@ -45,7 +45,8 @@ pub(crate) struct ClockReading {
     /// The offset of the time that the node reported, in nanoseconds, accurate to half the
     /// round-trip time. It is `None` if the target does not report its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) told_ns: Option<i64>,
+    #[serde(rename = "told_ns")]
+    pub(crate) reported_ns: Option<i64>,
 }
 
 /// Parses every complete line of a file, ignoring a truncated last line. A missing file has no

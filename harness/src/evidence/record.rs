@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::process::Death;
+use ordeal_nemesis::process::UnexpectedExit;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -37,8 +37,9 @@ pub(crate) struct RunRecord {
     pub(crate) served: Vec<Option<Time>>,
     /// A description of the faults that remained after healing. If it is set, recovery was not
     /// probed. Use [`RunRecord::unhealed`] for the typed form.
+    #[serde(rename = "not_asked")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) not_asked: Option<String>,
+    pub(crate) probe_skip_reason: Option<String>,
     /// The faults that the backends reported as active after healing.
     #[serde(default, skip_serializing_if = "ActiveFaults::is_empty")]
     pub(crate) still_active: ActiveFaults,
@@ -91,7 +92,7 @@ pub(crate) struct NodeDeath {
     pub(crate) time: Time,
     /// The node, its exit status and the end of its log.
     #[serde(flatten)]
-    pub(crate) death: Death,
+    pub(crate) death: UnexpectedExit,
 }
 
 /// A node's last status report and the end of its log. It is used for diagnosis only and does not
@@ -127,19 +128,19 @@ pub(crate) struct Rerun {
 impl RunRecord {
     /// Returns the machine's load from the start of the main phase to the end of recovery, scaled
     /// so that 1.0 is the threshold of overload.
-    pub(crate) fn strain(&self) -> f64 {
+    pub(crate) fn load_ratio(&self) -> f64 {
         self.machine_load
             .load_ratio(self.phases.main, self.phases.recovered)
     }
 
     /// Returns the faults that remained after healing, if they prevented the recovery probe.
     pub(crate) fn unhealed(&self) -> Option<Unhealed> {
-        self.not_asked.as_ref()?;
+        self.probe_skip_reason.as_ref()?;
         Some(Unhealed::new(&self.faults, self.still_active.clone()))
     }
 
     /// Creates a record that holds only the format version and the commit under test.
-    pub(crate) fn begun() -> Self {
+    pub(crate) fn new() -> Self {
         let mut commits = COMMIT_VARIABLES
             .iter()
             .filter_map(|name| std::env::var(name).ok());

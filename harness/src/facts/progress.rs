@@ -3,7 +3,7 @@
 use super::{FailedStep, Overload, Unhealed};
 use ordeal_checker::history::{EventError, Time};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::process::Death;
+use ordeal_nemesis::process::UnexpectedExit;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -153,9 +153,9 @@ pub(crate) enum NodeOutput {
     Empty,
 }
 
-impl From<&Death> for NodeOutput {
-    fn from(death: &Death) -> Self {
-        match (death.panic.clone(), death.last_words()) {
+impl From<&UnexpectedExit> for NodeOutput {
+    fn from(death: &UnexpectedExit) -> Self {
+        match (death.panic.clone(), death.exit_message()) {
             (Some(message), _) => NodeOutput::Panic { message },
             (None, Some(line)) => NodeOutput::Line { line: line.into() },
             (None, None) => NodeOutput::Empty,

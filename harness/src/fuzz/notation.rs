@@ -4,9 +4,9 @@
 use super::fuzz;
 use crate::args::Limit;
 use crate::span::Span;
-use ordeal_nemesis::disk::DiskWanted;
-use ordeal_nemesis::lever::Order;
-use ordeal_nemesis::network::Wanted;
+use ordeal_nemesis::backend::AdminCommand;
+use ordeal_nemesis::disk::DiskBackendPreference;
+use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::scenario::{Condition, Template};
 use ordeal_nemesis::{Edge, Endpoint, Fault, Node, PacketEffect, PlannedFault, Schedule, Shaping};
@@ -97,7 +97,7 @@ fn faults_fuzzed() {
                 assert!(!error.to_string().is_empty());
             }
             let targets = schedule.faults[0].fault.targets();
-            assert!(targets.is_none_or(|targets| targets.most(count) < 1 << 17));
+            assert!(targets.is_none_or(|targets| targets.max_nodes(count) < 1 << 17));
         }
         true
     });
@@ -142,12 +142,12 @@ fn notations_fuzzed() {
             round_trip::<Node>(text).is_some(),
             round_trip::<Endpoint>(text).is_some(),
             round_trip::<Edge>(text).is_some(),
-            round_trip::<Order>(text).is_some(),
+            round_trip::<AdminCommand>(text).is_some(),
             round_trip::<Shaping>(text).is_some(),
             round_trip::<Span>(text).is_some(),
             round_trip::<Nemesis>(text).is_some(),
-            round_trip::<Wanted>(text).is_some(),
-            round_trip::<DiskWanted>(text).is_some(),
+            round_trip::<BackendPreference>(text).is_some(),
+            round_trip::<DiskBackendPreference>(text).is_some(),
             round_trip::<Condition>(text).is_some(),
             // Any string is a valid template, so count only those with a variable.
             text.contains('$') && round_trip::<Template>(text).is_some(),

@@ -15,8 +15,8 @@ use crate::target::system::{self, Description};
 use crate::target::{System, Target, Targets};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
-use ordeal_nemesis::disk::{Directories, DiskWanted};
-use ordeal_nemesis::network::{TcpBackoff, Wanted};
+use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
+use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
 use ordeal_workloads::Mix;
@@ -28,6 +28,7 @@ use std::fmt::Display;
 use std::io::{self, Read};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::sync::Arc;
 
 /// The size limit of a plan file. It fits a day of faults at one per second.
@@ -224,7 +225,7 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     }
     let mut draft = parse(&read_text(path)?, path)?;
     if let Some(system) = &mut draft.system {
-        system.find_beside(directory);
+        system.resolve_programs(directory);
     }
     Ok(draft)
 }
@@ -296,8 +297,8 @@ impl Draft {
         let seed = self.seed.unwrap_or_else(fresh_seed);
         let (workload, load) = self.select_workload(target)?;
         let nemesis = self.nemesis()?;
-        let network = self.network.as_deref().map(str::parse::<Wanted>);
-        let disk = self.disk.as_deref().map(str::parse::<DiskWanted>);
+        let network = self.network.as_deref().map(BackendPreference::from_str);
+        let disk = self.disk.as_deref().map(DiskBackendPreference::from_str);
         let node_binary = self.binary()?;
         let min_nodes = self.min_nodes();
         let nodes = self.nodes.unwrap_or(min_nodes.max(5));
@@ -327,10 +328,10 @@ impl Draft {
             warm_up: within("warm_up", self.warm_up.unwrap_or(secs(1)), WARM_UP)?,
             rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
             concurrency,
-            patient: long_timeout,
+            long_timeout_clients: long_timeout,
             readers,
             op_timeout,
-            whole_read_timeout: within(full_read_key, full_read, FULL_READ_TIMEOUT)?,
+            full_read_timeout: within(full_read_key, full_read, FULL_READ_TIMEOUT)?,
             recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
             seed,
             stop_on_violation: check_stop_on_violation(stops, workload, &*load)?,
@@ -342,7 +343,7 @@ impl Draft {
             node_flags: self.node_flags.unwrap_or(random_flags),
             promote_after: check_promote_after(self.promote_after)?,
             excluded_faults: ExcludedFaults::new(),
-            orders_between: self.admin_commands.unwrap_or(false),
+            admin_commands: self.admin_commands.unwrap_or(false),
             schedule: Schedule::default(),
             scenario: None,
             mix: self.mix,
@@ -368,7 +369,7 @@ impl Draft {
         if self.system.is_none() {
             names::exact("target", &name, targets.names())?;
             self.system = match targets.get(&name) {
-                None => system::ready_made(&name),
+                None => system::built_in(&name),
                 Some(target) => match options.keys().next().cloned() {
                     None => return Ok(target.clone()),
                     Some(option) => {
@@ -432,7 +433,7 @@ impl Draft {
 /// Returns `plan` if the target supports every admin command that its faults use.
 fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
     let supported = target.orders(&plan.node_flags);
-    let needed = plan.faults().orders().into_iter();
+    let needed = plan.faults().admin_command_kinds().into_iter();
     match needed.filter(|kind| !supported.contains(kind)).min() {
         None => Ok(plan),
         Some(kind) => Err(PlanError::Invalid(format!(

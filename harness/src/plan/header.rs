@@ -50,7 +50,10 @@ impl Plan {
             ),
             ("nemesis", Some(self.describe_faults())),
             ("excluded", excluded),
-            ("leader", self.stand_in(self.reports_leader())),
+            (
+                "leader",
+                self.describe_substitute_leader(self.reports_leader()),
+            ),
             ("promote", self.promote_after.map(promotion)),
             ("phases", Some(phases)),
             ("stop", self.stop_on_violation.then(stop)),
@@ -85,7 +88,7 @@ impl Plan {
     fn describe_workers(&self) -> String {
         let roles = [
             (self.concurrency, "standard"),
-            (self.patient, "long-timeout"),
+            (self.long_timeout_clients, "long-timeout"),
             (self.readers, "read-only"),
         ];
         let roles = roles.into_iter().filter(|(count, _)| *count > 0);
@@ -127,8 +130,8 @@ impl Plan {
     }
 
     /// Describes which node substitutes for the leader, if the plan needs a substitute.
-    pub(crate) fn stand_in(&self, reports_leader: bool) -> Option<String> {
-        let substitute = match self.only_primary() {
+    pub(crate) fn describe_substitute_leader(&self, reports_leader: bool) -> Option<String> {
+        let substitute = match self.fixed_primary() {
             Some(primary) => primary.to_string(),
             None => "a different node every 5 s".to_owned(),
         };

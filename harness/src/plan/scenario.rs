@@ -135,7 +135,7 @@ impl ScenarioDraft {
 /// Returns the first step at which the script has destroyed more disks than the cluster tolerates,
 /// and an error with the total for the whole script.
 fn first_unsurvivable_step(script: &Script, nodes: u16) -> Option<(usize, PlanError)> {
-    let tolerated = atlas::expendable_most(nodes);
+    let tolerated = atlas::max_expendable(nodes);
     let destroys = script.destroys(nodes);
     let total: usize = destroys.iter().map(|(_, disks)| disks).sum();
     let mut so_far = 0;

@@ -6,9 +6,9 @@
 
 use super::{Plan, PlanError};
 use crate::target::Target;
-use ordeal_nemesis::disk::{Directories, DiskWanted};
+use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
 use ordeal_nemesis::doctor::Row;
-use ordeal_nemesis::lever::OrderKind;
 use ordeal_nemesis::planner::{self, Nemesis, PlanSpec, atlas};
 use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
 use ordeal_workloads::seed;
@@ -35,10 +35,10 @@ pub(super) fn assign(
         Nemesis::Swarm | Nemesis::FlipFlop => unsupported_admin_classes(plan, target),
         _ => ExcludedFaults::new(),
     };
-    if plan.nemesis.is_a_choice() {
+    if plan.nemesis.is_combined() {
         plan.excluded_faults.extend(unsupported.clone());
     }
-    plan.orders_between = has_admin_commands(plan, target);
+    plan.admin_commands = has_admin_commands(plan, target);
     // A custom node binary need not detect corruption as the target's own node does.
     plan.schedule = generate(plan, target.distrusts_disks() && plan.node_binary.is_none())?;
     let faults = plan.schedule.faults.iter();
@@ -86,10 +86,10 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
     let supported = target.orders(&plan.node_flags);
     let needed = [
-        OrderKind::Campaign,
-        OrderKind::Transfer,
-        OrderKind::StepDown,
-        OrderKind::Membership,
+        AdminCommandKind::Campaign,
+        AdminCommandKind::Transfer,
+        AdminCommandKind::StepDown,
+        AdminCommandKind::Membership,
     ];
     plan.nemesis == Nemesis::Mixed && needed.iter().all(|kind| supported.contains(kind))
 }
@@ -97,19 +97,19 @@ fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
 fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError> {
     let (time_ms, seed) = (plan.time.as_millis(), plan.seed);
     let mut without: BTreeSet<FaultClass> = plan.excluded_faults.keys().copied().collect();
-    if plan.nemesis == Nemesis::Mixed && !plan.orders_between {
+    if plan.nemesis == Nemesis::Mixed && !plan.admin_commands {
         without.extend([FaultClass::Admin, FaultClass::Membership]);
     }
     let spec = PlanSpec {
         without,
         ..PlanSpec::new(plan.nemesis, plan.nodes, time_ms, seed)
     };
-    let schedule = match (planner::plan_with_compositions(&spec)?, plan.nemesis) {
-        (schedule, Nemesis::Mixed) => planner::with_everyday_trouble(schedule, &spec),
+    let schedule = match (planner::plan_with_compound_faults(&spec)?, plan.nemesis) {
+        (schedule, Nemesis::Mixed) => planner::with_background_faults(schedule, &spec),
         (schedule, _) => schedule,
     };
-    let schedule = if plan.orders_between {
-        planner::with_orders(schedule, &spec)
+    let schedule = if plan.admin_commands {
+        planner::with_admin_commands(schedule, &spec)
     } else {
         schedule
     };
@@ -125,8 +125,8 @@ fn validate(plan: &Plan, schedule: Schedule) -> Result<Schedule, PlanError> {
     if plan.unsurvivable {
         return Ok(schedule);
     }
-    let destroyed = atlas::destroyed_most(&schedule, plan.nodes);
-    let tolerated = atlas::expendable_most(plan.nodes);
+    let destroyed = atlas::max_destroyed(&schedule, plan.nodes);
+    let tolerated = atlas::max_expendable(plan.nodes);
     if destroyed > tolerated {
         return Err(PlanError::Unsurvivable {
             destroyed,
@@ -151,12 +151,12 @@ fn validate(plan: &Plan, schedule: Schedule) -> Result<Schedule, PlanError> {
 fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults {
     let supported = target.orders(&plan.node_flags);
     let mut excluded_faults = ExcludedFaults::new();
-    for kind in OrderKind::ALL
+    for kind in AdminCommandKind::ALL
         .iter()
         .filter(|kind| !supported.contains(kind))
     {
         let class = match kind {
-            OrderKind::Membership => FaultClass::Membership,
+            AdminCommandKind::Membership => FaultClass::Membership,
             _ => FaultClass::Admin,
         };
         let reason = || plan.unsupported_command_reason(*kind);
@@ -171,13 +171,13 @@ impl Plan {
     ///
     /// # Errors
     /// If no valid schedule can be generated.
-    pub(crate) fn do_without(&mut self, missing: &[&Row]) -> Result<bool, PlanError> {
+    pub(crate) fn exclude_unavailable(&mut self, missing: &[&Row]) -> Result<bool, PlanError> {
         let is_required = |row: &&&Row| match row.fault {
             // These classes define the nemesis, so they cannot be excluded.
             FaultClass::Kill | FaultClass::Pause | FaultClass::Partition => true,
-            class => class.needs_disk() && self.disk == DiskWanted::Fuse,
+            class => class.needs_disk() && self.disk == DiskBackendPreference::Fuse,
         };
-        if !self.nemesis.is_a_choice() || missing.iter().any(|row| is_required(&row)) {
+        if !self.nemesis.is_combined() || missing.iter().any(|row| is_required(&row)) {
             return Ok(false);
         }
         // Exclude the classes that need a simulated disk first. Without them, another disk backend

@@ -7,7 +7,7 @@ use super::draft::read_text;
 use super::{FORMAT, Plan, PlanError};
 use crate::span::Span;
 use crate::target::system::Protocol;
-use ordeal_nemesis::lever::OrderKind;
+use ordeal_nemesis::backend::AdminCommandKind;
 use std::path::Path;
 
 /// The minimum full-read timeout of the versions whose plans do not record it.
@@ -26,7 +26,7 @@ impl Plan {
             return text;
         }
         // Frozen wording; see `uses_protocol_2`.
-        let substitute = match self.only_primary() {
+        let substitute = match self.fixed_primary() {
             Some(primary) => format!("{primary} always does"),
             None => "another node stands for it every 5 s".to_owned(),
         };
@@ -34,7 +34,7 @@ impl Plan {
     }
 
     /// Returns the stored reason for excluding the faults that need the admin command `kind`.
-    pub(super) fn unsupported_command_reason(&self, kind: OrderKind) -> String {
+    pub(super) fn unsupported_command_reason(&self, kind: AdminCommandKind) -> String {
         let target = &self.target;
         if self.uses_protocol_2() {
             format!("target {target} does not support the admin command `{kind}`")
@@ -75,8 +75,8 @@ impl Plan {
         {
             return invalid(format!("step {}: {error}", error.step));
         }
-        if plan.whole_read_timeout == unset() {
-            plan.whole_read_timeout = plan.op_timeout.max(FULL_READ_TIMEOUT);
+        if plan.full_read_timeout == unset() {
+            plan.full_read_timeout = plan.op_timeout.max(FULL_READ_TIMEOUT);
         }
         Ok(plan)
     }
@@ -124,8 +124,8 @@ mod tests {
         let is_kept = |line: &&str| !absent.iter().any(|key| line.starts_with(key));
         let lines: Vec<&str> = text.lines().filter(is_kept).collect();
         let plan = read(&lines.join("\n")).unwrap();
-        assert_eq!(plan.whole_read_timeout, Span::from_secs(10));
-        assert_eq!((plan.patient, plan.readers), (0, 0));
+        assert_eq!(plan.full_read_timeout, Span::from_secs(10));
+        assert_eq!((plan.long_timeout_clients, plan.readers), (0, 0));
     }
 
     #[test]

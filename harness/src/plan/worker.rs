@@ -139,21 +139,22 @@ impl Worker {
     }
 
     /// Returns true if the worker occasionally pauses for several seconds.
-    pub(crate) fn rests(&self) -> bool {
+    pub(crate) fn pauses_between_bursts(&self) -> bool {
         self.role == Role::Bursty
     }
 
     /// Returns true if the worker starts each burst at full speed, without pacing. Only
     /// long-timeout workers do, and only at the default rate, so that an explicit rate is
     /// respected.
-    pub(crate) fn sprints(&self, plan: &Plan) -> bool {
+    pub(crate) fn starts_bursts_unpaced(&self, plan: &Plan) -> bool {
         self.role == Role::LongTimeout
-            && plan.rate == default_rate([plan.concurrency, plan.patient, plan.readers])
+            && plan.rate
+                == default_rate([plan.concurrency, plan.long_timeout_clients, plan.readers])
     }
 
     /// Returns true if the worker drops overdue requests instead of catching up. Readers do,
     /// because they observe the current state.
-    pub(crate) fn skips(&self) -> bool {
+    pub(crate) fn drops_overdue_requests(&self) -> bool {
         self.role == Role::Reader
     }
 }
@@ -173,7 +174,7 @@ pub(super) fn default_rate(workers: [u32; 3]) -> u32 {
 impl Plan {
     /// Returns the total number of workers.
     pub(crate) fn workers(&self) -> u32 {
-        self.concurrency + self.patient + self.readers
+        self.concurrency + self.long_timeout_clients + self.readers
     }
 
     /// Returns the number of concurrent logical processes: the workers, plus one harness process
@@ -185,20 +186,20 @@ impl Plan {
 
     /// Returns the sum of the relative request rates of all workers.
     fn shares(&self) -> u32 {
-        shares([self.concurrency, self.patient, self.readers])
+        shares([self.concurrency, self.long_timeout_clients, self.readers])
     }
 
     /// Returns true if the worker with index `worker` has a short timeout.
-    pub(crate) fn is_hasty(&self, worker: u64) -> bool {
+    pub(crate) fn has_short_timeout(&self, worker: u64) -> bool {
         let concurrency = u64::from(self.concurrency);
         let short_timeout = concurrency - u64::from(self.special_role_counts().1)..concurrency;
-        let readers = concurrency + u64::from(self.patient)..u64::from(self.workers());
+        let readers = concurrency + u64::from(self.long_timeout_clients)..u64::from(self.workers());
         short_timeout.contains(&worker) || readers.contains(&worker)
     }
 
     /// Returns how many standard workers pause between bursts, and how many have a short timeout.
     fn special_role_counts(&self) -> (u32, u32) {
-        let count = match self.patient {
+        let count = match self.long_timeout_clients {
             0 => 0,
             _ => self.concurrency / WORKERS_PER_SPECIAL_ROLE,
         };
@@ -233,7 +234,7 @@ impl Plan {
             ),
             (
                 Role::LongTimeout,
-                0..self.patient,
+                0..self.long_timeout_clients,
                 timeout * LONG_TIMEOUT_FACTOR,
             ),
             (
@@ -319,9 +320,10 @@ mod tests {
             let short_timeout: Vec<u64> =
                 short_timeout.map(|worker| worker.number.into()).collect();
             assert!(short_timeout.len() >= 2, "{workload}");
-            let reported = (0..u64::from(plan.workers())).filter(|worker| plan.is_hasty(*worker));
+            let reported =
+                (0..u64::from(plan.workers())).filter(|worker| plan.has_short_timeout(*worker));
             assert_eq!(reported.collect::<Vec<_>>(), short_timeout, "{workload}");
-            let bursty = plan.each_worker().filter(Worker::rests);
+            let bursty = plan.each_worker().filter(Worker::pauses_between_bursts);
             assert_eq!(bursty.count(), 2, "{workload}");
         }
         let explicit = plan("set", Some(10));

@@ -6,7 +6,7 @@ use super::lead::{Claim, claim};
 use super::linearizable_prefix::LinearizablePrefix;
 use super::loss::losses_table;
 use super::operation::{completion_text, invocation_text, key_text};
-use super::operation_diagram::{AnomalyRole, DrawnOperation, diagram};
+use super::operation_diagram::{AnomalyRole, DiagramOperation, diagram};
 use super::sentence::{RankedAnomaly, anomalies};
 use super::summary::AnomalyText;
 use super::table::{TableRow, figure, table};
@@ -203,8 +203,8 @@ fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<
         ..
     } = explained;
     let observer = explained.claim.as_ref().map(|claim| claim.observer);
-    let mut drawn = context(witnesses, &report.run.clients.operations);
-    drawn.extend(witnesses.iter().map(|operation| DrawnOperation {
+    let mut shown = context(witnesses, &report.run.clients.operations);
+    shown.extend(witnesses.iter().map(|operation| DiagramOperation {
         operation,
         role: if Some(*operation) == observer {
             AnomalyRole::Impossible
@@ -212,7 +212,7 @@ fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<
             AnomalyRole::Witness
         },
     }));
-    drawn.sort_by_key(|one| (one.operation.invoked(), one.operation.invocation.index));
+    shown.sort_by_key(|one| (one.operation.invoked(), one.operation.invocation.index));
     let is_lead = number == 1 && report.summary.lead().is_some();
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
@@ -221,13 +221,13 @@ fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<
                 " " span class={ "badge " (validity) } { (text.axis) }
             }
             @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
-            @if !witnesses.is_empty() { (diagram(&report.run, &drawn)) (timeline_buttons(&drawn)) }
+            @if !witnesses.is_empty() { (diagram(&report.run, &shown)) (timeline_buttons(&shown)) }
             @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
             @if let Some(prefix) = &explained.prefix {
                 details { summary { "Longest linearizable prefix" } (prefix.render()) }
             }
             @if !witnesses.is_empty() {
-                (as_table(&drawn))
+                (as_table(&shown))
                 details { summary { "How to read the diagram" } p.note { (LEGEND) } }
             }
         }
@@ -235,7 +235,7 @@ fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<
 }
 
 /// Returns the last other operations on the same key before the last of `witnesses` completed.
-fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<DrawnOperation<'a>> {
+fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<DiagramOperation<'a>> {
     let Some(last) = witnesses
         .last()
         .filter(|last| last.invocation.key.is_some())
@@ -256,7 +256,7 @@ fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<Dra
             && !is_witness(operation)
     });
     let near = near.take(AROUND_MAX);
-    near.map(|operation| DrawnOperation {
+    near.map(|operation| DiagramOperation {
         operation,
         role: AnomalyRole::Around,
     })
@@ -264,15 +264,15 @@ fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<Dra
 }
 
 /// Renders the buttons that zoom the timeline to `operations` and search for their key.
-fn timeline_buttons(operations: &[DrawnOperation<'_>]) -> Markup {
-    let drawn = || operations.iter().map(|member| member.operation);
-    let first = drawn().map(Operation::invoked).min().map_or(0.0, millis);
-    let last = drawn()
+fn timeline_buttons(operations: &[DiagramOperation<'_>]) -> Markup {
+    let shown = || operations.iter().map(|member| member.operation);
+    let first = shown().map(Operation::invoked).min().map_or(0.0, millis);
+    let last = shown()
         .filter_map(Operation::completed)
         .max()
         .map_or(first, millis);
     let margin = (last - first).max(10.0);
-    let key = drawn().find_map(key_text);
+    let key = shown().find_map(key_text);
     html! {
         p.look {
             button type="button" hidden data-from=(first - margin) data-to=(last + margin) {
@@ -286,7 +286,7 @@ fn timeline_buttons(operations: &[DrawnOperation<'_>]) -> Markup {
 }
 
 /// Renders the operations of the diagram as a table, for screen readers and for copying.
-fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
+fn as_table(operations: &[DiagramOperation<'_>]) -> Markup {
     let heads = [
         "line",
         "process",
@@ -299,7 +299,7 @@ fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
     ];
     let rows = operations
         .iter()
-        .map(|DrawnOperation { operation, role }| TableRow {
+        .map(|DiagramOperation { operation, role }| TableRow {
             class: role.word(),
             cells: vec![
                 figure(line(operation)),

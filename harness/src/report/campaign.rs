@@ -83,7 +83,7 @@ fn heading(group: &Group) -> String {
 /// Returns the path of a run's report, or of its log, relative to the campaign directory.
 fn report_of(run: &CaseOutcome) -> Option<String> {
     let kept = run.kept.as_ref()?;
-    let file = if run.is_judged() {
+    let file = if run.has_verdict() {
         "report.html"
     } else {
         "log.txt"

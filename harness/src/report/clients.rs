@@ -63,7 +63,7 @@ impl HistoryView {
     ) -> Result<Self, E> {
         let mut statistics = HistoryStatistics::of(verdict);
         for event in history()? {
-            statistics.see(&event?);
+            statistics.record(&event?);
         }
         let mut view = HistoryView::empty(&statistics, until);
         let (mut pairing, mut placeholders) = (Pairing::default(), Placeholders::default());
@@ -190,7 +190,7 @@ impl HistoryStatistics {
             || object(invocation).is_some_and(|object| self.objects.contains(&object))
     }
 
-    fn see(&mut self, event: &Event) {
+    fn record(&mut self, event: &Event) {
         self.end = self.end.max(event.time);
         self.succeeded += u64::from(event.kind == EventKind::Ok);
         if event.kind == EventKind::Invoke {

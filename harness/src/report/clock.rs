@@ -24,7 +24,9 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     if nodes.is_empty() {
         return html! {};
     }
-    let all = readings.iter().flat_map(|one| [one.set_ns, one.told_ns]);
+    let all = readings
+        .iter()
+        .flat_map(|one| [one.set_ns, one.reported_ns]);
     let heights = all.flatten().map(decades);
     let (low, high) = heights.fold((0.0_f64, 0.0_f64), |(low, high), at| {
         (low.min(at), high.max(at))
@@ -37,7 +39,7 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
         .map(|ns| (height(ns), level(ns)))
         .filter(|(at, _)| (-0.1..=HEIGHT + 0.1).contains(at))
         .collect();
-    let has_reported = readings.iter().any(|reading| reading.told_ns.is_some());
+    let has_reported = readings.iter().any(|reading| reading.reported_ns.is_some());
     let legend = html! {
         "wall-clock offset from the host: injected"
         @if has_reported { " (thick) and reported by the node (thin)" }
@@ -50,7 +52,7 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
             path class={ "line set clock-" (index % COLORS) }
                 d=(line(readings, |one| one.set_ns, height)) {}
             path class={ "line told clock-" (index % COLORS) }
-                d=(line(readings, |one| one.told_ns, height)) {}
+                d=(line(readings, |one| one.reported_ns, height)) {}
         }
     };
     plot(span, &legend, &levels, &shapes)
@@ -113,7 +115,7 @@ mod tests {
             node: node.to_owned(),
             pid: Some(7),
             set_ns: Some(set_ns),
-            told_ns: None,
+            reported_ns: None,
         }
     }
 

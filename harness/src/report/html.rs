@@ -131,7 +131,7 @@ fn badge(validity: Validity) -> Markup {
 
 /// Renders the operation totals, and every finding with its statistics.
 fn checks_section(verdict: &Verdict) -> Markup {
-    let rows = verdict.answers().flat_map(|(name, axis)| {
+    let rows = verdict.all_axes().flat_map(|(name, axis)| {
         axis.findings
             .iter()
             .map(move |finding| check_row(name, finding))

@@ -14,7 +14,7 @@ use std::fmt::Write as _;
 pub(crate) fn junit(report: &Report<'_>) -> String {
     let verdict = report.run.verdict;
     let checking = seconds(verdict.timing.checking_ms);
-    let totals = counts(verdict.answers().map(|(_, axis)| axis.validity));
+    let totals = counts(verdict.all_axes().map(|(_, axis)| axis.validity));
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(out, "<testsuites {totals}>");
     let _ = writeln!(
@@ -38,7 +38,7 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     }
     out.push_str("    </properties>\n");
     let class = escaped(&format!("ordeal.{}.{}", verdict.target, verdict.workload));
-    for (name, axis) in verdict.answers() {
+    for (name, axis) in verdict.all_axes() {
         let case = format!("classname=\"{class}\" name=\"{name}\"");
         let (kind, details) = (axis.validity.to_string(), details(report, name));
         out += &testcase(&case, axis.validity, [&kind, &axis.summary, &details]);

@@ -78,9 +78,9 @@ impl<'a> LinearizablePrefix<'a> {
         Some(self.operation(&one.telling))
     }
 
-    /// Returns the operation that `telling` refers to. Its id is an index into `operations`.
-    fn operation(&self, telling: &OperationSummary) -> &'a Operation {
-        self.operations[telling.operation.0]
+    /// Returns the operation that `summary` refers to. Its id is an index into `operations`.
+    fn operation(&self, summary: &OperationSummary) -> &'a Operation {
+        self.operations[summary.operation.0]
     }
 
     /// Renders the prefix as a table that ends with the blocked operations.
@@ -146,10 +146,10 @@ impl<'a> LinearizablePrefix<'a> {
         &self,
         class: &'static str,
         rank: Markup,
-        telling: &OperationSummary,
+        summary: &OperationSummary,
         last: Markup,
     ) -> TableRow {
-        let one = self.operation(telling);
+        let one = self.operation(summary);
         let cells = vec![
             rank,
             html! { strong { (with_result(one)) } },

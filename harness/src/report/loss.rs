@@ -44,7 +44,7 @@ impl LostWrite {
 
 /// Returns the invocation index of every write that `verdict` reports as lost.
 pub(super) fn lost_write_invocations(verdict: &Verdict) -> BTreeSet<u64> {
-    let findings = verdict.answers().flat_map(|(_, answer)| &answer.findings);
+    let findings = verdict.all_axes().flat_map(|(_, result)| &result.findings);
     let anomalies = findings.flat_map(|finding| &finding.anomalies);
     let lost = anomalies.filter(|anomaly| LOST_KINDS.contains(&anomaly.kind.as_str()));
     // The write is invoked before the operations that show its loss.

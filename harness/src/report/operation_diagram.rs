@@ -14,11 +14,11 @@ use ordeal_workloads::pairing::{Operation, OperationStatus};
 use std::collections::BTreeMap;
 
 /// The maximum number of operations in a diagram.
-const DRAWN_MAX: usize = 16;
+const DIAGRAM_OPERATIONS_MAX: usize = 16;
 
 /// An operation and its role in the anomaly.
 #[derive(Clone, Copy)]
-pub(super) struct DrawnOperation<'a> {
+pub(super) struct DiagramOperation<'a> {
     pub(super) operation: &'a Operation,
     pub(super) role: AnomalyRole,
 }
@@ -93,9 +93,9 @@ fn width(nanos: u64) -> f64 {
 }
 
 /// Renders `operations` as one lane each, below the faults that were active at the time.
-pub(super) fn diagram(run: &RunView<'_>, operations: &[DrawnOperation<'_>]) -> Markup {
-    let shown = &operations[..operations.len().min(DRAWN_MAX)];
-    let times = shown.iter().flat_map(|DrawnOperation { operation, .. }| {
+pub(super) fn diagram(run: &RunView<'_>, operations: &[DiagramOperation<'_>]) -> Markup {
+    let shown = &operations[..operations.len().min(DIAGRAM_OPERATIONS_MAX)];
+    let times = shown.iter().flat_map(|DiagramOperation { operation, .. }| {
         [Some(operation.invoked()), operation.completed()]
     });
     let moments = CompressedAxis::of(times.flatten());
@@ -154,7 +154,7 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
 /// client timed out, so its bar has no end.
 fn lane(
     moments: &CompressedAxis,
-    DrawnOperation { operation, role }: &DrawnOperation<'_>,
+    DiagramOperation { operation, role }: &DiagramOperation<'_>,
 ) -> Markup {
     let from = operation.invoked();
     let is_indeterminate = operation.status() == OperationStatus::Info;

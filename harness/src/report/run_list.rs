@@ -77,7 +77,7 @@ impl ListedRun {
 
     /// Returns the first of the axes with the worst result.
     fn worst_axis(&self) -> Option<&AxisVerdict> {
-        let axes = self.verdict.as_ref()?.answers().map(|(_, axis)| axis);
+        let axes = self.verdict.as_ref()?.all_axes().map(|(_, axis)| axis);
         axes.min_by_key(|axis| std::cmp::Reverse(axis.validity))
     }
 }

@@ -105,7 +105,7 @@ pub(super) type RankedAnomaly<'a> = (&'static str, Validity, &'a Anomaly);
 
 /// Returns the anomalies of `verdict` in reporting order; see [`rank`].
 pub(super) fn anomalies(verdict: &Verdict) -> Vec<RankedAnomaly<'_>> {
-    rank(verdict.answers(), verdict.exit())
+    rank(verdict.all_axes(), verdict.exit())
 }
 
 /// Sorts the anomalies of `axes` for reporting.

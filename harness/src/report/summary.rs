@@ -123,7 +123,7 @@ impl Summary {
         lines.extend(verdict.trace.iter().map(|trace| axis_line("trace", trace)));
         Summary {
             exit: verdict.exit(),
-            exit_code: Some(verdict.ends_with().code()),
+            exit_code: Some(verdict.exit_status().code()),
             headline: headline(verdict),
             notes,
             subject: "workload",

@@ -8,7 +8,7 @@ use ordeal_checker::history::EventKind;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
 use ordeal_nemesis::proof::{
-    CrashLooped, Damaged, DamagedNode, DiskMet, Dropped, Killed, Lost, Paused, PowerLost, Slowed,
+    CrashLooped, Damaged, DamagedNode, DiskHits, Dropped, Killed, Lost, Paused, PowerLost, Slowed,
     StartKilled, Starved, Stopped, Successor,
 };
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
@@ -36,7 +36,7 @@ fn disk_events(killed: Killed) -> [FaultEvent; 3] {
         killed: killed.clone(),
         lost: Lost::default(),
     };
-    let met = DiskMet {
+    let met = DiskHits {
         node: Node(1),
         requests: 1,
         successor: killed.successor.clone(),

@@ -2,9 +2,9 @@
 //! partitions do not block it.
 
 use super::namespace::spawn_inside;
-use crate::target::{Administrator, OrderFailure, Target};
+use crate::target::{AdminClient, AdminFailure, Target};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::lever::{Admin, Order, OrderError, Standing};
+use ordeal_nemesis::backend::{Admin, AdminCommand, AdminError, NodeStatus};
 use ordeal_nemesis::network::Network;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ impl Administration {
     fn inside<T: Send + 'static>(
         &self,
         node: Node,
-        work: impl AsyncFnOnce(&mut dyn Administrator) -> T + Send + 'static,
+        work: impl AsyncFnOnce(&mut dyn AdminClient) -> T + Send + 'static,
     ) -> Result<T, String> {
         let address = self.network.address(node);
         let administrator = self.target.administrator(address, TIMEOUT);
@@ -40,24 +40,24 @@ impl Administration {
 }
 
 impl Admin for Administration {
-    fn order(&self, at: Node, order: &Order) -> Result<(), OrderError> {
+    fn order(&self, at: Node, order: &AdminCommand) -> Result<(), AdminError> {
         let (node, command, order) = (at, order.clone(), order.to_string());
         let response = self.inside(at, async move |node| node.order(&command).await);
         match response {
             Ok(Ok(())) => Ok(()),
             // A command that was never sent has no effect, like one that was rejected.
-            Ok(Err(OrderFailure::Refused(why))) | Err(why) => {
-                Err(OrderError::Refused { node, order, why })
+            Ok(Err(AdminFailure::Refused(why))) | Err(why) => {
+                Err(AdminError::Refused { node, order, why })
             }
-            Ok(Err(OrderFailure::Unclear(why))) => Err(OrderError::Unclear { node, order, why }),
+            Ok(Err(AdminFailure::Unclear(why))) => Err(AdminError::Unclear { node, order, why }),
         }
     }
 
-    fn standing(&self, node: Node) -> Result<Standing, OrderError> {
+    fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {
         let response = self.inside(node, async |node| node.standing().await);
         response.and_then(|standing| standing).map_err(|why| {
             let order = "report its status".to_owned();
-            OrderError::Unclear { node, order, why }
+            AdminError::Unclear { node, order, why }
         })
     }
 }

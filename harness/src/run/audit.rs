@@ -4,7 +4,7 @@ use super::RunSetting;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;
 use ordeal_nemesis::planner::atlas;
-use ordeal_nemesis::{Ailment, Damage, Fault};
+use ordeal_nemesis::{Damage, DiskFaultKind, Fault};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
@@ -27,7 +27,7 @@ pub(super) struct Audit {
 impl Audit {
     /// Starts the task. It does nothing if the target has no auditor.
     pub(super) fn start(setting: &RunSetting, plan: &Plan) -> Self {
-        let auditor = setting.target.auditor(setting.folder.path());
+        let auditor = setting.target.auditor(setting.directory.path());
         let violation = setting.violation.clone();
         let stops = plan.stop_on_violation && is_auditable(plan);
         let (stop, stopped) = mpsc::channel();
@@ -62,9 +62,9 @@ impl Audit {
 fn is_auditable(plan: &Plan) -> bool {
     let mut schedule = plan.faults().into_owned();
     schedule.faults.retain(|planned| match &planned.fault {
-        Fault::Disk(fault) => fault.ailment != Ailment::FsyncError,
+        Fault::Disk(fault) => fault.ailment != DiskFaultKind::FsyncError,
         Fault::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
         _ => true,
     });
-    atlas::destroyed_most(&schedule, plan.nodes) == 0
+    atlas::max_destroyed(&schedule, plan.nodes) == 0
 }

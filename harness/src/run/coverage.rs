@@ -47,7 +47,7 @@ impl<'a> Coverage<'a> {
 
     /// Counts `operation`. Operations may arrive in any order. The harness's own probes and final
     /// reads are ignored.
-    pub(super) fn see(&mut self, operation: &Operation) {
+    pub(super) fn record(&mut self, operation: &Operation) {
         let (plan, end) = (&self.evidence.plan, self.evidence.record.phases.healed.0);
         let worker = operation.invocation.process.0 % plan.process_stride();
         if worker < u64::from(plan.workers()) {
@@ -55,7 +55,7 @@ impl<'a> Coverage<'a> {
             self.request_rate.record(&request);
             self.activity.record(&operation.invocation);
             // A timeout of a short-timeout client does not show that the cluster is unavailable.
-            if request.is_ok || !plan.is_hasty(worker) {
+            if request.is_ok || !plan.has_short_timeout(worker) {
                 let part = self.workload.part_of(&operation.invocation);
                 self.service.record(&request, part);
             }
@@ -74,7 +74,7 @@ impl<'a> Coverage<'a> {
             &record.faults,
             record.interrupted.is_some(),
             record.unhealed(),
-            evidence.plan.orders_between,
+            evidence.plan.admin_commands,
         );
         let mut findings = vec![faults, self.service.finding()];
         findings.extend(steps::check_completion(evidence));
@@ -116,7 +116,7 @@ fn check_faults(
     }
     let is_any_confirmed = classes.values().any(|count| count.confirmed > 0);
     let is_optional =
-        |class: FaultClass| has_admin_commands && is_any_confirmed && class.is_offered_by_target();
+        |class: FaultClass| has_admin_commands && is_any_confirmed && class.uses_admin_commands();
     let missing: Vec<FaultClass> = classes
         .iter()
         .filter(|(class, count)| count.confirmed == 0 && !is_optional(**class))
@@ -301,7 +301,7 @@ mod tests {
                 phase: None,
             };
             let end = error.map_or(EventKind::Ok, |_| EventKind::Fail);
-            coverage.see(&Operation {
+            coverage.record(&Operation {
                 invocation: event(EventKind::Invoke, start),
                 completion: Some(Event {
                     error: error.map(|code| EventError {

@@ -11,12 +11,12 @@ use crate::facts::ActiveFaults;
 use crate::plan::Plan;
 use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::{Admin, FaultBackends};
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskBackend, Disks, FuseDisks, SeccompDisks};
-use ordeal_nemesis::lever::{Admin, Levers};
 use ordeal_nemesis::network::Network;
 use ordeal_nemesis::process::{
-    Death, Lifecycle, NodeCommand, Prepare, Processes, SpawnOptions, State,
+    Lifecycle, NodeCommand, Prepare, Processes, SpawnOptions, State, UnexpectedExit,
 };
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
@@ -64,15 +64,15 @@ impl Deployment {
         let addresses: Vec<Ipv4Addr> = Node::first(plan.processes())
             .map(|node| network.address(node))
             .collect();
-        let prepared = setting.target.begin(setting.folder.path(), &addresses);
+        let prepared = setting.target.begin(setting.directory.path(), &addresses);
         prepared.map_err(RunError::Unfit)?;
         let commands = commands(plan, setting, &addresses)?;
         let clocks = clocks(plan);
         let (disks, prepare) = disks(plan, setting, clocks.as_ref())?;
         let deaths = Deaths::default();
         let (clock, died) = (setting.clock, deaths.clone());
-        let (directory, disk_backend) = (setting.folder.clone(), setting.disks);
-        let on_death = move |death: Death| {
+        let (directory, disk_backend) = (setting.directory.clone(), setting.disks);
+        let on_exit = move |death: UnexpectedExit| {
             if let Some(full) = disk_full_error(&death, disk_backend, &directory) {
                 directory.alarm().raise(full);
             }
@@ -84,7 +84,7 @@ impl Deployment {
             prepare: backoff::with_backoff_hook(plan, &network, prepare),
             clocks: clocks.clone(),
         };
-        let processes = Processes::fitted(&*network, commands, on_death, &options);
+        let processes = Processes::with_options(&*network, commands, on_exit, &options);
         let processes = Arc::new(processes);
         for node in Node::first(plan.processes()) {
             processes.start(node)?;
@@ -145,15 +145,18 @@ impl Deployment {
             ("processes", Some("signals, sent through pidfds".to_owned())),
             ("disks", Some(disks.to_owned())),
             ("clocks", Some(clocks.to_owned())),
-            ("leader", plan.stand_in(target.tells_leader())),
+            (
+                "leader",
+                plan.describe_substitute_leader(target.tells_leader()),
+            ),
         ];
         let known = |(name, value): (&str, Option<String>)| Some((name.to_owned(), value?));
         all.into_iter().filter_map(known).collect()
     }
 
     /// Returns the fault backends.
-    pub(super) fn fault_backends(&self) -> Levers {
-        Levers {
+    pub(super) fn fault_backends(&self) -> FaultBackends {
+        FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.network.clone()),
             disks: self.disks.clone(),
@@ -229,7 +232,7 @@ fn disks(
     };
     let mut paths = BTreeMap::new();
     for node in Node::first(plan.processes()) {
-        paths.insert(node, setting.folder.node_data(node)?);
+        paths.insert(node, setting.directory.node_data(node)?);
     }
     Ok(match disk_backend {
         DiskBackend::Fuse => {
@@ -237,7 +240,7 @@ fn disks(
             (Some(Arc::new(disks)), None)
         }
         DiskBackend::Seccomp => {
-            let disks = SeccompDisks::new(paths, &plan.faults().ailments())?;
+            let disks = SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?;
             let disks = Arc::new(match clocks {
                 Some(clocks) => disks.with_clocks(clocks.clone()),
                 None => disks,
@@ -261,10 +264,10 @@ fn commands(
     setting: &RunSetting,
     addresses: &[Ipv4Addr],
 ) -> Result<BTreeMap<Node, NodeCommand>, RunError> {
-    let cluster = setting.folder.name();
+    let cluster = setting.directory.name();
     let mut commands = BTreeMap::new();
     for node in Node::first(plan.processes()) {
-        let directory = setting.folder.node(node)?;
+        let directory = setting.directory.node(node)?;
         let data_dir = directory.join("data");
         let program = setting.target.command(&NodeSpec {
             id: node.0,
@@ -282,7 +285,7 @@ fn commands(
             args: program.args.into_iter().map(Into::into).collect(),
             env: Vec::new(),
             cwd: directory,
-            log: setting.folder.node_log(node),
+            log: setting.directory.node_log(node),
         };
         commands.insert(node, command);
     }

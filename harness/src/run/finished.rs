@@ -1,6 +1,6 @@
 //! Loads a finished run together with its verdict.
 
-use super::judge::judge;
+use super::check::check_run;
 use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
 use crate::verdict::Verdict;
@@ -12,13 +12,13 @@ use std::path::Path;
 ///
 /// # Errors
 /// If `path` is not a finished run, or its evidence cannot be checked.
-pub(crate) fn open_judged(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
+pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
     let opened = Evidence::open(path)?;
     let verdict = match &opened.verdict {
         Some(verdict) => verdict.clone(),
         None => {
-            let (name, evidence) = (opened.folder.name(), &opened.evidence);
-            judge(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict
+            let (name, evidence) = (opened.directory.name(), &opened.evidence);
+            check_run(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict
         }
     };
     Ok((opened, verdict))
@@ -26,15 +26,15 @@ pub(crate) fn open_judged(path: &Path) -> Result<(StoredRun, Verdict), Failure> 
 
 #[cfg(test)]
 mod tests {
-    use crate::evidence::tests::unjudged;
+    use crate::evidence::tests::run_without_verdict;
     use crate::verdict::Exit;
 
     #[test]
     fn missing_verdict_is_recomputed_from_the_evidence() {
         let run = tempfile::tempdir().unwrap();
-        unjudged(run.path());
-        let (opened, verdict) = super::open_judged(run.path()).unwrap();
-        assert!(opened.verdict.is_none() && opened.is_whole);
+        run_without_verdict(run.path());
+        let (opened, verdict) = super::open_with_verdict(run.path()).unwrap();
+        assert!(opened.verdict.is_none() && opened.is_complete);
         assert_eq!(verdict.exit(), Exit::Violated);
     }
 }

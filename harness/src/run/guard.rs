@@ -3,9 +3,9 @@
 
 use super::RunSetting;
 use super::error::RunError;
-use crate::store::{RunFolder, StoreError};
+use crate::store::{RunDirectory, StoreError};
 use ordeal_nemesis::disk::DiskBackend;
-use ordeal_nemesis::process::Death;
+use ordeal_nemesis::process::UnexpectedExit;
 use std::io;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -26,10 +26,10 @@ pub(super) async fn while_writable<T>(
     setting: &RunSetting,
     run: impl Future<Output = Result<T, RunError>>,
 ) -> Result<T, RunError> {
-    let alarm = setting.folder.alarm();
+    let alarm = setting.directory.alarm();
     let abort = async {
         while !alarm.is_raised() {
-            setting.folder.check_free_space();
+            setting.directory.check_free_space();
             // The loop condition distinguishes the alarm from the timeout.
             let _ = timeout(CHECK_INTERVAL, alarm.wait()).await;
         }
@@ -42,7 +42,7 @@ pub(super) async fn while_writable<T>(
     };
     if result.is_err() {
         // A node may have failed on a full disk since the last check, without space to log it.
-        setting.folder.check_free_space();
+        setting.directory.check_free_space();
     }
     match alarm.take() {
         Some(error) => Err(error.into()),
@@ -53,9 +53,9 @@ pub(super) async fn while_writable<T>(
 /// Returns an error if a node exited because the real disk is full, which is not the target's
 /// fault. Returns `None` if an injected fault may have simulated the full disk.
 pub(super) fn disk_full_error(
-    death: &Death,
+    death: &UnexpectedExit,
     backend: Option<DiskBackend>,
-    directory: &RunFolder,
+    directory: &RunDirectory,
 ) -> Option<StoreError> {
     let is_real = match backend {
         // The node's data is not on the real disk.
@@ -71,7 +71,8 @@ pub(super) fn disk_full_error(
         .filter(|_| is_real)?;
     let node = directory.file("nodes").join(death.node.to_string());
     let error = io::Error::new(io::ErrorKind::StorageFull, text.trim().to_owned());
-    Some(directory.fails("store node data in", &node.join("data"))(
+    Some(directory
+        .error_context("store node data in", &node.join("data"))(
         error,
     ))
 }
@@ -99,8 +100,8 @@ mod tests {
     #[test]
     fn distinguishes_real_full_disk_from_injected_one() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
-        let death = |line: &str| Death {
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
+        let death = |line: &str| UnexpectedExit {
             node: Node(2),
             pid: 7,
             status: "exit status: 73".to_owned(),

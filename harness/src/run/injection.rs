@@ -10,8 +10,8 @@ use crate::clock::RunClock;
 use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
+use ordeal_nemesis::backend::FaultBackends;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts};
-use ordeal_nemesis::lever::Levers;
 use ordeal_nemesis::scenario::FaultState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ pub(super) struct Injection {
 /// the workload controls that a scenario uses.
 pub(super) struct InjectionContext {
     pub(super) plan: Plan,
-    pub(super) levers: Levers,
+    pub(super) backends: FaultBackends,
     pub(super) cluster: Arc<ClusterView>,
     pub(super) clock: RunClock,
     pub(super) lines: Recorder<FaultLine>,
@@ -56,7 +56,7 @@ impl InjectionContext {
         let injector = &Injector {
             nodes: plan.nodes,
             spares: plan.processes() - plan.nodes,
-            levers: &self.levers,
+            levers: &self.backends,
             observer: &*self.cluster,
             clock: &|| self.clock.now().0,
             sink: &sink,
@@ -73,7 +73,7 @@ impl InjectionContext {
         let Some(scenario) = &plan.scenario else {
             return injector.run(&plan.schedule);
         };
-        if let Some(disks) = &self.levers.disks {
+        if let Some(disks) = &self.backends.disks {
             disks.remember();
         }
         let runner = ScenarioRunner {

@@ -26,7 +26,7 @@ const WORKERS: u32 = 1;
 /// The result of one test of the client.
 pub(crate) struct InspectionResult {
     /// The name of the test.
-    pub(crate) what: String,
+    pub(crate) name: String,
     /// The observed behavior, or a description of the error.
     pub(crate) result: Result<String, String>,
 }
@@ -40,7 +40,7 @@ pub(crate) async fn inspect(
     setting: &RunSetting,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
-    let recordings = Recordings::start(&setting.folder, &plan)?;
+    let recordings = Recordings::start(&setting.directory, &plan)?;
     let (start, has_cas) = (setting.clock.now(), plan.has_cas());
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
@@ -52,7 +52,7 @@ pub(crate) async fn inspect(
         runner.deployment().network.clone(),
     );
     report(InspectionResult {
-        what: "start".to_owned(),
+        name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
     run_examples(&*setting.target, node, has_cas, report).await?;
@@ -73,8 +73,8 @@ async fn run_examples(
     let examples = served.flat_map(|workload| workload.build(WORKERS).examples());
     for (request, expected) in examples.filter(|(request, _)| has_cas || request.f != "cas") {
         let result = run_example(target, node, &request, &expected).await?;
-        let what = request.to_string();
-        report(InspectionResult { what, result });
+        let name = request.to_string();
+        report(InspectionResult { name, result });
     }
     let leader = if target.tells_leader() {
         "nodes report whether they are the leader"
@@ -82,7 +82,7 @@ async fn run_examples(
         "nodes do not report a leader; faults aimed at the leader use a substitute"
     };
     report(InspectionResult {
-        what: "status".to_owned(),
+        name: "status".to_owned(),
         result: Ok(leader.to_owned()),
     });
     Ok(())

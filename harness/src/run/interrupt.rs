@@ -20,13 +20,13 @@ impl Interrupt {
     }
 
     /// Returns true if a stop was requested.
-    pub(crate) fn is_asked(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.is_requested.is_cancelled()
     }
 
     /// Requests a graceful stop because of `signal`. Returns false if an earlier signal already
     /// did.
-    pub(crate) fn ask(&self, signal: u8) -> bool {
+    pub(crate) fn request(&self, signal: u8) -> bool {
         let is_first = self.signal.set(signal).is_ok();
         self.is_requested.cancel();
         is_first

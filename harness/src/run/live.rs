@@ -7,13 +7,13 @@
 use super::observer::ClusterView;
 use super::recorder::Counters;
 use crate::clock::RunClock;
-use crate::console::say;
+use crate::console::print_error_line;
 use crate::facts::NodeOutput;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
-use ordeal_nemesis::process::Death;
+use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -93,7 +93,7 @@ impl Live {
                     live.bar.set_message(line);
                     live.bar.tick();
                 } else {
-                    say(&line);
+                    print_error_line(&line);
                 }
             }
         });
@@ -130,7 +130,7 @@ impl Live {
     }
 
     /// Logs an unexpected node exit.
-    pub(super) fn print_death(&self, death: &Death) {
+    pub(super) fn print_death(&self, death: &UnexpectedExit) {
         self.print(death_line(death));
     }
 
@@ -151,7 +151,7 @@ impl Live {
         if self.terminal {
             self.bar.println(printable::block(&line));
         } else {
-            say(line);
+            print_error_line(line);
         }
     }
 
@@ -250,7 +250,7 @@ fn step_line(event: &StepEvent) -> Option<String> {
     Some(event_line(&format!("step {}", event.step), message))
 }
 
-fn death_line(death: &Death) -> String {
+fn death_line(death: &UnexpectedExit) -> String {
     let (node, status, output) = (death.node, &death.status, NodeOutput::from(death));
     event_line(
         "CRASH",
@@ -301,7 +301,7 @@ mod tests {
                 message: "OBSERVATION".into(),
             }));
         }
-        lines.push(death_line(&Death {
+        lines.push(death_line(&UnexpectedExit {
             node: Node(2),
             pid: 7,
             status: "exit status: 2".into(),

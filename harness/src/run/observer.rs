@@ -15,11 +15,11 @@ use super::recording::Recordings;
 use crate::clock::RunClock;
 use crate::evidence::{ClockReading, Observation};
 use crate::plan::Plan;
-use crate::target::{ClockOffset, Probe, Target, View};
+use crate::target::{ClockOffset, NodeReport, Probe, Target};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::{ClockReport, Observer};
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
-use ordeal_nemesis::lever::{ClockReport, Observer};
 use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ const SUBSTITUTE_PERIOD: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct ClusterView {
     /// Each node's latest status, or `None` if it did not respond.
-    views: Mutex<Vec<Option<View>>>,
+    views: Mutex<Vec<Option<NodeReport>>>,
     /// The start time of the poll that produced each entry of `views`.
     polled_at: Mutex<Vec<Option<Instant>>>,
     /// Each node's latest report of its wall clock.
@@ -83,7 +83,7 @@ impl ClusterView {
     /// one.
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
         let substitute = (!target.tells_leader()).then(|| SubstituteLeader {
-            primary: plan.only_primary(),
+            primary: plan.fixed_primary(),
             seed: plan.seed,
             since: Instant::now(),
         });
@@ -126,7 +126,7 @@ impl ClusterView {
     }
 
     /// Returns the latest status of `node`, or `None` if it did not respond.
-    pub(super) fn view(&self, node: Node) -> Option<View> {
+    pub(super) fn view(&self, node: Node) -> Option<NodeReport> {
         self.views
             .lock()
             .get(usize::from(node.0) - 1)
@@ -141,7 +141,7 @@ impl ClusterView {
         self.polled_at.lock().iter().all(is_fresh)
     }
 
-    fn update(&self, index: usize, polled_at: Instant, view: Option<View>) {
+    fn update(&self, index: usize, polled_at: Instant, view: Option<NodeReport>) {
         self.views.lock()[index] = view;
         self.polled_at.lock()[index] = Some(polled_at);
     }
@@ -346,7 +346,7 @@ impl NodeObserver {
                 node: self.node.to_string(),
                 pid: set.map(|reading| reading.pid),
                 set_ns: set.map(|reading| reading.ahead_ns),
-                told_ns: ahead.map(|ahead| ahead.ns),
+                reported_ns: ahead.map(|ahead| ahead.ns),
             });
         }
     }
@@ -361,11 +361,11 @@ mod tests {
         let cluster = ClusterView::new(3);
         assert_eq!(cluster.leader(), None);
         let view = |leads, term| {
-            Some(View {
+            Some(NodeReport {
                 role: "x".into(),
                 leads,
                 term,
-                ..View::default()
+                ..NodeReport::default()
             })
         };
         *cluster.views.lock() = vec![view(true, 3), view(false, 9), view(true, 4)];
@@ -393,12 +393,12 @@ mod tests {
         let moment = Duration::from_millis(50);
         let [before, since] = [killed - moment, killed + moment];
         let view = |pid| {
-            Some(View {
+            Some(NodeReport {
                 role: "x".into(),
                 leads: false,
                 term: 1,
                 pid,
-                ..View::default()
+                ..NodeReport::default()
             })
         };
         let serves = || cluster.serves_since(Node(1), 7, killed);
@@ -417,13 +417,13 @@ mod tests {
     fn orphaned_majority_promotes_the_longest_log() {
         let cluster = ClusterView::new(3);
         let view = |silent_ms: Option<u64>, last| {
-            Some(View {
+            Some(NodeReport {
                 role: "x".into(),
                 leads: silent_ms.is_none(),
                 term: 1,
                 silent_ms,
                 last,
-                ..View::default()
+                ..NodeReport::default()
             })
         };
         let is_successor = |index| cluster.is_successor(index, Duration::from_millis(500));

@@ -3,7 +3,7 @@
 use crate::facts::{CacheLoss, FailedFsyncs};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::{Ailment, Fault, Node};
+use ordeal_nemesis::{DiskFaultKind, Fault, Node};
 use std::collections::BTreeSet;
 
 /// Returns a finding if one of `findings` is a violation and a node lost power after a failed
@@ -20,7 +20,7 @@ pub(super) fn finding(findings: &[Finding], faults: &[FaultRecord]) -> Option<Fi
 /// Pairs each node on which an fsync failed with its next power loss.
 fn cache_losses(records: &[FaultRecord]) -> Vec<CacheLoss> {
     let is_fsync_error = |record: &&FaultRecord| match &record.planned.fault {
-        Fault::Disk(fault) => fault.ailment == Ailment::FsyncError,
+        Fault::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
         _ => false,
     };
     let start = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);

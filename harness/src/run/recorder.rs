@@ -1,7 +1,7 @@
 //! Writes evidence to JSON Lines files as it is produced. If the harness is killed, the files hold
 //! what was recorded until then. A write error raises the run directory's alarm immediately.
 
-use crate::store::{RunFolder, StoreError};
+use crate::store::{RunDirectory, StoreError};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::Node;
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ impl<T> Recorder<T> {
 /// # Errors
 /// If the file cannot be created.
 pub(crate) fn record<T: Serialize + Send + 'static>(
-    directory: &RunFolder,
+    directory: &RunDirectory,
     name: &'static str,
 ) -> Result<Recording<T>, StoreError> {
     start(directory, name, |_, _| {}, Vec::push)
@@ -58,7 +58,9 @@ pub(crate) fn record<T: Serialize + Send + 'static>(
 ///
 /// # Errors
 /// If the file cannot be created.
-pub(crate) fn record_history(directory: &RunFolder) -> Result<Recording<Event, u64>, StoreError> {
+pub(crate) fn record_history(
+    directory: &RunDirectory,
+) -> Result<Recording<Event, u64>, StoreError> {
     let number = |event: &mut Event, index| event.index = index;
     start(directory, "history.jsonl", number, |count, _| *count += 1)
 }
@@ -66,19 +68,20 @@ pub(crate) fn record_history(directory: &RunFolder) -> Result<Recording<Event, u
 /// Starts recording to the file `name`. `number` assigns each line its index before it is written,
 /// and `keep` adds it to the accumulator afterward.
 fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
-    directory: &RunFolder,
+    directory: &RunDirectory,
     name: &'static str,
     number: fn(&mut T, u64),
     keep: fn(&mut K, T),
 ) -> Result<Recording<T, K>, StoreError> {
     let path = directory.file(name);
-    let file = File::create(&path).map_err(directory.fails("create", &path))?;
+    let file = File::create(&path).map_err(directory.error_context("create", &path))?;
     let (lines, received) = channel();
     let directory_handle = directory.clone();
     let writer = move || match write_lines(file, &received, number, keep) {
         Ok(kept) => Some(kept),
         Err(error) => {
-            let error = directory_handle.fails("write", &directory_handle.file(name))(error);
+            let error =
+                directory_handle.error_context("write", &directory_handle.file(name))(error);
             directory_handle.alarm().raise(error);
             None
         }
@@ -86,7 +89,7 @@ fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
     let writer = std::thread::Builder::new()
         .name("recorder".into())
         .spawn(writer)
-        .map_err(directory.fails("start the thread that writes", &path))?;
+        .map_err(directory.error_context("start the thread that writes", &path))?;
     Ok(Recording {
         name,
         recorder: Recorder { lines },
@@ -255,7 +258,7 @@ mod tests {
     #[test]
     fn events_are_written_in_order_and_numbered() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         let recording = record_history(&directory).unwrap();
         let recorder = HistoryRecorder::new(recording.recorder());
         recorder.record(event(EventKind::Invoke));
@@ -275,7 +278,7 @@ mod tests {
     #[test]
     fn full_disk_raises_the_alarm_immediately() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         let recording = record(&directory, "/dev/full").unwrap();
         let recorder = recording.recorder();
         recorder.record(event(EventKind::Invoke));

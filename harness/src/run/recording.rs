@@ -3,12 +3,12 @@
 use super::recorder::{IncompleteFile, Recording, record, record_history};
 use crate::evidence::{ClockReading, Evidence, FaultLine, Observation, RunRecord};
 use crate::plan::Plan;
-use crate::store::{HistoryFile, RunFolder, StoreError};
+use crate::store::{HistoryFile, RunDirectory, StoreError};
 use ordeal_checker::history::Event;
 
 /// The open evidence files of a run.
 pub(super) struct Recordings {
-    directory: RunFolder,
+    directory: RunDirectory,
     /// `history.jsonl`.
     pub(super) history: Recording<Event, u64>,
     /// `faults.jsonl`, which also holds the steps of a scenario.
@@ -24,7 +24,7 @@ impl Recordings {
     ///
     /// # Errors
     /// If a file cannot be created.
-    pub(super) fn start(directory: &RunFolder, plan: &Plan) -> Result<Self, StoreError> {
+    pub(super) fn start(directory: &RunDirectory, plan: &Plan) -> Result<Self, StoreError> {
         let clocks = || record(directory, "clocks.jsonl");
         Ok(Recordings {
             directory: directory.clone(),

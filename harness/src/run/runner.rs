@@ -73,7 +73,7 @@ impl<'a> Runner<'a> {
         let record = RunRecord {
             facts: deployment.facts(&plan, setting),
             rerun: setting.rerun.clone(),
-            ..RunRecord::begun()
+            ..RunRecord::new()
         };
         let observers = ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings)?;
         if plan.stop_on_violation
@@ -128,7 +128,7 @@ impl<'a> Runner<'a> {
     /// Cleans up after `error` and returns it, or an error of the cleanup. An interrupted run stops
     /// its cluster gracefully. After any other error, the processes exit with the sandbox.
     pub(super) async fn abandon(self, error: RunError) -> RunError {
-        let directory = &self.setting.folder;
+        let directory = &self.setting.directory;
         if !matches!(error, RunError::InterruptedEarly) {
             return error;
         }
@@ -137,7 +137,7 @@ impl<'a> Runner<'a> {
         }
         if directory.alarm().is_raised() {
             // The disk is full, and punching holes in the nodes' data may free most of it.
-            directory.pack_node_data();
+            directory.sparsify_node_data();
         }
         error
     }
@@ -172,7 +172,7 @@ fn context(
         recorder,
         deadlines: Deadlines {
             default: plan.op_timeout.0,
-            full_read: plan.whole_read_timeout.0,
+            full_read: plan.full_read_timeout.0,
         },
         stride: plan.process_stride(),
     }

@@ -1,16 +1,17 @@
 //! Executes a scenario: injects the faults that its script names, and observes the cluster for its
 //! conditions.
 //!
-//! [`Play`] makes all decisions. This module supplies the threads, the clock and the workers' gate.
+//! [`Interpreter`] makes all decisions. This module supplies the threads, the clock and the
+//! workers' gate.
 
 use super::injection::InjectionContext;
 use crate::clock::millis;
 use crate::evidence::FaultLine;
+use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::injector::{FaultRecord, Injector, Stop};
-use ordeal_nemesis::lever::Observer as _;
 use ordeal_nemesis::process::State;
 use ordeal_nemesis::scenario::{
-    Act, FaultState, NodeObservation, Observation, Play, Script, StepStatus,
+    Action, FaultState, Interpreter, NodeObservation, Observation, Script, StepStatus,
 };
 use ordeal_nemesis::{Effect, Node, PlannedFault, Schedule};
 use parking_lot::Mutex;
@@ -88,7 +89,7 @@ impl ScenarioRunner<'_> {
     /// the workers. Calls `ended` once there are no more steps.
     pub(super) fn play(&self, script: &Script, ended: impl FnOnce()) -> Vec<FaultRecord> {
         let injector = self.injector;
-        let mut play = Play::new(script, injector.nodes, injector.seed);
+        let mut play = Interpreter::new(script, injector.nodes, injector.seed);
         let mut records: Vec<FaultRecord> = std::thread::scope(|scope| {
             let mut running = Vec::new();
             // A step must not use statuses that were polled before the previous step ended.
@@ -104,7 +105,7 @@ impl ScenarioRunner<'_> {
                 let turn = if injector.stop.is_requested() {
                     play.give_up(now_ns, "the run ended before the step completed")
                 } else {
-                    play.look(&self.observe(), now_ns)
+                    play.observe(&self.observe(), now_ns)
                 };
                 let has_advanced = turn
                     .told
@@ -130,24 +131,24 @@ impl ScenarioRunner<'_> {
             ended();
             running.into_iter().map(end).collect()
         });
-        injector.heal_left(&mut records);
+        injector.retry_failed_heals(&mut records);
         records
     }
 
     fn execute<'scope, 'env>(
         &'env self,
-        act: Act,
+        act: Action,
         scope: &'scope Scope<'scope, 'env>,
         running: &mut Vec<RunningFault<'scope>>,
     ) {
         match act {
-            Act::Hold => self.context.gate.close(),
-            Act::Resume => self.context.gate.open(),
-            Act::Heal(ids) => running
+            Action::Hold => self.context.gate.close(),
+            Action::Resume => self.context.gate.open(),
+            Action::Heal(ids) => running
                 .iter()
                 .filter(|fault| ids.contains(&fault.planned.id))
                 .for_each(|fault| fault.heal.request()),
-            Act::Inject { id, fault, lasts } => {
+            Action::Inject { id, fault, lasts } => {
                 let at_ms = millis(self.start.elapsed());
                 // A fault without a duration lasts at most until the end of the main phase.
                 let left_ms = self.context.plan.time.as_millis().saturating_sub(at_ms);

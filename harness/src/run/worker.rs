@@ -108,7 +108,7 @@ impl ClientSession {
     /// Takes the cached client if its timeout is `deadline`, and otherwise creates a new one.
     async fn client(&mut self, deadline: Duration) -> Result<Box<dyn Client>, ClientError> {
         match self.client.take() {
-            Some((made_for, client)) if made_for == deadline => Ok(client),
+            Some((client_deadline, client)) if client_deadline == deadline => Ok(client),
             _ => {
                 let node = self.context.nodes[self.node];
                 self.context.target.connect(node, deadline).await
@@ -241,8 +241,8 @@ pub(super) async fn work(
 mod tests {
     use super::*;
     use crate::run::recorder::record_history;
-    use crate::store::RunFolder;
-    use crate::target::{Boxed, NodeProgram, NodeSpec, Probe};
+    use crate::store::RunDirectory;
+    use crate::target::{BoxFuture, NodeProgram, NodeSpec, Probe};
     use std::net::Ipv4Addr;
 
     /// A target whose clients respond to every request with their own timeout, in milliseconds.
@@ -251,7 +251,7 @@ mod tests {
     struct DeadlineClient(Duration);
 
     impl Client for DeadlineClient {
-        fn invoke_request<'a>(&'a mut self, _: &'a Request) -> Boxed<'a, Reply> {
+        fn invoke_request<'a>(&'a mut self, _: &'a Request) -> BoxFuture<'a, Reply> {
             let ms = u64::try_from(self.0.as_millis()).unwrap();
             Box::pin(async move { Reply::ok(ms) })
         }
@@ -282,7 +282,7 @@ mod tests {
             &self,
             _: SocketAddr,
             deadline: Duration,
-        ) -> Boxed<'_, Result<Box<dyn Client>, ClientError>> {
+        ) -> BoxFuture<'_, Result<Box<dyn Client>, ClientError>> {
             let client: Box<dyn Client> = Box::new(DeadlineClient(deadline));
             Box::pin(async { Ok(client) })
         }
@@ -295,7 +295,7 @@ mod tests {
     #[tokio::test]
     async fn full_read_uses_its_own_timeout() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         let recorder = HistoryRecorder::new(record_history(&directory).unwrap().recorder());
         let context = WorkerContext {
             target: Arc::new(Timekeeper),

@@ -1,6 +1,6 @@
 //! Streams a run's history from its file, because the history of a long run does not fit in memory.
 
-use super::RunFolder;
+use super::RunDirectory;
 use crate::printable;
 use ordeal_checker::format::{Format, FormatError, events};
 use ordeal_checker::history::Event;
@@ -35,7 +35,7 @@ pub(crate) enum HistoryError {
 
 impl HistoryFile {
     /// Refers to the history in `directory`, which has `len` events.
-    pub(crate) fn of(directory: &RunFolder, len: u64) -> Self {
+    pub(crate) fn of(directory: &RunDirectory, len: u64) -> Self {
         HistoryFile {
             path: directory.file("history.jsonl"),
             len,
@@ -92,7 +92,7 @@ mod tests {
 
     fn read(content: &str, len: u64) -> Result<usize, HistoryError> {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         std::fs::write(directory.file("history.jsonl"), content).unwrap();
         let events = HistoryFile::of(&directory, len).events().unwrap();
         let all: Result<Vec<Event>, HistoryError> = events.collect();
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn missing_history_is_an_error() {
         let results = tempfile::tempdir().unwrap();
-        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunDirectory::create(results.path(), "x").unwrap();
         let error = HistoryFile::of(&directory, 1).events().err().unwrap();
         assert!(matches!(error, HistoryError::Open { .. }), "{error}");
         assert!(error.to_string().contains("history.jsonl"), "{error}");

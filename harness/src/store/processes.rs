@@ -1,6 +1,6 @@
 //! Identifies the processes of a run, so that `ordeal clean` can find them if the run is killed.
 
-use super::{StoreError, fails};
+use super::{StoreError, error_context};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
@@ -53,12 +53,14 @@ impl RunProcesses {
     /// If `/proc` cannot be read.
     pub(crate) fn inside(outer: ProcessIdentity) -> Result<Self, StoreError> {
         let link = Path::new("/proc/self/ns/pid");
-        let pid_namespace = fs::read_link(link).map_err(fails("read", link))?;
+        let pid_namespace = fs::read_link(link).map_err(error_context("read", link))?;
         let init = ProcessIdentity::of(1).ok_or_else(|| io::ErrorKind::NotFound.into());
         Ok(RunProcesses {
             outer,
             pid_namespace: pid_namespace.to_string_lossy().into_owned(),
-            init_at: init.map_err(fails("read", Path::new("/proc/1/stat")))?.at,
+            init_at: init
+                .map_err(error_context("read", Path::new("/proc/1/stat")))?
+                .at,
         })
     }
 
@@ -80,7 +82,7 @@ impl RunProcesses {
 ///
 /// # Errors
 /// If the directory cannot be opened.
-pub(crate) fn hold(directory: &Path) -> io::Result<Option<File>> {
+pub(crate) fn lock_directory(directory: &Path) -> io::Result<Option<File>> {
     let file = File::open(directory)?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(None),

@@ -1,7 +1,7 @@
 //! A temporary directory that is removed on drop. If its process is killed, `ordeal clean` removes
 //! it.
 
-use super::{StoreError, create_unique, fails, hold};
+use super::{StoreError, create_unique, error_context, lock_directory};
 use nix::unistd::getuid;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 const PREFIX: &str = "ordeal-check-";
 
 /// A directory under the system's temporary directory, which is removed with its contents on drop.
-pub(crate) struct TemporaryFolder {
+pub(crate) struct TemporaryDirectory {
     path: PathBuf,
     /// A lock that this process and its forks hold. An unlocked directory is abandoned.
     _held: Option<File>,
 }
 
-impl TemporaryFolder {
+impl TemporaryDirectory {
     /// Creates and locks a new directory.
     ///
     /// # Errors
@@ -27,8 +27,8 @@ impl TemporaryFolder {
             &std::env::temp_dir(),
             &format!("{PREFIX}{}", std::process::id()),
         )?;
-        let held = hold(&path).map_err(fails("open the directory", &path))?;
-        Ok(TemporaryFolder { path, _held: held })
+        let held = lock_directory(&path).map_err(error_context("open the directory", &path))?;
+        Ok(TemporaryDirectory { path, _held: held })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -36,7 +36,7 @@ impl TemporaryFolder {
     }
 }
 
-impl Drop for TemporaryFolder {
+impl Drop for TemporaryDirectory {
     fn drop(&mut self) {
         // The directory may already be gone. If removal fails, `ordeal clean` finds it later.
         let _ = fs::remove_dir_all(&self.path);
@@ -53,7 +53,7 @@ pub(crate) fn abandoned() -> Vec<PathBuf> {
         is_named && entry.metadata().is_ok_and(is_own)
     });
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    paths.retain(|path| hold(path).is_ok_and(|held| held.is_some()));
+    paths.retain(|path| lock_directory(path).is_ok_and(|held| held.is_some()));
     paths.sort();
     paths
 }

@@ -1,7 +1,7 @@
 //! An HTTP client for targets, without implicit retries or redirects.
 
 #[allow(deprecated, reason = "released path")]
-pub use crate::compat::unanswered;
+pub use crate::compat::{innermost, unanswered};
 
 use super::{ClientError, Reply};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub fn client(deadline: Duration) -> Result<reqwest::Client, ClientError> {
 /// Classifies a request that got no response. The outcome is `fail` if no connection was
 /// established, because then nothing was sent, and `info` otherwise.
 pub fn transport_error(error: &reqwest::Error) -> Reply {
-    let cause = innermost(error);
+    let cause = root_cause(error);
     if error.is_connect() {
         Reply::fail("NOT_CONNECTED", cause)
     } else {
@@ -40,7 +40,7 @@ pub fn transport_error(error: &reqwest::Error) -> Reply {
 }
 
 /// Returns the message of the root cause of `error`. reqwest's outer layers add no useful detail.
-pub fn innermost(error: &reqwest::Error) -> String {
+pub fn root_cause(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(inner) = cause.source() {
         cause = inner;

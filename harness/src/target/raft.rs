@@ -1,6 +1,6 @@
 //! The bundled Raft node as a target. Each node is this executable, run as `ordeal node`.
 
-mod administrator;
+mod admin;
 mod defect;
 mod queue;
 mod register;
@@ -10,12 +10,12 @@ mod trace;
 
 use super::http::{client as http, transport_error};
 use super::{
-    Administrator, Auditor, Boxed, Client, ClientError, ClockOffset, DefectNotes, NodeProgram,
-    NodeSpec, Outcome, Probe, Reply, Target, View,
+    AdminClient, Auditor, BoxFuture, Client, ClientError, ClockOffset, DefectNotes, NodeProgram,
+    NodeReport, NodeSpec, Outcome, Probe, Reply, Target,
 };
 use crate::compat;
-use administrator::RaftAdministrator;
-use ordeal_nemesis::lever::OrderKind;
+use admin::RaftAdministrator;
+use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_workloads::{Request, WorkloadName};
 use requests::Capability;
 use reqwest::{RequestBuilder, Response, StatusCode};
@@ -66,7 +66,7 @@ impl Target for Raft {
     /// Leaderless quorum replication supports only registers or, with `--conditional=unsafe`,
     /// operations on a single key.
     fn serves_with(&self, flags: &[String]) -> Vec<WorkloadName> {
-        let value = |flag| administrator::flag_value(flags, flag);
+        let value = |flag| admin::flag_value(flags, flag);
         supported_workloads(match (value("--replication"), value("--conditional")) {
             (Some("quorum"), Some("unsafe")) => Capability::Conditions,
             (Some("quorum"), _) => Capability::Registers,
@@ -136,7 +136,7 @@ impl Target for Raft {
 
     fn begin(&self, directory: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
         for id in 1..=addresses.len() {
-            fs::create_dir_all(trace::folder(directory, id))?;
+            fs::create_dir_all(trace::directory(directory, id))?;
         }
         Ok(())
     }
@@ -193,15 +193,15 @@ impl Target for Raft {
         lists.into_iter().map(owned).collect()
     }
 
-    fn orders(&self, flags: &[String]) -> BTreeSet<OrderKind> {
-        administrator::orders(flags)
+    fn orders(&self, flags: &[String]) -> BTreeSet<AdminCommandKind> {
+        admin::supported_commands(flags)
     }
 
     fn administrator(
         &self,
         _node: Ipv4Addr,
         deadline: Duration,
-    ) -> Result<Option<Box<dyn Administrator>>, ClientError> {
+    ) -> Result<Option<Box<dyn AdminClient>>, ClientError> {
         Ok(Some(Box::new(RaftAdministrator {
             http: http(deadline)?,
             base: format!("http://{ADMIN}/v1"),
@@ -235,11 +235,11 @@ struct RaftClient {
 
 impl Client for RaftClient {
     #[allow(deprecated, reason = "for first-generation callers")]
-    fn invoke<'a>(&'a mut self, op: &'a compat::Op) -> Boxed<'a, compat::Completion> {
+    fn invoke<'a>(&'a mut self, op: &'a compat::Op) -> BoxFuture<'a, compat::Completion> {
         compat::invoke(self, op)
     }
 
-    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> Boxed<'a, Reply> {
+    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move { self.execute(request).await.unwrap_or_else(|reply| reply) })
     }
 }
@@ -342,13 +342,13 @@ struct RaftProbe {
 }
 
 impl Probe for RaftProbe {
-    fn look(&mut self) -> Boxed<'_, Option<View>> {
+    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
         Box::pin(async move {
             let request = self.http.get(&self.url).timeout(self.deadline);
             let sent = SystemTime::now();
             let status: Status = fetch_json(request).await.ok()?;
             let role = json!(status.role).as_str().unwrap_or_default().to_owned();
-            Some(View {
+            Some(NodeReport {
                 role,
                 // In leaderless mode every replica accepts writes, so each counts as a leader.
                 leads: matches!(status.role, Role::Leader | Role::Replica),
@@ -364,7 +364,7 @@ impl Probe for RaftProbe {
         })
     }
 
-    fn promote(&mut self) -> Boxed<'_, Result<u64, String>> {
+    fn promote(&mut self) -> BoxFuture<'_, Result<u64, String>> {
         Box::pin(async move {
             let request = self.http.post(&self.promote_url).timeout(self.deadline);
             let request = request.json(&PromoteRequest::default());

@@ -21,10 +21,10 @@ mod template;
 
 pub(crate) use description::{Description, Protocol, UnsupportedOperation, build_command};
 pub(crate) use launch::{Launch, launch};
-pub(crate) use library::{files as ready_made_files, get as ready_made, names as ready_made_names};
+pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
 pub(super) use response::ForeignValues;
 
-use super::{Boxed, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};
+use super::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};
 use crate::compat;
 use crate::names::UnknownName;
 use ordeal_nemesis::FaultClass;
@@ -238,7 +238,7 @@ impl Target for System {
         &self,
         node: SocketAddr,
         deadline: Duration,
-    ) -> Boxed<'_, Result<Box<dyn Client>, ClientError>> {
+    ) -> BoxFuture<'_, Result<Box<dyn Client>, ClientError>> {
         Box::pin(async move {
             let command = || self.client_command(node);
             let client = self.pool.connect(node, command, deadline).await?;
@@ -284,7 +284,7 @@ impl Target for System {
         Ok(())
     }
 
-    fn set_up(&self, node: SocketAddr, deadline: Duration) -> Boxed<'_, Result<(), String>> {
+    fn set_up(&self, node: SocketAddr, deadline: Duration) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             if !self.description.client.has_setup {
                 return Ok(());
@@ -296,7 +296,7 @@ impl Target for System {
         })
     }
 
-    fn finish(&self) -> Boxed<'_, Result<(), ClientError>> {
+    fn finish(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(self.pool.finish())
     }
 

@@ -1,8 +1,8 @@
 //! Tests admin commands against the bundled node. The test verifies their effects independently, by
 //! polling each node's HTTP status from inside its namespace, which no partition affects.
 
-use crate::trace::processes_with;
-use crate::{Results, room_for_a_cluster, transcript};
+use crate::leaks::processes_with;
+use crate::{Results, cluster_slot, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -170,7 +170,7 @@ fn sequence<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
 
 #[test]
 fn admin_commands_take_effect_on_the_nodes() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, FAULTS).unwrap();

@@ -1,10 +1,10 @@
 //! Invalid input is rejected before anything starts, with one clear message and the right exit
 //! code.
 
-use crate::trace::Machine;
-use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::leaks::Machine;
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
-use ordeal_checker::judge::ModelName;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -154,8 +154,8 @@ fn unusable_node_binary_is_rejected() {
 
 #[test]
 fn node_startup_failure_quotes_its_output() {
-    let _guard = room_for_a_cluster();
-    let (results, before) = (Results::new(), Machine::look());
+    let _guard = cluster_slot();
+    let (results, before) = (Results::new(), Machine::snapshot());
     let directory = tempfile::tempdir().unwrap();
     let program = directory.path().join("node");
     fs::write(
@@ -172,7 +172,7 @@ fn node_startup_failure_quotes_its_output() {
     for value in ["7", "no config, no service", "log.txt"] {
         assert!(message.contains(value), "{value:?}: {message}");
     }
-    before.is_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
+    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
 }
 
 #[test]

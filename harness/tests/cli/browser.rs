@@ -2,7 +2,7 @@
 //!
 //! The protocol is the Chrome DevTools Protocol: JSON messages, each terminated by a zero byte.
 
-use crate::lacks;
+use crate::skip_without;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -64,7 +64,7 @@ impl Page {
     /// missing dependency and returns `None`.
     pub(crate) fn open(width: u32, height: u32) -> Option<Self> {
         let Some(program) = program() else {
-            lacks(
+            skip_without(
                 "chromium",
                 "no browser is installed: apt-get install chromium",
             );

@@ -1,6 +1,6 @@
 //! Campaigns: resuming, sharding, merging and rejecting bad input.
 
-use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -52,7 +52,7 @@ fn wait_for(directory: &Path, runs: usize) {
 
 #[test]
 fn killed_campaign_resumes_and_shards_merge() {
-    let _cluster = room_for_a_cluster();
+    let _cluster = cluster_slot();
     let results = Results::new();
     let file = file(&results, CAMPAIGN);
     let directory = results.path().join("campaigns/nightly");
@@ -126,7 +126,7 @@ fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
 
 #[test]
 fn shard_executes_only_its_own_seeds() {
-    let _cluster = room_for_a_cluster();
+    let _cluster = cluster_slot();
     let results = Results::new();
     let flags = ["--runs", "3", "--seed", "7", "--time", "3s", "--nodes", "1"];
     let more = ["--nemesis", "none", "--shard", "1/2", "--jobs", "2"];

@@ -1,10 +1,10 @@
 //! `ordeal target check`: it detects clients that misreport broken connections, and leaks nothing
 //! however it exits.
 
+use crate::leaks::processes_of;
 use crate::own_target::StarterTarget;
 use crate::systems::is_not_installed;
-use crate::trace::processes_of;
-use crate::{lacks, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::{cluster_slot, ordeal, skip_without, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
 use std::fs::{self, Permissions};
@@ -43,7 +43,7 @@ fn connections_break_for_clients_that_use_peers() {
     let client = starter.path().join("client.py");
     let source = fs::read_to_string(&client).unwrap();
     let honest = "{\"info\": repr(error)}";
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let (code, text) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
     assert_eq!(code, Some(0), "{text}");
     assert!(line(&text, UNREACHABLE).starts_with("ok"), "{text}");
@@ -72,12 +72,12 @@ fn built_in_clients_pass_if_installed() {
         let served = description["workloads"].as_array().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let mut command = ordeal(&["target", "check", name]);
-        let room = room_for_a_cluster();
+        let slot = cluster_slot();
         let output = command.env("TMPDIR", dir.path()).output().unwrap();
-        drop(room);
+        drop(slot);
         let text = stdout(&output) + &stderr(&output);
         if is_not_installed(name, &output) {
-            lacks(name, &text);
+            skip_without(name, &text);
             continue;
         }
         assert_eq!(output.status.code(), Some(0), "{name}: {text}");
@@ -121,19 +121,19 @@ fn false_failure_is_detected_for_every_operation() {
     );
     let text = text.replace(honest, &lie).replace(more.0, more.1);
     fs::write(&client, text).unwrap();
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let mut check = ordeal(&["target", "check"]);
     let output = check.arg(dir.path()).output().unwrap();
     let text = stdout(&output) + &stderr(&output);
     if is_not_installed("etcd", &output) {
-        return lacks("etcd", &text);
+        return skip_without("etcd", &text);
     }
     assert_eq!(output.status.code(), Some(1), "{text}");
     let lines = text.lines().filter(|line| line.contains(RESPONSE_LOST));
     for line in lines {
         let operation = line.split(RESPONSE_LOST).nth(1).unwrap();
-        let is_lie = lies.iter().any(|lie| operation.starts_with(lie));
-        assert_eq!(line.starts_with("WRONG"), is_lie, "{text}");
+        let is_silent_loss = lies.iter().any(|lie| operation.starts_with(lie));
+        assert_eq!(line.starts_with("WRONG"), is_silent_loss, "{text}");
     }
 }
 
@@ -147,7 +147,7 @@ fn option_that_needs_newer_version_is_rejected() {
     );
     let version = "port = 8080\nversion = [\"echo\", \"kv-server: v2.9.1\"]";
     starter.change("target.toml", "port = 8080", version);
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let (code, text) = starter.checked(&["--option", "reads=primary"]);
     assert_eq!(code, Some(64), "{text}");
     for value in ["reads=primary", "kv-server 2.10", "kv-server: v2.9.1"] {
@@ -180,7 +180,7 @@ fn binary_client_runs_with_noexec_temp_directory() {
     let temporary = tempfile::tempdir().unwrap();
     command.args([env!("CARGO_BIN_EXE_ordeal"), "target", "check"]);
     command.env("TMPDIR", temporary.path());
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let output = command.arg(starter.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
 }
@@ -191,7 +191,7 @@ fn client_log_is_quoted_before_removal() {
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let (code, text) = starter.checked(&[]);
     assert_eq!(code, Some(70), "{text}");
     assert!(text.contains("clients.log"), "{text}");
@@ -208,7 +208,7 @@ fn check_starts_the_minimum_node_count() {
         "is_primary = me == 1",
         "is_primary = me == 1; nodes[1]",
     );
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let (code, text) = starter.checked(&[]);
     assert_eq!(code, Some(0), "{text}");
     let (code, text) = starter.checked(&["--nodes", "1"]);
@@ -256,7 +256,7 @@ fn interrupted_check_leaks_nothing_after_clean() {
         (Signal::SIGTERM, Some(143)),
         (Signal::SIGKILL, None),
     ] {
-        let _room = room_for_a_cluster();
+        let _slot = cluster_slot();
         let child = starter
             .check()
             .stdout(Stdio::null())

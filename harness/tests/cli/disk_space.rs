@@ -1,7 +1,7 @@
 //! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
 
-use crate::trace::{Machine, processes_of};
-use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::leaks::{Machine, processes_of};
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs::{self, File};
@@ -113,8 +113,8 @@ fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
 
 #[test]
 fn full_disk_aborts_the_run_and_keeps_evidence() {
-    let _guard = room_for_a_cluster();
-    let (disk, before) = (SmallDisk::new("160m"), Machine::look());
+    let _guard = cluster_slot();
+    let (disk, before) = (SmallDisk::new("160m"), Machine::snapshot());
     let flags = ["--time", "120s", "--nemesis", "pause", "--seed", "4"];
     let mut command = disk.run(&flags);
     let mut child = command
@@ -131,7 +131,7 @@ fn full_disk_aborts_the_run_and_keeps_evidence() {
     let took = full.elapsed();
     let printed = assert_ended_by_a_full_disk(&output, &disk);
     assert!(took < Duration::from_secs(20), "{took:?}: {printed}");
-    before.is_clean(disk.mount_point.path(), &processes, Duration::from_secs(1));
+    before.assert_clean(disk.mount_point.path(), &processes, Duration::from_secs(1));
     // With space available again, the history can be checked up to its last complete line.
     fs::remove_file(disk.outside_path("filler")).unwrap();
     let mount_point = disk.mount_point.path().join("runs/latest");
@@ -163,7 +163,7 @@ fn noisy_node(mount_point: &Path, command: &str) -> PathBuf {
 
 #[test]
 fn full_disk_error_names_the_largest_file() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let disk = SmallDisk::new("100m");
     let directory = tempfile::tempdir().unwrap();
     let program = noisy_node(directory.path(), "yes more | head -c 200000000");
@@ -176,7 +176,7 @@ fn full_disk_error_names_the_largest_file() {
 
 #[test]
 fn huge_log_line_is_truncated_in_the_report() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let (results, directory) = (Results::new(), tempfile::tempdir().unwrap());
     let long = "head -c 100000000 /dev/zero | tr '\\0' x; printf '\\033[31m\\n'";
     let program = noisy_node(directory.path(), long);
@@ -192,7 +192,7 @@ fn huge_log_line_is_truncated_in_the_report() {
 
 #[test]
 fn retained_data_is_sparse_and_readable() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let flags = ["--nodes", "3", "--nemesis", "none", "--time", "2s"];
     let output = results.run(

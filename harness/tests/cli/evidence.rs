@@ -1,6 +1,6 @@
 //! Tests that a run's verdict and reports can be reproduced from its directory alone.
 
-use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use std::process::Output;
 
 /// Runs a three-node cluster with `flags`.
 fn run_cluster(results: &Results, flags: &[&str]) -> Output {
-    let _cluster = room_for_a_cluster();
+    let _cluster = cluster_slot();
     let defaults = ["--nodes", "3", "--seed", "5"];
     results.run(&[&defaults, flags].concat())
 }

@@ -1,17 +1,17 @@
 //! Tests that a correct cluster passes plans that could easily cause a false positive.
 
-use crate::{Results, decided, room_for_a_cluster, transcript};
+use crate::{Results, cluster_slot, retry_if_overloaded, transcript};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 /// Runs `plan` on the bundled node without defects, and asserts that the verdict is valid.
 fn assert_valid(plan: &str, flags: &[&str]) {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let file = results.path().join("plan.toml");
     fs::write(&file, plan).unwrap();
     let flags = [&[file.to_str().unwrap()], flags].concat();
-    let output = decided(&results, || results.run(&flags));
+    let output = retry_if_overloaded(&results, || results.run(&flags));
     assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
 }
 

@@ -1,7 +1,9 @@
 //! Tests runs whose fault backends are unavailable, or fail during the run.
 
-use crate::trace::{Identity, Machine, processes_of};
-use crate::{Results, finding, lacks, room_for, room_for_a_cluster, stderr, stdout, transcript};
+use crate::leaks::{Identity, Machine, processes_of};
+use crate::{
+    Results, cluster_slot, cluster_slots, finding, skip_without, stderr, stdout, transcript,
+};
 use nix::unistd::geteuid;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -30,7 +32,7 @@ fn without_devices(results: &Results, flags: &[&str]) -> Output {
 #[test]
 fn plan_needing_an_unavailable_backend_is_rejected() {
     if !geteuid().is_root() {
-        return lacks("root", "hiding devices requires root");
+        return skip_without("root", "hiding devices requires root");
     }
     let results = Results::new();
     for (flags, class) in [
@@ -53,9 +55,9 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
 #[test]
 fn mixed_nemesis_excludes_unavailable_classes() {
     if !geteuid().is_root() {
-        return lacks("root", "hiding devices requires root");
+        return skip_without("root", "hiding devices requires root");
     }
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let output = without_devices(&results, &["--time", "12s", "--seed", "3"]);
     let printed = transcript(&output);
@@ -119,7 +121,7 @@ fn losing_iptables_at(
                 output.status.code() == Some(64) && printed.contains("iptables"),
                 "{printed}"
             );
-            lacks("iptables", printed.trim());
+            skip_without("iptables", printed.trim());
             return None;
         }
         std::thread::sleep(Duration::from_millis(5));
@@ -131,7 +133,7 @@ fn losing_iptables_at(
 
 #[test]
 fn failed_injection_is_indeterminate() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let faults = "
         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 1000\nfault = \"kill n3\"
@@ -161,13 +163,13 @@ fn failed_injection_is_indeterminate() {
 
 #[test]
 fn failed_heal_makes_recovery_unknown() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let faults = "
         recovery_bound = \"2s\"
         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 2000\nfault = \"isolate n2\"
         [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1000\nfault = \"kill n2\"";
-    let before = Machine::look();
+    let before = Machine::snapshot();
     let Some((output, processes)) = losing_iptables_at(&results, faults, "\"installed\"") else {
         return;
     };
@@ -204,7 +206,7 @@ fn failed_heal_makes_recovery_unknown() {
         !history.contains("\"phase\":\"recovery\""),
         "recovery must not be probed"
     );
-    before.is_clean(results.path(), &processes, Duration::from_secs(1));
+    before.assert_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
 #[test]
@@ -215,8 +217,8 @@ fn same_seed_generates_the_same_plan() {
         let output = results.run(&flags);
         assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
         // A nemesis that chooses among fault classes comes with a note.
-        let is_a_choice = ["mixed", "swarm", "flip-flop"].contains(&nemesis);
-        assert_eq!(stderr(&output).contains(nemesis), is_a_choice, "{nemesis}");
+        let is_combined = ["mixed", "swarm", "flip-flop"].contains(&nemesis);
+        assert_eq!(stderr(&output).contains(nemesis), is_combined, "{nemesis}");
         output.stdout
     };
     for nemesis in [
@@ -240,7 +242,7 @@ fn same_seed_generates_the_same_plan() {
 
 #[test]
 fn same_seed_injects_the_same_schedule() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let stored = || {
         let results = Results::new();
         let output = results.run(&["--nodes", "3", "--time", "6s", "--seed", "11"]);
@@ -261,7 +263,7 @@ fn same_seed_injects_the_same_schedule() {
 /// Each run's startup probes and resources must be private to it.
 #[test]
 fn concurrent_runs_do_not_interfere() {
-    let _guard = room_for(3);
+    let _guard = cluster_slots(3);
     let runs = ["clock", "memory", "power-loss"].map(|nemesis| {
         let results = Results::new();
         let flags = ["--nodes", "3", "--time", "6s", "--seed", "1"];
@@ -288,9 +290,9 @@ fn concurrent_runs_do_not_interfere() {
 fn long_partition_raises_the_tcp_backoff_bound() {
     let setting = "/proc/sys/net/ipv4/tcp_rto_max_ms";
     if !Path::new(setting).exists() {
-        return lacks("linux-6.15", "this kernel cannot bound TCP's backoff");
+        return skip_without("linux-6.15", "this kernel cannot bound TCP's backoff");
     }
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let (plan, node) = (
         results.path().join("plan.toml"),

@@ -22,6 +22,7 @@ mod export;
 mod false_positives;
 mod fault_backends;
 mod foreign;
+mod leaks;
 mod level;
 mod manual;
 mod mode;
@@ -43,7 +44,6 @@ mod shutdown;
 mod starter;
 mod stored_results;
 mod systems;
-mod trace;
 mod whole_run;
 
 use serde_json::Value;
@@ -68,12 +68,12 @@ static NEXT: Mutex<()> = Mutex::new(());
 struct Cluster(usize);
 
 /// Waits for one free cluster slot.
-fn room_for_a_cluster() -> Cluster {
-    room_for(1)
+fn cluster_slot() -> Cluster {
+    cluster_slots(1)
 }
 
 /// Waits for `slots` free cluster slots, for a test that runs several clusters or a busy one.
-fn room_for(slots: usize) -> Cluster {
+fn cluster_slots(slots: usize) -> Cluster {
     let _next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
     // The count is still correct if a test panicked while it held the lock.
     let running = CLUSTERS.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -95,7 +95,7 @@ const ATTEMPTS_MAX: usize = 3;
 
 /// Calls `run`, which must write to `results`, and repeats it if machine overload left it
 /// undecided.
-fn decided(results: &Results, mut run: impl FnMut() -> Output) -> Output {
+fn retry_if_overloaded(results: &Results, mut run: impl FnMut() -> Output) -> Output {
     let mut output = run();
     for _ in 1..ATTEMPTS_MAX {
         if output.status.code() != Some(2) || !is_overloaded(results) {
@@ -187,7 +187,7 @@ impl Results {
 ///
 /// libtest cannot ignore a test at run time, and counts it as passed. This function therefore
 /// bypasses output capture and prints a line in libtest's format, as the custom test runners do.
-fn lacks(capability: &str, reason: &str) {
+fn skip_without(capability: &str, reason: &str) {
     let required = std::env::var("ORDEAL_REQUIRE").unwrap_or_default();
     let mut required = required.split_whitespace();
     let is_required = required.any(|one| one == capability || one == "all");

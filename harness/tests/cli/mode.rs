@@ -1,6 +1,6 @@
 //! Tests that ordeal detects the anomalies that the bundled node's weaker replication modes allow.
 
-use crate::{CLUSTERS_MAX, Results, room_for, room_for_a_cluster, stderr, transcript};
+use crate::{CLUSTERS_MAX, Results, cluster_slot, cluster_slots, stderr, transcript};
 use ordeal::target::Targets;
 use serde_json::Value;
 use std::fs;
@@ -24,7 +24,7 @@ fn run_mode(results: &Results, node_flags: &[&str], more: &[&str]) -> (Option<i3
 
 #[test]
 fn async_replication_loses_writes_on_failover() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let mode = ["--replication=async"];
     let more = [
@@ -88,10 +88,10 @@ fn each_mode_provides_its_expected_guarantees() {
     let cells = |workload: &str, column: usize, mode: &str| {
         let row = format!("| `{workload}` | ");
         if selection == "1" {
-            let _guard = room_for_a_cluster();
+            let _guard = cluster_slot();
             return run_cell(mode, workload).to_owned();
         } else if selection.split(',').any(|name| name == workload) {
-            let _guard = room_for(CLUSTERS_MAX);
+            let _guard = cluster_slots(CLUSTERS_MAX);
             return run_cell(mode, workload).to_owned();
         }
         let known = old_table.lines().find_map(|line| line.strip_prefix(&row));

@@ -79,15 +79,15 @@ fn run_directory_is_accepted_as_plan_or_history() {
     let results = Results::new();
     let run = results.path().join("runs/one");
     fs::create_dir_all(&run).unwrap();
-    let drawn = results.run(&["--seed", "7", "--nodes", "3", "--dry-run"]);
-    fs::write(run.join("plan.toml"), &drawn.stdout).unwrap();
+    let generated = results.run(&["--seed", "7", "--nodes", "3", "--dry-run"]);
+    fs::write(run.join("plan.toml"), &generated.stdout).unwrap();
     let events = "{\"index\":0,\"process\":1,\"type\":\"invoke\",\"f\":\"write\",\"value\":1,\
                   \"time\":1}\n{\"index\":1,\"process\":1,\"type\":\"ok\",\"f\":\"write\",\
                   \"value\":null,\"time\":2}\n";
     fs::write(run.join("history.jsonl"), events).unwrap();
     let run = run.to_str().unwrap();
     let again = results.run(&[run, "--dry-run"]);
-    assert_eq!(stdout(&again), stdout(&drawn), "{}", stderr(&again));
+    assert_eq!(stdout(&again), stdout(&generated), "{}", stderr(&again));
     let check = ordeal(&["check", run]).output().unwrap();
     assert_eq!(check.status.code(), Some(0), "{}", stderr(&check));
     let export = ordeal(&["export", run]).output().unwrap();

@@ -1,7 +1,7 @@
 //! Client programs in real runs: protocol violations in mid-run, and compiled clients.
 
-use crate::trace::processes_of;
-use crate::{Results, lacks, ordeal, room_for, room_for_a_cluster};
+use crate::leaks::processes_of;
+use crate::{Results, cluster_slot, cluster_slots, ordeal, skip_without};
 use crate::{stderr, stdout};
 use std::fs;
 use std::process::Command;
@@ -28,7 +28,7 @@ const VIOLATIONS: [(&str, &[&str]); 7] = [
 
 #[test]
 fn protocol_violation_ends_the_run_without_a_verdict() {
-    let _room = room_for(3);
+    let _slot = cluster_slots(3);
     std::thread::scope(|scope| {
         for (violation, values) in VIOLATIONS {
             scope.spawn(move || assert_run_aborts(violation, values));
@@ -100,11 +100,11 @@ fn run_directory_with_compiled_client_is_self_contained() {
         .current_dir(&directory)
         .output()
     else {
-        return lacks("rust", "rustc is not installed");
+        return skip_without("rust", "rustc is not installed");
     };
     assert!(built.status.success(), "{}", stderr(&built));
 
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let flags = [
         "--nodes",
         "3",

@@ -1,7 +1,7 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
-use crate::trace::processes_of;
-use crate::{ordeal, room_for, stderr, stdout};
+use crate::leaks::processes_of;
+use crate::{cluster_slots, ordeal, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -197,7 +197,7 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
 
 #[test]
 fn check_detects_faulty_clients_and_leaves_nothing_behind() {
-    let _room = room_for(3);
+    let _slot = cluster_slots(3);
     let mut failures = Vec::new();
     for batch in CLIENTS.chunks(4) {
         std::thread::scope(|scope| {

@@ -1,7 +1,7 @@
 //! Executes the documentation's examples in a shell. `documented.rs` covers those that are too
 //! slow.
 
-use crate::{Results, room_for, stdout};
+use crate::{Results, cluster_slots, stdout};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -86,7 +86,7 @@ fn tutorial_reaches_its_verdicts() {
     let page = include_str!("../../../docs/your-system.md");
     assert!(commands(page).len() >= 4);
     // The guide promises a specific verdict, which an overloaded machine might not reach.
-    let _room = room_for(2);
+    let _slot = cluster_slots(2);
     paste(page, "", &Results::new());
 }
 
@@ -99,10 +99,10 @@ fn readme_commands_work() {
     for task in ["list targets", "print the plan", "check at a weaker"] {
         expect(readme_command(task), 0, &place);
     }
-    let room = room_for(2);
+    let slot = cluster_slots(2);
     expect(readme_command("show the faults"), 0, &place);
     let run = shell(readme_command("choose the workload"), &place);
-    drop(room);
+    drop(slot);
     // The seed is random and the machine may be busy, so the run may be undecided.
     let code = run.status.code().unwrap();
     assert!(matches!(code, 0 | 2), "{}", stdout(&run));
@@ -148,7 +148,7 @@ fn completions_and_man_pages_install() {
 fn sample_scenario_runs() {
     let (page, place) = (include_str!("../../../docs/scenarios.md"), Results::new());
     fs::write(place.path().join("failover.toml"), toml(page)).unwrap();
-    let _room = room_for(2);
+    let _slot = cluster_slots(2);
     paste(page, "failover.toml", &place);
 }
 

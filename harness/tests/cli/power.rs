@@ -1,11 +1,11 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::{Results, room_for_a_cluster, stderr, transcript};
+use crate::{Results, cluster_slot, stderr, transcript};
 use std::fs;
 
 #[test]
 fn acknowledged_writes_survive_power_losses() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let nemesis = ["--nemesis", "power-loss", "--workload", "set"];
     let output = results.run(&[&nemesis[..], &["--time", "15s", "--seed", "7"]].concat());
@@ -23,7 +23,7 @@ fn acknowledged_writes_survive_power_losses() {
 
 #[test]
 fn lying_fsync_loses_acknowledged_writes() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let nemesis = ["--nemesis", "lying-fsync", "--workload", "set"];
     let flags = ["--unsurvivable", "--time", "15s", "--seed", "1"];
@@ -53,7 +53,7 @@ fn unsurvivable_faults_require_a_flag() {
 
 #[test]
 fn seccomp_supports_disk_faults_but_not_power_loss() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let nemesis = [
         "--nemesis",

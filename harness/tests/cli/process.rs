@@ -1,6 +1,6 @@
 //! Tests process faults, recovery from them, and node crashes.
 
-use crate::{Results, finding, room_for_a_cluster, stderr, stdout, transcript};
+use crate::{Results, cluster_slot, finding, stderr, stdout, transcript};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -49,7 +49,7 @@ fault = "restart all"
 
 #[test]
 fn process_faults_are_confirmed_and_survived() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, FAULTS).unwrap();
@@ -87,7 +87,7 @@ fault = "packets n1: delay 1ms"
 
 #[test]
 fn worker_operations_show_recovery_after_an_early_heal() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, EARLY).unwrap();
@@ -135,7 +135,7 @@ fault = "memory n2: 2000mb"
 
 #[test]
 fn crash_is_reported_with_its_panic_message() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let node = results.path().join("node");
     fs::write(

@@ -1,7 +1,7 @@
 //! The client protocol version that a target gets, as seen by a client that records its requests.
 
 use crate::own_target::StarterTarget;
-use crate::{Results, ordeal, room_for, stderr};
+use crate::{Results, cluster_slots, ordeal, stderr};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -104,7 +104,7 @@ impl Recorder {
 
 /// Asserts that a target with `keys` gets `names` from every command that runs a plan.
 fn assert_protocol_persists(keys: &str, names: Names) {
-    let _room = room_for(2);
+    let _slot = cluster_slots(2);
     let recorder = Recorder::new(keys);
     let run = recorder.run(names);
     let target = recorder.target.path();
@@ -134,7 +134,7 @@ fn new_keys_get_protocol_2_everywhere() {
 
 #[test]
 fn explicit_protocol_overrides_the_key_names() {
-    let _room = room_for(1);
+    let _slot = cluster_slots(1);
     Recorder::new(&format!("{NEW_KEYS}\nprotocol = 1")).run(VERSION_1);
     Recorder::new(&format!("{OLD_KEYS}\nprotocol = 2")).run(VERSION_2);
 }

@@ -1,11 +1,11 @@
 //! `ordeal replay` reproduces a violation, and `ordeal shrink` minimizes its plan.
 
-use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
 use std::fs;
 
 #[test]
 fn violation_recurs_and_its_plan_shrinks() {
-    let _cluster = room_for_a_cluster();
+    let _cluster = cluster_slot();
     let results = Results::new();
     let flags = [
         "--defect",

@@ -1,7 +1,7 @@
 //! The HTML report of a violation, in a real browser if one is installed.
 
 use crate::browser::Page;
-use crate::{ordeal, room_for, stderr};
+use crate::{cluster_slots, ordeal, stderr};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::fs;
@@ -116,7 +116,7 @@ const BOXES: &str = "(lane) => new Promise((done) => {
 
 #[test]
 fn large_report_opens_quickly_with_every_operation() {
-    let _alone = room_for(3);
+    let _alone = cluster_slots(3);
     let Some(mut page) = Page::open(1280, 900) else {
         return;
     };
@@ -124,8 +124,8 @@ fn large_report_opens_quickly_with_every_operation() {
     let file = run.report();
     let took = page.visit(&file);
     assert!(took < OPEN_MAX, "open after {took:?}");
-    let drawn = page.run("Number(document.querySelector('.timeline').dataset.operations)");
-    assert!(drawn.as_u64().unwrap() > MANY, "{drawn}");
+    let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
+    assert!(shown.as_u64().unwrap() > MANY, "{shown}");
     let before = page.cpu_time();
     page.run(&format!("({ZOOM})({FRAMES})"));
     let frame = (page.cpu_time() - before) / FRAMES;

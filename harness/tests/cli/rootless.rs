@@ -4,8 +4,8 @@
 //! `/dev/net/tun` and `/dev/fuse` have the permissions under test. Otherwise they run as the
 //! current user, with the existing devices.
 
-use crate::trace::{Machine, processes_with};
-use crate::{Results, finding, room_for_a_cluster, stderr, stdout, transcript};
+use crate::leaks::{Machine, processes_with};
+use crate::{Results, cluster_slot, finding, stderr, stdout, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs;
@@ -87,12 +87,12 @@ impl Rootless {
     /// Runs `ordeal run`, asserts that it is valid and leaves nothing behind, and returns its
     /// verdict.
     fn run(&self, flags: &[&str]) -> Value {
-        let before = Machine::look();
+        let before = Machine::snapshot();
         let results = self.results.path().to_str().unwrap();
         let output = self.ordeal(&[&["run", "--results", results], flags].concat());
         let printed = transcript(&output);
         assert_eq!(output.status.code(), Some(0), "{printed}");
-        before.is_clean(self.results.path(), &[].into(), Duration::from_secs(1));
+        before.assert_clean(self.results.path(), &[].into(), Duration::from_secs(1));
         assert!(processes_with(&self.binary()).is_empty(), "{printed}");
         let verdict = self.results.verdict();
         for axis in ["consistency", "durability", "progress", "coverage"] {
@@ -104,7 +104,7 @@ impl Rootless {
 
 #[test]
 fn switch_works_without_any_device() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let user = Rootless::new("0600");
     let verdict = user.run(&["--time", "10s", "--seed", "6", "--network", "switch"]);
     if geteuid().is_root() {
@@ -116,7 +116,7 @@ fn switch_works_without_any_device() {
 
 #[test]
 fn power_loss_works_with_accessible_devices() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let user = Rootless::new("0666");
     let flags = [
         "--nemesis",

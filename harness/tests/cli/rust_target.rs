@@ -1,7 +1,7 @@
 //! A Rust target written against the first release (f1a2ae0) still runs and gets the right
 //! verdicts.
 
-use crate::{Results, lacks, room_for_a_cluster, stderr, stdout};
+use crate::{Results, cluster_slot, skip_without, stderr, stdout};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn first_target(results: &Results, args: &[&str]) -> Option<Output> {
     let program = binary.with_file_name("examples").join("first_target");
     if !program.exists() {
         let advice = "first_target is not built: cargo build -p ordeal --examples";
-        lacks("examples", advice);
+        skip_without("examples", advice);
         return None;
     }
     let mut command = Command::new(program);
@@ -25,7 +25,7 @@ fn first_target(results: &Results, args: &[&str]) -> Option<Output> {
 
 #[test]
 fn first_release_target_gets_correct_verdicts() {
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let results = Results::new();
     let memory = ["run", "--target", "memory", "--nodes", "1"];
     let work = ["--workload", "register", "--time", "5s", "--seed", "1"];

@@ -1,7 +1,8 @@
 //! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
 use crate::{
-    Results, decided, finding, ordeal, room_for, room_for_a_cluster, stderr, stdout, transcript,
+    Results, cluster_slot, cluster_slots, finding, ordeal, retry_if_overloaded, stderr, stdout,
+    transcript,
 };
 use serde_json::Value;
 use std::fs;
@@ -39,7 +40,7 @@ fn has_step(results: &Results, status: &str) -> bool {
 /// Runs two scenarios by default, and all of them with `ORDEAL_SCENARIOS=all`.
 #[test]
 fn scenarios_exit_with_their_expected_codes() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let all = std::env::var("ORDEAL_SCENARIOS").is_ok_and(|which| which == "all");
     let few = ["s02-leader-crash", "stale-read"];
     let scenarios = built_in_scenarios();
@@ -80,7 +81,7 @@ fn counterparts() -> Vec<[&'static str; 4]> {
 /// Runs a scenario with `change`, which adds flags or removes a defect. Returns a description of
 /// the run if its outcome differs from `outcome`.
 fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let file = results.path().join("no-defect.toml");
     let mut flags = vec!["--seed=1"];
@@ -162,11 +163,11 @@ heal = "crash"
 #[test]
 fn failed_expectation_is_reported_and_reproducible() {
     // Run alone, because an overloaded machine makes a failed expectation inconclusive.
-    let _guard = room_for(crate::CLUSTERS_MAX);
+    let _guard = cluster_slots(crate::CLUSTERS_MAX);
     let results = Results::new();
     let file = results.path().join("failover.toml");
     fs::write(&file, FAILOVER).unwrap();
-    let output = decided(&results, || {
+    let output = retry_if_overloaded(&results, || {
         run_scenario(&results, file.to_str().unwrap(), &["--seed", "5"])
     });
     assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
@@ -192,7 +193,7 @@ fn failed_expectation_is_reported_and_reproducible() {
     assert!(page.contains("kill $old"), "the report must list the steps");
 
     let plan = results.latest("plan.toml");
-    let again = decided(&results, || results.run(&[plan.to_str().unwrap()]));
+    let again = retry_if_overloaded(&results, || results.run(&[plan.to_str().unwrap()]));
     assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
 }
 
@@ -246,7 +247,7 @@ fn invalid_scenarios_are_rejected() {
 
 #[test]
 fn detects_page_cache_reuse_after_failed_fsync() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&["--defect", "page_cache_trusted", "--seed", "1"]);
     assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));

@@ -1,7 +1,7 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
-use crate::trace::{Machine, processes_of};
-use crate::{Results, lacks, room_for_a_cluster, stderr};
+use crate::leaks::{Machine, processes_of};
+use crate::{Results, cluster_slot, skip_without, stderr};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
@@ -53,10 +53,10 @@ fn children(pid: u32) -> Vec<u32> {
 
 #[test]
 fn sigkill_cleans_up_within_a_second() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     // Kill, in turn, the process that the user started, the sandbox's init, and the harness.
     for generation in 0..3 {
-        let (results, before) = (Results::new(), Machine::look());
+        let (results, before) = (Results::new(), Machine::snapshot());
         let mut child = run_with_a_fault_installed(&results);
         let processes = processes_of(results.path());
         assert!(
@@ -74,21 +74,21 @@ fn sigkill_cleans_up_within_a_second() {
         let status = child.wait().unwrap();
         assert!(!status.success(), "a killed run must not exit with 0");
         let timeout = Duration::from_secs(1).saturating_sub(killed.elapsed());
-        before.is_clean(results.path(), &processes, timeout);
+        before.assert_clean(results.path(), &processes, timeout);
         assert!(results.latest("plan.toml").exists() && results.latest("history.jsonl").exists());
     }
 }
 
 #[test]
 fn signal_stops_gracefully_with_its_exit_code() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     for (stop_signal, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
         assert_graceful_shutdown(stop_signal, code);
     }
 }
 
 fn assert_graceful_shutdown(stop_signal: Signal, code: i32) {
-    let (results, before) = (Results::new(), Machine::look());
+    let (results, before) = (Results::new(), Machine::snapshot());
     let mut child = run_with_a_fault_installed(&results);
     let processes = processes_of(results.path());
     signal(child.id(), stop_signal);
@@ -113,7 +113,7 @@ fn assert_graceful_shutdown(stop_signal: Signal, code: i32) {
     assert_eq!(verdict["signal"], stop_signal as i32, "{verdict:#}");
     assert!(verdict["interrupted"].is_string(), "{verdict:#}");
     assert!(results.latest("report.html").exists());
-    before.is_clean(results.path(), &processes, Duration::from_secs(1));
+    before.assert_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
 /// Creates a node executable that never serves requests.
@@ -126,9 +126,9 @@ fn sleeper(results: &Results) -> PathBuf {
 
 #[test]
 fn interrupt_during_startup_is_not_a_harness_failure() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     for keep_data in [false, true] {
-        let (results, before) = (Results::new(), Machine::look());
+        let (results, before) = (Results::new(), Machine::snapshot());
         let program = sleeper(&results);
         let mut command = results.command(&["--nodes", "3"]);
         command.arg("--node-binary").arg(program);
@@ -156,7 +156,7 @@ fn interrupt_during_startup_is_not_a_harness_failure() {
         let last_lines = lines[lines.len() - 2..].join("\n");
         insta::allow_duplicates!(insta::assert_snapshot!(last_lines));
         assert!(!results.latest("verdict.json").exists());
-        before.is_clean(results.path(), &processes, Duration::from_secs(1));
+        before.assert_clean(results.path(), &processes, Duration::from_secs(1));
         let data = results.latest("nodes/n1/data");
         assert_eq!(data.exists(), keep_data, "{printed}");
     }
@@ -166,7 +166,7 @@ fn interrupt_during_startup_is_not_a_harness_failure() {
 /// killed by SIGINT.
 #[test]
 fn ctrl_c_ends_a_shell_loop() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let program = sleeper(&results);
     // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
@@ -186,7 +186,7 @@ fn ctrl_c_ends_a_shell_loop() {
         .spawn();
     let mut script = match script {
         Ok(script) => script,
-        Err(error) => return lacks("terminal", &format!("`script`: {error}")),
+        Err(error) => return skip_without("terminal", &format!("`script`: {error}")),
     };
     let start = Instant::now();
     let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();

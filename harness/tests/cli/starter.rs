@@ -1,6 +1,6 @@
 //! The clients that `ordeal target new` generates, each tested alone against a stub node.
 
-use crate::{lacks, ordeal, stderr};
+use crate::{ordeal, skip_without, stderr};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -68,12 +68,12 @@ fn starter_clients_forward_values_and_classify_errors() {
             compiler.args(args).current_dir(directory.path());
             compiler.env("GOCACHE", directory.path().join("cache"));
             let Ok(built) = compiler.output() else {
-                lacks(language, "the compiler is not installed");
+                skip_without(language, "the compiler is not installed");
                 continue;
             };
             assert!(built.status.success(), "{}", stderr(&built));
         } else if Command::new(start[0]).arg("--version").output().is_err() {
-            lacks(language, &format!("{} is not installed", start[0]));
+            skip_without(language, &format!("{} is not installed", start[0]));
             continue;
         }
         for (value, expected) in VALUES {

@@ -1,7 +1,7 @@
 //! The built-in systems, if they are installed: each system's workloads without faults, and the
 //! plans in `results/plans` with their known outcomes.
 
-use crate::{Results, is_overloaded, lacks, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::{Results, cluster_slot, is_overloaded, ordeal, skip_without, stderr, stdout};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
 use serde_json::Value;
@@ -72,11 +72,11 @@ fn assert_served(system: &str, known: &[&str]) {
     let plan = ["--target", target, "--nodes", "3", "--nemesis", "none"];
     let work = ["--time", "4s", "--concurrency", "6", "--rate", "60"];
     let mixed = ["--workload", path.to_str().unwrap()];
-    let room = room_for_a_cluster();
+    let slot = cluster_slot();
     let output = results.run(&[&plan[..], &work, &mixed, &["--seed", "1"]].concat());
-    drop(room);
+    drop(slot);
     if is_not_installed(system, &output) {
-        return lacks(system, &stderr(&output));
+        return skip_without(system, &stderr(&output));
     }
     let printed = stderr(&output) + &stdout(&output);
     let is_expected = match output.status.code() {
@@ -137,14 +137,14 @@ fn assert_validities(
     code: Option<i32>,
     expected: ExpectedValidities,
 ) {
-    let _room = room_for_a_cluster();
+    let _slot = cluster_slot();
     let results = Results::new();
     let directory = env!("CARGO_MANIFEST_DIR");
     let plan = format!("{directory}/../results/plans/{plan}.toml");
     let output = results.run(&[&plan, "--option", option, "--seed", "1"]);
     let printed = format!("{}\n{}", stderr(&output), stdout(&output));
     if is_not_installed(system, &output) {
-        return lacks(system, &stderr(&output));
+        return skip_without(system, &stderr(&output));
     }
     let verdict = fs::read_to_string(results.latest("verdict.json"));
     let verdict: Value = serde_json::from_str(&verdict.expect(&printed)).unwrap();

@@ -1,7 +1,7 @@
 //! End-to-end runs of real clusters, from the command line to the verdict.
 
-use crate::trace::Machine;
-use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
+use crate::leaks::Machine;
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,8 +9,8 @@ use std::time::Duration;
 
 #[test]
 fn correct_cluster_is_valid_under_mixed_faults() {
-    let _guard = room_for_a_cluster();
-    let (results, before) = (Results::new(), Machine::look());
+    let _guard = cluster_slot();
+    let (results, before) = (Results::new(), Machine::snapshot());
     let output = results.run(&["--time", "12s", "--seed", "7"]);
     let text = format!("{}\n{}", stderr(&output), stdout(&output));
     assert_eq!(output.status.code(), Some(0), "{text}");
@@ -45,7 +45,7 @@ fn correct_cluster_is_valid_under_mixed_faults() {
         last.contains("run") && last.contains("plan.toml"),
         "the last line: {last}"
     );
-    before.is_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
+    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
 }
 
 /// Runs `attempt` on each item in its own thread. The cluster limit bounds the concurrency.
@@ -59,7 +59,7 @@ fn concurrently<T: Send>(all: impl IntoIterator<Item = T>, attempt: impl Fn(T) +
 
 #[test]
 fn seeded_defect_is_reported_with_its_operations() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&[
         "--defect",
@@ -94,7 +94,7 @@ fn seeded_defect_is_reported_with_its_operations() {
 #[test]
 fn lost_writes_are_reported_with_their_nodes() {
     concurrently(["ack_on_append", "no_log_check_in_vote"], |defect| {
-        let _guard = room_for_a_cluster();
+        let _guard = cluster_slot();
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "15s", "--seed", "1"]);
         let text = stdout(&output);
@@ -123,7 +123,7 @@ fn lost_writes_are_reported_with_their_nodes() {
 
 #[test]
 fn verdict_is_stored_if_output_fails() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let full = fs::OpenOptions::new()
         .write(true)
@@ -141,7 +141,7 @@ fn verdict_is_stored_if_output_fails() {
 
 #[test]
 fn single_node_without_faults_is_valid() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
     assert_eq!(
@@ -186,7 +186,7 @@ fn stored_plan_keeps_its_faults() {
 
 #[test]
 fn stop_on_violation_ends_the_run_early() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&[
         "--defect",
@@ -218,7 +218,7 @@ const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\n\
 
 #[test]
 fn run_without_writes_under_faults_is_undecided() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, NO_WRITE).unwrap();
@@ -241,7 +241,7 @@ fn run_without_writes_under_faults_is_undecided() {
 
 #[test]
 fn run_far_below_its_rate_is_undecided() {
-    let _guard = room_for_a_cluster();
+    let _guard = cluster_slot();
     let results = Results::new();
     let flags = "--nodes 1 --nemesis none --time 2s --rate 50000 --concurrency 2";
     let output = results.run(&flags.split(' ').collect::<Vec<_>>());
@@ -264,7 +264,7 @@ fn scripted_scenarios_detect_their_defects() {
         ("no_stale_term_nudge", 3, "progress"),
     ];
     concurrently(scripted, |(defect, code, axis)| {
-        let _guard = room_for_a_cluster();
+        let _guard = cluster_slot();
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "20s", "--seed", "1"]);
         let text = format!("{}\n{}", stderr(&output), stdout(&output));

@@ -147,11 +147,11 @@ mod tests {
         );
         let tests = "//! A.\n#[cfg(test)]\nmod tests {\n    use crate::run::check;\n}\n";
         assert_eq!(lines([run, check, evidence(tests)]), []);
-        let rig = ("harness/src/run/rig.rs", "use super::check::Judge;\n");
+        let cluster = ("harness/src/run/cluster.rs", "use super::check::Checker;\n");
         let check = (
             "harness/src/run/check.rs",
-            "use super::{Setting, rig::Rig};\n",
+            "use super::{Setting, cluster::Cluster};\n",
         );
-        assert_eq!(lines([run, check, rig]), []);
+        assert_eq!(lines([run, check, cluster]), []);
     }
 }

@@ -164,8 +164,8 @@ pub(crate) const RULES: &[(&str, Rule)] = &[
 /// Returns an error message if the crate in `directory` must not depend on `package`.
 fn forbidden(directory: &str, package: &str) -> Option<String> {
     let (_, own, allowed) = LAYERS.iter().find(|(known, ..)| *known == directory)?;
-    let ours = LAYERS.iter().any(|(_, known, _)| *known == package);
-    let above = ours && package != *own && !allowed.contains(&package);
+    let is_workspace_crate = LAYERS.iter().any(|(_, known, _)| *known == package);
+    let above = is_workspace_crate && package != *own && !allowed.contains(&package);
     let impure = PURE.contains(&directory) && IMPURE_PACKAGES.contains(&package);
     (above || impure)
         .then(|| format!("{directory} must not depend on {package}; see ARCHITECTURE.md"))

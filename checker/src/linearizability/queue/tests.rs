@@ -13,14 +13,14 @@ use crate::model::{FifoQueue, SequenceOp, SequenceRet};
 struct SimulatedObject(VecDeque<i64>);
 
 impl SimulatedSystem<FifoQueue> for SimulatedObject {
-    fn invoke(&mut self, random: &mut Random, begun: u64) -> SequenceOp {
+    fn next_operation(&mut self, random: &mut Random, begun: u64) -> SequenceOp {
         match random.next(2) {
             0 => SequenceOp::Put(i64::try_from(begun).unwrap()),
             _ => SequenceOp::Take,
         }
     }
 
-    fn answer(&mut self, _: &mut Random, op: &SequenceOp, lies: bool) -> SequenceRet {
+    fn apply(&mut self, _: &mut Random, op: &SequenceOp, lies: bool) -> SequenceRet {
         match op {
             SequenceOp::Put(value) => {
                 if lies {

@@ -30,7 +30,7 @@ struct SimulatedObject {
 }
 
 impl SimulatedSystem<Set> for SimulatedObject {
-    fn invoke(&mut self, random: &mut Random, begun: u64) -> SetOp {
+    fn next_operation(&mut self, random: &mut Random, begun: u64) -> SetOp {
         let kind = random.next(8);
         let [add, remove, contains, _] = self.mix.0;
         let left = self.added.len() - self.removed;
@@ -51,7 +51,7 @@ impl SimulatedSystem<Set> for SimulatedObject {
         SetOp::Read
     }
 
-    fn answer(&mut self, random: &mut Random, op: &SetOp, lies: bool) -> SetRet {
+    fn apply(&mut self, random: &mut Random, op: &SetOp, lies: bool) -> SetRet {
         match op {
             SetOp::Add(element) => {
                 if !lies {
@@ -77,7 +77,7 @@ impl SimulatedSystem<Set> for SimulatedObject {
         }
     }
 
-    fn observe(&mut self, op: &SetOp) {
+    fn on_response(&mut self, op: &SetOp) {
         if let SetOp::Add(element) = op {
             self.added.extend(self.is_careful.then_some(*element));
         }

@@ -3,7 +3,7 @@
 use super::super::run_report::with_report;
 use super::CheckedFile;
 use crate::args::CheckArgs;
-use crate::evidence::{Evidence, is_finished, run_in};
+use crate::evidence::{Evidence, is_finished, resolve_run};
 use crate::failure::Failure;
 use crate::report;
 use crate::run;
@@ -14,18 +14,20 @@ use std::path::{Path, PathBuf};
 pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
     let is_history_only = args.selects_model() || args.workload.is_some() || args.format.is_some();
     let run = Some(path).filter(|path| path.is_dir() && !is_history_only);
-    run.and_then(run_in).filter(|run| is_finished(run))
+    run.and_then(resolve_run).filter(|run| is_finished(run))
 }
 
 /// Computes the verdict of `run` again from its stored evidence.
 pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let opened = Evidence::open(run)?;
-    let (dir, evidence) = (&opened.folder, &opened.evidence);
+    let (dir, evidence) = (&opened.directory, &opened.evidence);
     let plan = &evidence.plan;
     let workload = plan.load();
-    let checked = run::judge(&dir.name(), evidence, &*workload, &super::budget(args))?;
+    let checked = run::check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
     let (verdict, note) = match opened.verdict {
-        Some(stored) if !opened.is_whole => (checked.verdict.over(stored), Some(LEGACY_NOTE)),
+        Some(stored) if !opened.is_complete => {
+            (checked.verdict.merge_stored(stored), Some(LEGACY_NOTE))
+        }
         _ => (checked.verdict, None),
     };
     let text = with_report(dir, evidence, &verdict, report::text)?;

@@ -1,6 +1,6 @@
 //! Renders the results of `ordeal check` for the terminal.
 
-use super::{CheckedFile, FileOutcome, torn};
+use super::{CheckedFile, FileOutcome, truncated_line_warning};
 use crate::printable;
 use crate::report::{Summary, summary_text};
 use crate::verdict::{AxisVerdict, Exit};
@@ -55,7 +55,7 @@ impl FileOutcome {
 impl CheckedFile {
     fn exit(&self) -> Exit {
         match (&self.verdict, self.validity) {
-            (Some(verdict), _) => verdict.ends_with(),
+            (Some(verdict), _) => verdict.exit_status(),
             (None, Validity::Valid) => Exit::Valid,
             (None, Validity::Unknown) => Exit::Undecided,
             (None, Validity::Invalid) => Exit::Violated,
@@ -89,7 +89,7 @@ impl CheckedFile {
         summary.exit_code = is_only_file.then(|| self.exit().code());
         let notes = self
             .torn_line
-            .map(torn)
+            .map(truncated_line_warning)
             .into_iter()
             .chain(self.note.map(str::to_owned));
         summary.notes = notes

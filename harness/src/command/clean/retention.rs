@@ -1,11 +1,11 @@
 //! Removes old runs, keeping the most recent ones and those with violations.
 
-use super::{Remover, is_going_on};
+use super::{Remover, is_running};
 use crate::args::CleanArgs;
-use crate::console::say;
+use crate::console::print_error_line;
 use crate::evidence::is_finished;
 use crate::printable;
-use crate::store::{RunProcesses, files, hold, point_latest, size};
+use crate::store::{RunProcesses, files, link_latest, lock_directory, size};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
@@ -52,12 +52,12 @@ pub(super) fn prune(runs: &Path, directories: &[PathBuf], args: &CleanArgs, remo
     if !remover.is_dry
         && let Err(error) = settle_latest(runs)
     {
-        remover.fails(&format!("cannot update the `latest` link: {error}"));
+        remover.report_failure(&format!("cannot update the `latest` link: {error}"));
     }
     let verb = if remover.is_dry { "would be " } else { "" };
     let (kept, removed) = (all.len() - removed, counted(removed, "run"));
     let freed = size(freed);
-    say(format_args!(
+    print_error_line(format_args!(
         "{removed} {verb}removed ({freed}), {kept} kept"
     ));
 }
@@ -98,8 +98,8 @@ fn is_run(directory: &Path) -> bool {
 }
 
 fn state(run: &Path) -> RunState {
-    let is_held = hold(run).is_ok_and(|held| held.is_none());
-    if is_held || matches!(RunProcesses::of(run), Ok(Some(processes)) if is_going_on(&processes)) {
+    let is_held = lock_directory(run).is_ok_and(|held| held.is_none());
+    if is_held || matches!(RunProcesses::of(run), Ok(Some(processes)) if is_running(&processes)) {
         return RunState::Running;
     }
     let path = run.join("verdict.json");
@@ -129,14 +129,14 @@ fn has_no_violation(verdict: &Path) -> Option<bool> {
     let file = BufReader::new(File::open(verdict).ok()?);
     let verdict: Verdict = serde_json::from_reader(file).ok()?;
     let axes = [verdict.consistency, verdict.durability, verdict.progress];
-    let mut answers = axes.iter().chain(&verdict.trace);
-    Some(answers.all(|answer| answer.validity != Validity::Invalid))
+    let mut all_axes = axes.iter().chain(&verdict.trace);
+    Some(all_axes.all(|result| result.validity != Validity::Invalid))
 }
 
 /// Removes `run` without following symbolic links. Returns false if another process has locked it.
 fn remove(run: &Path) -> io::Result<bool> {
     // Hold the lock until the directory is gone.
-    let Some(_held) = hold(run)? else {
+    let Some(_held) = lock_directory(run)? else {
         return Ok(false);
     };
     let name = run.file_name().unwrap_or_default().to_string_lossy();
@@ -154,7 +154,7 @@ fn settle_latest(runs: &Path) -> io::Result<()> {
     }
     let entries = fs::read_dir(runs)?.flatten().map(|entry| entry.path());
     match entries.filter(|entry| is_run(entry)).max() {
-        Some(last) => point_latest(runs, &last).map_err(io::Error::other),
+        Some(last) => link_latest(runs, &last).map_err(io::Error::other),
         None => fs::remove_file(&latest),
     }
 }

@@ -4,7 +4,7 @@
 use super::{no_signals, replays, sought};
 use crate::args::ShrinkArgs;
 use crate::campaign::{self, Rate, RunPool, Shrink};
-use crate::console::{end, print, say};
+use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::plan::Plan;
@@ -59,7 +59,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         Ok(()) => Exit::Undecided,
     };
     let exit = exit.or_interrupted(pool.signal());
-    Ok(end(printed, exit))
+    Ok(exit_after_printing(printed, exit))
 }
 
 /// Returns the ids of the faults that started by `at_ns`, in order.
@@ -74,8 +74,8 @@ fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
 /// Returns true if `--stop-on-violation` would stop at the violation in the category `axis`. A
 /// trace violation precedes anything that clients see, and progress is checked only at the end.
 fn can_stop(verdict: &Verdict, axis: &str) -> bool {
-    let mut answers = verdict.answers();
-    let is_traced = answers.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
+    let mut axes = verdict.all_axes();
+    let is_traced = axes.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
     axis == "trace" || axis != "progress" && !is_traced
 }
 
@@ -106,11 +106,11 @@ impl Search<'_> {
     /// measurement is ignored.
     fn run(&mut self, targets: &Targets) -> Result<(), Failure> {
         let own = describe(self.shrink.best());
-        say(format_args!("trying the original plan  ({own})"));
+        print_error_line(format_args!("trying the original plan  ({own})"));
         let (is_held, rate) = self.holds(self.shrink.best())?;
         if !is_held {
             if !(self.is_interrupted)() {
-                say(format_args!(
+                print_error_line(format_args!(
                     "ordeal: the original plan reproduces the violation in only {rate}; pass a \
                      lower --rate, or measure it with `ordeal replay`"
                 ));
@@ -130,13 +130,13 @@ impl Search<'_> {
             } else {
                 "not reproduced"
             };
-            say(format_args!(
+            print_error_line(format_args!(
                 "{step}: {word}, {} of {}  ({})",
                 seen.hits,
                 seen.runs,
                 describe(&plan)
             ));
-            self.shrink.judged(is_held, seen);
+            self.shrink.record_result(is_held, seen);
             if is_held {
                 self.keep()?;
             }
@@ -160,7 +160,9 @@ impl Search<'_> {
                 self.shrink.seen(seen);
                 break;
             }
-            say("the smallest plan failed verification; going back to the previous one");
+            print_error_line(
+                "the smallest plan failed verification; going back to the previous one",
+            );
             self.keep()?;
         }
         Ok(())
@@ -183,7 +185,7 @@ impl Search<'_> {
 /// Writes `plan` to `path`, and copies the programs that it needs next to it.
 fn write(mut plan: Plan, path: &Path) -> io::Result<()> {
     if let Some(system) = &mut plan.system {
-        system.bring_along(path.parent().expect("the path has a parent"))?;
+        system.copy_programs(path.parent().expect("the path has a parent"))?;
     }
     fs::write(path, plan.to_toml())
 }

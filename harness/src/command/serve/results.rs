@@ -126,7 +126,7 @@ mod tests {
         let run = tempfile::tempdir().unwrap();
         let record = RunRecord {
             commit: Some("c0ffee".into()),
-            ..RunRecord::begun()
+            ..RunRecord::new()
         };
         fs::write(run.path().join("plan.toml"), "").unwrap();
         fs::write(run.path().join(RECORD_FILE), record.to_json()).unwrap();

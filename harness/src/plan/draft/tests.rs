@@ -1,7 +1,7 @@
 //! Tests of plan validation and of renamed keys.
 
 use super::*;
-use crate::fuzz::{fuzz, kept};
+use crate::fuzz::{finding_files, fuzz};
 use crate::plan::{SCENARIOS, layer};
 use crate::target::NodeSpec;
 use crate::target::system::Protocol;
@@ -284,7 +284,7 @@ fn samples() -> Vec<String> {
     let written = written.map(str::to_owned);
     let stored = ["seed = 42", written[0].as_str(), written[1].as_str()];
     let stored = stored.map(|text| plan(text).unwrap().to_toml());
-    let kept = kept("plan.toml");
+    let kept = finding_files("plan.toml");
     scenarios.chain(written).chain(stored).chain(kept).collect()
 }
 
@@ -314,7 +314,7 @@ fn plans_fuzzed() {
             flags: &plan.node_flags,
             binary: None,
         };
-        plan.on_trial(&Targets::default()).command(&node);
+        plan.resolve_target(&Targets::default()).command(&node);
         let stored = plan.to_toml();
         assert_eq!(read(&stored).unwrap(), plan, "{stored}");
         true

@@ -11,9 +11,9 @@ const RUNS_MAX: usize = 5;
 
 /// Renders the campaign's `summary.md`.
 pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
-    let (word_of_all, sentence) = view.headline();
+    let (overall_status, sentence) = view.headline();
     let name = escaped(view.name);
-    let mut out = format!("## ordeal {name}: {word_of_all}\n\n{sentence}.\n");
+    let mut out = format!("## ordeal {name}: {overall_status}\n\n{sentence}.\n");
     if let Some(left) = view.left {
         let _ = writeln!(out, "\nIncomplete: {}.", escaped(left));
     }

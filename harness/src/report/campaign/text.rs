@@ -19,8 +19,8 @@ pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
 
 /// Renders the final summary, with a trailing newline.
 pub(crate) fn text(view: &CampaignView<'_>) -> String {
-    let (word_of_all, sentence) = view.headline();
-    let mut out = format!("{}: {sentence}\n", word_of_all.to_uppercase());
+    let (overall_status, sentence) = view.headline();
+    let mut out = format!("{}: {sentence}\n", overall_status.to_uppercase());
     if let Some(left) = view.left {
         let _ = writeln!(out, "incomplete: {}", printable::line(left));
     }

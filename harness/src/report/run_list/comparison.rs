@@ -72,7 +72,7 @@ fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], only_differing: bo
 }
 
 fn results(verdict: &Verdict) -> ComparedValues {
-    let axes = verdict.answers().map(|(name, axis)| {
+    let axes = verdict.all_axes().map(|(name, axis)| {
         (
             name.to_owned(),
             format!("{}: {}", axis.validity, axis.summary),

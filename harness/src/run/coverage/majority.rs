@@ -54,7 +54,7 @@ pub(super) fn windows(records: &[FaultRecord], cluster: ClusterShape) -> Vec<Int
 /// Returns all faults except simulated network distance, which need not affect clients.
 pub(super) fn disruptive(records: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
     let records = records.iter();
-    records.filter(|record| !record.planned.fault.is_distance())
+    records.filter(|record| !record.planned.fault.is_background_latency())
 }
 
 /// Returns the confirmed disruptive faults, each with the period in which it was active.

@@ -259,7 +259,7 @@ impl<'a> ServiceCoverage<'a> {
         let stopped = evidence.record.phases.stopped;
         let cluster = ClusterShape {
             nodes: evidence.plan.nodes,
-            primary: evidence.plan.only_primary(),
+            primary: evidence.plan.fixed_primary(),
         };
         let faults = &evidence.record.faults;
         let period = match first_heal(faults).filter(|_| expects_outage(&evidence.plan)) {
@@ -267,7 +267,7 @@ impl<'a> ServiceCoverage<'a> {
             None => RequiredPeriod::of(faults, cluster, stopped),
         };
         let window_counts = period
-            .long_windows(evidence.plan.elects_within())
+            .long_windows(evidence.plan.election_timeout())
             .map(|period| (period, served.clone()));
         ServiceCoverage {
             evidence,

@@ -52,7 +52,10 @@ pub(super) async fn inspect(
     network: &dyn Network,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
-    let (client_namespace, nodes) = (Namespace::stand_in()?, listening_addresses(network)?);
+    let (client_namespace, nodes) = (
+        Namespace::with_all_addresses()?,
+        listening_addresses(network)?,
+    );
     let (sender, mut results) = mpsc::unbounded_channel();
     let operations = DisruptedOperation::all(&*target, has_cas);
     let clients = DisruptedClients {
@@ -129,9 +132,9 @@ impl DisruptedClients {
         nodes: BTreeSet<SocketAddr>,
         report: &mpsc::UnboundedSender<InspectionResult>,
     ) -> Result<(), ClientError> {
-        let send = |what: String, result| {
+        let send = |name: String, result| {
             // The receiver lives until this function returns.
-            let _ = report.send(InspectionResult { what, result });
+            let _ = report.send(InspectionResult { name, result });
         };
         send(
             "connection refused".into(),
@@ -141,12 +144,12 @@ impl DisruptedClients {
         let relay = self.outside.spawn(async { Relay::before(listeners) });
         let relay = relay.await.expect("adopting sockets does not panic")?;
         for operation in operations {
-            for (what, direction) in [
+            for (name, direction) in [
                 ("request lost", Direction::Request),
                 ("response lost", Direction::Response),
             ] {
                 let result = self.test_loss(&relay, operation, direction).await?;
-                send(format!("{what}: {}", operation.name), result);
+                send(format!("{name}: {}", operation.name), result);
             }
         }
         Ok(())

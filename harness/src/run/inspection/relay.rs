@@ -79,8 +79,8 @@ impl RelayState {
                 self.disruption = Disruption::Cut(which, parts - 1);
                 RelayAction::Forward
             }
-            Disruption::Hold(answers) if direction == Direction::Response => {
-                self.disruption = Disruption::Hold(answers - 1);
+            Disruption::Hold(responses) if direction == Direction::Response => {
+                self.disruption = Disruption::Hold(responses - 1);
                 RelayAction::Forward
             }
             _ => RelayAction::Forward,

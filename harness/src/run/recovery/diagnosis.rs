@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn finds_the_last_failure_after_the_heal() {
-        let mut record = RunRecord::begun();
+        let mut record = RunRecord::new();
         record.phases.last_heal = Time(10);
         let mut diagnosis = Diagnosis::new(&record);
         diagnosis.record(&operation("n1", 9, "fail", "warm-up"));
@@ -140,7 +140,7 @@ mod tests {
         ]);
         let record = RunRecord {
             statuses: serde_json::from_value(statuses).unwrap(),
-            ..RunRecord::begun()
+            ..RunRecord::new()
         };
         let diagnose = |node| json!(Diagnosis::new(&record).diagnose(node));
         assert!(diagnose("n1")["status"]["behind"].is_null());

@@ -34,7 +34,7 @@ impl<'a> ProbedKind<'a> {
             f: request.f,
             kind: request.kind(),
             grace: if request.is_full_read() {
-                plan.whole_read_timeout.0.max(IN_FLIGHT_GRACE)
+                plan.full_read_timeout.0.max(IN_FLIGHT_GRACE)
             } else {
                 IN_FLIGHT_GRACE
             },

@@ -30,7 +30,7 @@ impl Runner<'_> {
     /// Probes all nodes concurrently until each serves requests. Skips the probe if a fault is
     /// still active.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
-        if self.record.not_asked.is_none() {
+        if self.record.probe_skip_reason.is_none() {
             self.live.phase("recovery");
             self.record.served = self.served().await?;
             let nodes = Node::first(self.plan.nodes);
@@ -44,7 +44,7 @@ impl Runner<'_> {
     fn status(&self, node: Node) -> NodeStatus {
         let view = self.cluster.view(node);
         let view = view.as_ref();
-        let log = self.setting.folder.node_log(node);
+        let log = self.setting.directory.node_log(node);
         let panic = match self.deployment.processes.state(node) {
             State::Died(death) => death.panic,
             _ => None,

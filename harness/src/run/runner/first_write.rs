@@ -70,13 +70,13 @@ impl Runner<'_> {
     }
 
     fn logs(&self) -> String {
-        self.setting.folder.file("nodes").display().to_string()
+        self.setting.directory.file("nodes").display().to_string()
     }
 
     /// Returns an error if a node has exited or the run was interrupted.
     fn check_startup(&self) -> Result<(), RunError> {
         self.check_no_exit()?;
-        if self.setting.interrupt.is_asked() {
+        if self.setting.interrupt.is_requested() {
             Err(RunError::InterruptedEarly)
         } else {
             Ok(())
@@ -87,7 +87,7 @@ impl Runner<'_> {
         let Some(NodeDeath { death, .. }) = self.deployment.deaths().into_iter().next() else {
             return Ok(());
         };
-        let log = self.setting.folder.node_log(death.node);
+        let log = self.setting.directory.node_log(death.node);
         let output = NodeOutput::from(&death);
         Err(RunError::DiedAtStart {
             node: death.node,

@@ -80,7 +80,7 @@ impl Runner<'_> {
             let unhealed = Unhealed::new(&records, active);
             let warning = format!("{unhealed}; skipping the recovery check");
             self.live.log("warning", warning);
-            self.record.not_asked = Some(unhealed.to_string());
+            self.record.probe_skip_reason = Some(unhealed.to_string());
             self.record.still_active = unhealed.active;
         }
         self.record.phases.stopped = self.setting.clock.now();
@@ -92,7 +92,7 @@ impl Runner<'_> {
         self.record.phases.healed = healed;
         self.record.phases.last_heal = last_heal(&records).unwrap_or(healed);
         self.record.faults = records;
-        if self.setting.folder.alarm().is_raised() {
+        if self.setting.directory.alarm().is_raised() {
             Err(RunError::InterruptedEarly)
         } else {
             Ok(())
@@ -102,7 +102,7 @@ impl Runner<'_> {
     fn inject(&self) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
             plan: self.plan.clone(),
-            levers: self.deployment.fault_backends(),
+            backends: self.deployment.fault_backends(),
             cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),

@@ -83,9 +83,9 @@ impl WorkerPace {
             mean,
             next: now + first,
             bursts: (now, BURST_INTERVAL.mul_f64(initial_offset)),
-            rests: worker.rests().then_some(now),
-            skips: worker.skips(),
-            sprints: worker.sprints(plan),
+            rests: worker.pauses_between_bursts().then_some(now),
+            skips: worker.drops_overdue_requests(),
+            sprints: worker.starts_bursts_unpaced(plan),
         }
     }
 

@@ -25,7 +25,7 @@ pub(super) fn flag(node: &NodeSpec<'_>) -> Option<String> {
 }
 
 /// Returns the trace directory of node `id` in the run directory `run`.
-pub(super) fn folder(run: &Path, id: usize) -> PathBuf {
+pub(super) fn directory(run: &Path, id: usize) -> PathBuf {
     run.join(format!("nodes/n{id}/trace"))
 }
 
@@ -72,7 +72,7 @@ impl Auditor for TraceAuditor {
 
     #[allow(deprecated, reason = "the released trait requires this method")]
     fn conclude(self: Box<Self>) -> Option<target::Finding> {
-        self.into_finding().map(Into::into)
+        crate::compat::conclude(self)
     }
 
     fn into_finding(self: Box<Self>) -> Option<Finding> {
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn fuzzed_traces_are_audited_without_panicking() {
         let run = tempfile::tempdir().unwrap();
-        fs::create_dir_all(folder(run.path(), 2)).unwrap();
+        fs::create_dir_all(directory(run.path(), 2)).unwrap();
         fuzz("traces", [TRACE.to_owned()], move |text| {
             fs::write(run.path().join("nodes/n2").join(FILE), text).unwrap();
             let auditor = Box::new(TraceAuditor::of(run.path()).unwrap());

@@ -273,7 +273,7 @@ impl Description {
     }
 
     /// Returns the target's entry in `ordeal list`: its summary, workloads and install command.
-    pub(crate) fn in_words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let workloads = join_names(self.workloads.iter().copied());
         let install = self.install.as_ref();
         let install = install.map_or_else(String::new, |install| format!("; {install}"));

@@ -7,7 +7,7 @@ use super::description::ClientProgram;
 use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
 use super::request::ProgramRequest;
 use super::{Protocol, compat};
-use crate::target::{Boxed, Client, ClientError, Outcome, Reply};
+use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply};
 use ordeal_workloads::Request;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -138,12 +138,12 @@ impl PooledClient {
 
 impl Client for PooledClient {
     #[allow(deprecated, reason = "for first-generation callers")]
-    fn invoke<'a>(&'a mut self, op: &'a compat::Op) -> Boxed<'a, compat::Completion> {
+    fn invoke<'a>(&'a mut self, op: &'a compat::Op) -> BoxFuture<'a, compat::Completion> {
         compat::invoke(self, op)
     }
 
     /// A result that does not fit the request is a protocol violation, and the reply is `info`.
-    fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> Boxed<'a, Reply> {
+    fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move {
             let request = ProgramRequest::operation(self.protocol, operation, self.large_values);
             let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);

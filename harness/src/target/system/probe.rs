@@ -4,7 +4,7 @@
 use super::description::Protocol;
 use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
 use super::request::ProgramRequest;
-use crate::target::{Boxed, Outcome, Probe, View};
+use crate::target::{BoxFuture, NodeReport, Outcome, Probe};
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -76,7 +76,7 @@ impl ProgramProbe {
 }
 
 impl Probe for ProgramProbe {
-    fn look(&mut self) -> Boxed<'_, Option<View>> {
+    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
         Box::pin(async move {
             let program = self.program().await?;
             let response = program.call(ProgramRequest::status(self.protocol), self.deadline, None);
@@ -100,7 +100,7 @@ pub(super) struct ConnectionProbe {
 }
 
 impl Probe for ConnectionProbe {
-    fn look(&mut self) -> Boxed<'_, Option<View>> {
+    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
         Box::pin(async move {
             let connected = timeout(self.deadline, TcpStream::connect(self.node)).await;
             connected.ok()?.ok()?;
@@ -109,11 +109,11 @@ impl Probe for ConnectionProbe {
     }
 }
 
-fn view(role: &str, leads: bool, term: u64) -> View {
-    View {
+fn view(role: &str, leads: bool, term: u64) -> NodeReport {
+    NodeReport {
         role: role.to_owned(),
         leads,
         term,
-        ..View::default()
+        ..NodeReport::default()
     }
 }

@@ -79,7 +79,7 @@ impl Description {
     ///
     /// # Errors
     /// If a file cannot be copied.
-    pub(crate) fn bring_along(&mut self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn copy_programs(&mut self, directory: &Path) -> io::Result<()> {
         for (name, program) in &mut self.programs {
             if fs::metadata(&*program)?.len() > PROGRAM_BYTES_MAX {
                 continue;
@@ -104,7 +104,7 @@ impl Description {
     }
 
     /// Resolves the relative paths of copied files against the plan's `directory`.
-    pub(crate) fn find_beside(&mut self, directory: &Path) {
+    pub(crate) fn resolve_programs(&mut self, directory: &Path) {
         for program in self.programs.values_mut().filter(|path| path.is_relative()) {
             let path = directory.join(&*program);
             // Resolve symlinks, because `latest` will soon point to another run.
@@ -249,11 +249,11 @@ mod tests {
                     [client]\ncommand = ['{dir}/bin/client']\n";
         let mut description = Description::parse(text).unwrap();
         description.load_files(&from).unwrap();
-        description.bring_along(&to).unwrap();
+        description.copy_programs(&to).unwrap();
         let programs = ["bin/client", "server"].map(|name| description.programs[name].clone());
         assert_eq!(programs, ["target/bin/client".into(), from.join("server")]);
         assert_eq!(fs::read(to.join("target/bin/client")).unwrap(), b"\xff");
-        description.find_beside(&to);
+        description.resolve_programs(&to);
         let found = &description.programs["bin/client"];
         assert!(found.is_absolute() && found.is_file(), "{found:?}");
     }

@@ -49,7 +49,7 @@ fn at_least_one<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String
 
 impl TargetOption {
     /// Returns the option's entry in `ordeal list`: its values, default first, and its summary.
-    pub(crate) fn in_words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let default = self.default_value();
         let others = self.values.iter().filter(|value| *value != default);
         let values: Vec<&str> = [default]

@@ -5,7 +5,7 @@ use super::StderrLog;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::process::internal::last_panic;
-use ordeal_nemesis::process::telling;
+use ordeal_nemesis::process::most_relevant_line;
 use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
@@ -96,7 +96,7 @@ impl Process {
         );
         let tail = self.stderr_tail.lock();
         let tail = String::from_utf8_lossy(&tail);
-        let last_line = || telling(tail.lines()).map(|line| line.trim().to_owned());
+        let last_line = || most_relevant_line(tail.lines()).map(|line| line.trim().to_owned());
         match last_panic(&tail)
             .or_else(last_line)
             .filter(|line| !line.is_empty())

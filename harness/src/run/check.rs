@@ -29,7 +29,7 @@ use ordeal_workloads::check::{HistoryError, check_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, Request};
-use progress::ProgressJudge;
+use progress::ProgressChecker;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -46,21 +46,23 @@ fn observe<'a>(
     evidence: &'a Evidence,
     workload: &'a dyn Workload,
     probe: &'a [Request; 2],
-) -> Result<(OutcomeCounts, Coverage<'a>, ProgressJudge<'a>), Failure> {
+) -> Result<(OutcomeCounts, Coverage<'a>, ProgressChecker<'a>), Failure> {
     let mut outcomes = OutcomeCounts::default();
     let mut coverage = Coverage::new(evidence, workload);
-    let mut progress = ProgressJudge::new(evidence, probe);
-    let mut see = |operation: &Operation| {
-        coverage.see(operation);
-        progress.see(operation);
+    let mut progress = ProgressChecker::new(evidence, probe);
+    let mut record = |operation: &Operation| {
+        coverage.record(operation);
+        progress.record(operation);
     };
     let mut pairing = Pairing::default();
     for event in evidence.history.events()? {
         let event = event?;
         outcomes.count(&event);
-        pairing.observe(event).iter().for_each(&mut see);
+        pairing.observe(event).iter().for_each(&mut record);
     }
-    pairing.into_pending().for_each(|operation| see(&operation));
+    pairing
+        .into_pending()
+        .for_each(|operation| record(&operation));
     Ok((outcomes, coverage, progress))
 }
 
@@ -77,7 +79,7 @@ pub(crate) struct CheckedRun {
 ///
 /// # Errors
 /// If the history cannot be read or is malformed.
-pub(crate) fn judge(
+pub(crate) fn check_run(
     run: &str,
     evidence: &Evidence,
     workload: &dyn Workload,
@@ -113,7 +115,7 @@ pub(crate) fn judge(
         workload: plan.workload.to_string(),
         nemesis: plan.nemesis_name(),
         defects: plan.defects.clone(),
-        consistency: promised(found(Axis::Consistency), evidence),
+        consistency: workload_axis(found(Axis::Consistency), evidence),
         durability: durability::axis(found(Axis::Durability), evidence, &outcomes),
         progress,
         operations: OperationCounts {
@@ -160,7 +162,7 @@ fn attach_witnesses(verdict: &mut Verdict, evidence: &Evidence) -> Result<(), Fa
 
 /// Builds an axis from the workload's findings. If one is a violation, adds a finding for failed
 /// fsyncs that may have caused it.
-fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
+fn workload_axis(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
     found.extend(page_cache::finding(&found, &evidence.record.faults));
     AxisVerdict::of(found)
 }
@@ -169,8 +171,8 @@ fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
 #[derive(Debug, Default)]
 struct OutcomeCounts {
     all: OperationCounts,
-    final_reads_answered: u64,
-    final_reads_unanswered: u64,
+    final_reads_ok: u64,
+    final_reads_failed: u64,
 }
 
 impl OutcomeCounts {
@@ -183,8 +185,8 @@ impl OutcomeCounts {
             EventKind::Info => self.all.info += 1,
         }
         if event.phase.as_deref() == Some("final") {
-            self.final_reads_answered += u64::from(is_ok);
-            self.final_reads_unanswered += u64::from(!is_ok);
+            self.final_reads_ok += u64::from(is_ok);
+            self.final_reads_failed += u64::from(!is_ok);
         }
     }
 }

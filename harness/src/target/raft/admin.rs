@@ -1,9 +1,9 @@
 //! Admin commands for the bundled node, sent to its admin port.
 
-use super::super::{Administrator, Boxed, OrderFailure};
+use super::super::{AdminClient, AdminFailure, BoxFuture};
 use super::{error_message, fetch_json, send};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::lever::{Order, OrderKind, Standing};
+use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind, NodeStatus};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,9 +22,9 @@ pub(super) fn flag_value<'a>(flags: &'a [String], name: &str) -> Option<&'a str>
 
 /// Returns the admin commands that nodes started with `flags` support: all of them under Raft, and
 /// none in the other replication modes.
-pub(super) fn orders(flags: &[String]) -> BTreeSet<OrderKind> {
+pub(super) fn supported_commands(flags: &[String]) -> BTreeSet<AdminCommandKind> {
     match flag_value(flags, "--replication") {
-        None | Some("raft") => OrderKind::ALL.into(),
+        None | Some("raft") => AdminCommandKind::ALL.into(),
         Some(_) => BTreeSet::new(),
     }
 }
@@ -35,23 +35,26 @@ pub(super) struct RaftAdministrator {
     pub(super) deadline: Duration,
 }
 
-impl Administrator for RaftAdministrator {
-    fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), OrderFailure>> {
+impl AdminClient for RaftAdministrator {
+    fn order<'a>(
+        &'a mut self,
+        command: &'a AdminCommand,
+    ) -> BoxFuture<'a, Result<(), AdminFailure>> {
         Box::pin(async move {
-            let (path, body) = request(order);
+            let (path, body) = request(command);
             let url = format!("{}/{path}", self.base);
             let request = self.http.post(url).timeout(self.deadline).json(&body);
             match send(request).await {
                 Ok(_) => Ok(()),
                 Err(reply) if reply.outcome.is_info() => {
-                    Err(OrderFailure::Unclear(error_message(reply)))
+                    Err(AdminFailure::Unclear(error_message(reply)))
                 }
-                Err(reply) => Err(OrderFailure::Refused(error_message(reply))),
+                Err(reply) => Err(AdminFailure::Refused(error_message(reply))),
             }
         })
     }
 
-    fn standing(&mut self) -> Boxed<'_, Result<Standing, String>> {
+    fn standing(&mut self) -> BoxFuture<'_, Result<NodeStatus, String>> {
         Box::pin(async move {
             let request = self.http.get(format!("{}/status", self.base));
             // A node that is starting or stopping returns an error instead of its status.
@@ -62,25 +65,25 @@ impl Administrator for RaftAdministrator {
 }
 
 /// Returns the API path and the JSON body of an admin command.
-fn request(order: &Order) -> (&'static str, Value) {
-    match order {
-        Order::AddLearner(node) => ("cluster/add-learner", json!({ "id": node.0 })),
-        Order::Promote(node) => ("cluster/promote", json!({ "id": node.0 })),
-        Order::Remove(node) => ("cluster/remove", json!({ "id": node.0 })),
-        Order::Change(voters) => {
+fn request(command: &AdminCommand) -> (&'static str, Value) {
+    match command {
+        AdminCommand::AddLearner(node) => ("cluster/add-learner", json!({ "id": node.0 })),
+        AdminCommand::Promote(node) => ("cluster/promote", json!({ "id": node.0 })),
+        AdminCommand::Remove(node) => ("cluster/remove", json!({ "id": node.0 })),
+        AdminCommand::Change(voters) => {
             let voters: Vec<u16> = voters.iter().map(|node| node.0).collect();
             ("cluster/change", json!({ "voters": voters }))
         }
-        Order::Transfer(to) => ("cluster/transfer", json!({ "to": to.0 })),
-        Order::Campaign => ("admin/campaign", json!({ "pre": false })),
-        Order::StepDown => ("admin/step-down", json!({})),
-        Order::Snapshot => ("admin/snapshot", json!({})),
-        Order::Compact => ("admin/compact", json!({ "keep": 0 })),
+        AdminCommand::Transfer(to) => ("cluster/transfer", json!({ "to": to.0 })),
+        AdminCommand::Campaign => ("admin/campaign", json!({ "pre": false })),
+        AdminCommand::StepDown => ("admin/step-down", json!({})),
+        AdminCommand::Snapshot => ("admin/snapshot", json!({})),
+        AdminCommand::Compact => ("admin/compact", json!({ "keep": 0 })),
     }
 }
 
-fn convert_status(status: &Status) -> Standing {
-    Standing {
+fn convert_status(status: &Status) -> NodeStatus {
+    NodeStatus {
         leads: status.role == Role::Leader,
         term: status.term,
         voters: nodes(&status.voters),
@@ -106,13 +109,16 @@ mod tests {
 
     #[test]
     fn only_raft_mode_supports_admin_commands() {
-        let orders = |flags: &[&str]| {
+        let supported_commands = |flags: &[&str]| {
             let flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
-            orders(&flags)
+            supported_commands(&flags)
         };
-        assert_eq!(orders(&[]), OrderKind::ALL.into());
-        assert_eq!(orders(&["--replication", "raft"]), OrderKind::ALL.into());
-        assert!(orders(&["--replication=quorum"]).is_empty());
-        assert!(orders(&["--pre-vote", "off", "--replication", "sync"]).is_empty());
+        assert_eq!(supported_commands(&[]), AdminCommandKind::ALL.into());
+        assert_eq!(
+            supported_commands(&["--replication", "raft"]),
+            AdminCommandKind::ALL.into()
+        );
+        assert!(supported_commands(&["--replication=quorum"]).is_empty());
+        assert!(supported_commands(&["--pre-vote", "off", "--replication", "sync"]).is_empty());
     }
 }

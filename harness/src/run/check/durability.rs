@@ -1,6 +1,6 @@
 //! The durability checks, which look for lost acknowledged writes.
 
-use super::{OutcomeCounts, promised};
+use super::{OutcomeCounts, workload_axis};
 use crate::evidence::Evidence;
 use crate::facts::FinalReads;
 use crate::verdict::AxisVerdict;
@@ -13,15 +13,15 @@ pub(super) fn axis(
     outcomes: &OutcomeCounts,
 ) -> AxisVerdict {
     findings.extend(final_reads(evidence, outcomes));
-    promised(findings, evidence)
+    workload_axis(findings, evidence)
 }
 
 /// Returns a finding if a fault was still active during the final reads. Reads that succeeded are
 /// still evidence, but if none did, durability is unknown.
 fn final_reads(evidence: &Evidence, outcomes: &OutcomeCounts) -> Option<Finding> {
     let facts = FinalReads {
-        answered: outcomes.final_reads_answered,
-        unanswered: outcomes.final_reads_unanswered,
+        answered: outcomes.final_reads_ok,
+        unanswered: outcomes.final_reads_failed,
         unhealed: evidence.record.unhealed()?,
     };
     let validity = match facts.answered {

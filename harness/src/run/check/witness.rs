@@ -107,14 +107,14 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultRecord]) {
 
 #[cfg(test)]
 mod tests {
-    use crate::evidence::tests::unjudged;
-    use crate::run::open_judged;
+    use crate::evidence::tests::run_without_verdict;
+    use crate::run::open_with_verdict;
 
     #[test]
     fn stale_read_names_its_operations_nodes_and_faults() {
         let run = tempfile::tempdir().unwrap();
-        unjudged(run.path());
-        let (_, verdict) = open_judged(run.path()).unwrap();
+        run_without_verdict(run.path());
+        let (_, verdict) = open_with_verdict(run.path()).unwrap();
         let anomaly = &verdict.consistency.findings[0].anomalies[0];
         let read = &anomaly.operations[0];
         assert_eq!((read.event, read.f.as_str()), (288, "read"));

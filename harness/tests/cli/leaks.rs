@@ -20,7 +20,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Takes a snapshot.
-    pub(crate) fn look() -> Self {
+    pub(crate) fn snapshot() -> Self {
         let interfaces = fs::read_dir("/sys/class/net").unwrap();
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
         Machine {
@@ -33,7 +33,7 @@ impl Machine {
 
     /// Asserts that, within `timeout`, no process has `marker` in its command line, all `processes`
     /// have exited, and no interface or mount exists that is not in this snapshot.
-    pub(crate) fn is_clean(
+    pub(crate) fn assert_clean(
         &self,
         marker: &Path,
         processes: &BTreeSet<Identity>,
@@ -43,7 +43,7 @@ impl Machine {
         loop {
             let marked = processes_with(marker);
             let alive: Vec<_> = processes.iter().filter(|id| is_alive(id)).collect();
-            let now = Machine::look();
+            let now = Machine::snapshot();
             let interfaces: Vec<_> = now.interfaces.difference(&self.interfaces).collect();
             let mounts: Vec<_> = now.mounts.difference(&self.mounts).collect();
             let clean =

@@ -15,13 +15,13 @@ use ordeal_workloads::pairing::Operation;
 use std::time::Duration;
 
 /// The state of the progress checks during one pass over a run's history.
-pub(super) struct ProgressJudge<'a> {
+pub(super) struct ProgressChecker<'a> {
     evidence: &'a Evidence,
     recovery: RecoveryTracker<'a>,
     diagnosis: Diagnosis<'a>,
 }
 
-impl<'a> ProgressJudge<'a> {
+impl<'a> ProgressChecker<'a> {
     /// Creates the checks. `probe` holds the write and the read that a node must serve to count as
     /// recovered.
     pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
@@ -30,14 +30,14 @@ impl<'a> ProgressJudge<'a> {
             .each_ref()
             .map(|request| ProbedKind::of(request, plan));
         let last_heal = evidence.record.phases.last_heal;
-        ProgressJudge {
+        ProgressChecker {
             evidence,
             recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0),
             diagnosis: Diagnosis::new(&evidence.record),
         }
     }
 
-    pub(super) fn see(&mut self, operation: &Operation) {
+    pub(super) fn record(&mut self, operation: &Operation) {
         self.recovery.record(operation);
         self.diagnosis.record(operation);
     }
@@ -146,7 +146,7 @@ mod tests {
         let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
         evidence.record.statuses = serde_json::from_value(statuses).unwrap();
         let probe = WorkloadName::REGISTER.build(1).probes(0);
-        ProgressJudge::new(&evidence, &probe).finish().0
+        ProgressChecker::new(&evidence, &probe).finish().0
     }
 
     #[test]
