@@ -76,7 +76,7 @@ fn seccomp_supports_disk_faults_but_not_power_loss() {
     assert_eq!(output.status.code(), Some(64));
     let printed = stderr(&output);
     assert!(
-        printed.contains("power-loss") && printed.contains("FUSE"),
+        printed.contains("power-loss") && printed.contains("--disk fuse"),
         "{printed}"
     );
 }
