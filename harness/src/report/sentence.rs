@@ -123,9 +123,16 @@ pub(super) fn rank<'a>(
         let is_secondary = name == "coverage" || name == "progress" && exit == Exit::Violated;
         let findings = axis.findings.iter();
         for finding in findings.filter(|finding| finding.validity > Validity::Valid) {
+            // A failure to recover is a symptom, so a crash that explains it comes first.
+            let is_symptom = finding.check == RECOVERY;
             for anomaly in &finding.anomalies {
                 let is_repeated = !kinds.insert((name, &anomaly.kind));
-                let order = (Reverse(finding.validity), is_repeated, is_secondary);
+                let order = (
+                    Reverse(finding.validity),
+                    is_repeated,
+                    is_secondary,
+                    is_symptom,
+                );
                 ranked.push((order, (name, finding.validity, anomaly)));
             }
         }
