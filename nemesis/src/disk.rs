@@ -101,14 +101,15 @@ pub trait Disks: Send + Sync {
     /// Fails if the node has no disk or the backend does not support the fault.
     fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError>;
 
-    /// Returns the number of requests that have hit fault `id` so far.
+    /// Returns the number of disk requests that fault `id` has failed, delayed or altered so far.
     ///
     /// # Errors
     ///
     /// Fails if the fault is not installed.
     fn met(&self, id: DiskFaultId) -> Result<u64, DiskError>;
 
-    /// Removes fault `id`, leaving others in place, and returns the number of requests that hit it.
+    /// Removes fault `id`, leaving others in place, and returns the number of requests that it
+    /// affected.
     ///
     /// # Errors
     ///

@@ -248,9 +248,9 @@ impl<'a> ScheduleBuilder<'a> {
         }
     }
 
-    /// Removes and returns the next generator that can run at `at_ms`. If none can, the queue is
-    /// refilled first: with all generators if it is empty, and otherwise only with those that
-    /// affect no process.
+    /// Removes and returns the next generator that can run at `at_ms`. If none can, and no disk
+    /// damage is waiting for the nodes to catch up, the queue is refilled first: with all
+    /// generators if it is empty, and otherwise only with those that affect no process.
     fn next(&mut self, at_ms: u64) -> Option<Generator> {
         let view = self.view(at_ms);
         if self.next_possible(&view).is_none() && !self.awaits_catch_up(&view) {

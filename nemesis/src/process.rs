@@ -150,8 +150,9 @@ pub trait Lifecycle: Send + Sync {
     /// Fails if the node is not running, is already limited, or the limit cannot be set.
     fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError>;
 
-    /// Returns the data memory of `node` in bytes. For a limited node, returns the total limit
-    /// minus the headroom of the process that is closest to its own limit.
+    /// Returns the data memory that `node` uses, in bytes. Under a limit, each process has its own
+    /// share, so the result is the node's total limit minus the smallest amount that any process
+    /// has left. It therefore reaches the limit as soon as one process does.
     ///
     /// # Errors
     ///

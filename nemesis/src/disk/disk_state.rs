@@ -26,7 +26,7 @@ pub(super) struct DiskState {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ActiveDiskFault {
     pub(super) kind: DiskFaultKind,
-    /// The number of requests that hit the fault.
+    /// The number of requests that the fault has failed, delayed or altered.
     pub(super) hits: u64,
     /// The disk's capacity in bytes, if this fault limits it.
     pub(super) capacity: Option<u64>,
@@ -87,7 +87,8 @@ impl DiskState {
         self.faults.keys().copied()
     }
 
-    /// Records a hit on each active fault for which `concerns` is true, and returns those faults.
+    /// Counts the current request as affected by each active fault for which `concerns` is true,
+    /// and returns those faults.
     fn record_hits(&mut self, concerns: impl Fn(&ActiveDiskFault) -> bool) -> Vec<DiskFaultKind> {
         let hits = self.faults.values_mut().filter(|active| concerns(active));
         hits.map(|active| {
@@ -97,7 +98,8 @@ impl DiskState {
         .collect()
     }
 
-    /// Records a hit on the fault `which`, and returns true if it is active.
+    /// Returns true if the fault `which` is active, and if so counts the current request as
+    /// affected by it.
     fn record_hit(&mut self, which: DiskFaultKind) -> bool {
         !self.record_hits(|active| active.kind == which).is_empty()
     }
@@ -116,7 +118,8 @@ impl DiskState {
         }))
     }
 
-    /// Returns true if an acknowledged write must never become durable.
+    /// Returns true if a lying-write fault is active, so that the current write must succeed but
+    /// never become durable. Counts the write as affected by that fault.
     pub(super) fn lies_about_writes(&mut self) -> bool {
         self.record_hit(DiskFaultKind::LyingWrite)
     }
@@ -147,8 +150,8 @@ impl DiskState {
         }
     }
 
-    /// Returns how many of `bytes` additional bytes fit, and records a hit on each fault that
-    /// prevents all of them from fitting.
+    /// Returns how many of `bytes` additional bytes fit on the disk. Counts the request as affected
+    /// by each fault that leaves too little space for it.
     fn space_for(&mut self, bytes: u64) -> u64 {
         if bytes == 0 || self.volume.stored() >= CAPACITY {
             return 0;

@@ -161,7 +161,9 @@ fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
     let hits = disks.heal(id)?;
     let (during, after) = (during?, run_sync()?);
     match (hits, during.exit_code(), after.exit_code()) {
-        (1.., Some(1), Some(0)) => Ok("failed with EIO, then succeeded after the heal".to_owned()),
+        (1.., Some(1), Some(0)) => {
+            Ok("`sync` failed with EIO until healed, as expected".to_owned())
+        }
         _ => probe_failure(format!(
             "expected `sync` to fail only during the fault; got {} during it ({hits} calls hit it) \
          and {} after the heal",

@@ -36,24 +36,27 @@ pub(crate) struct Generator {
 pub(crate) enum BlastRadius {
     /// No process is affected.
     NoNodes,
-    /// Some nodes that no other process fault affects.
+    /// Some of the nodes that no other process fault affects.
     Some,
-    /// Some unaffected nodes whose disks may be damaged.
+    /// Some of the nodes whose disks may be damaged and that no other process fault affects.
     Expendable,
-    /// Some unaffected nodes whose fsyncs may fail.
+    /// Some of the nodes whose fsyncs may be made to fail and that no other process fault affects.
     Unsyncable,
     /// Any node, so the fault must not overlap another process fault.
     AnyNode,
 }
 
-/// The rule that determines a generated fault's duration.
+/// The rule that determines a generated fault's duration. Every duration is cut short if the main
+/// phase would end first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DurationRule {
     /// A random duration.
     Random,
-    /// At least long enough for a killed node to start serving again.
+    /// A random duration, raised to the time that a killed node needs to start serving again, but
+    /// never beyond the plan's maximum fault duration.
     UntilServing,
-    /// At least long enough to elect a new leader, if the next fault is to hit that leader.
+    /// A random duration. If the planner aims the next fault at the new leader, it is raised to
+    /// leave time for that leader's election.
     UntilNewLeader,
     /// The whole run. A lying fsync matters only if it is active when the power is lost.
     Throughout,
@@ -86,7 +89,9 @@ impl Generator {
         self.class == FaultClass::PowerLoss
     }
 
-    /// Returns true if the fault must wait for available nodes or for the original membership.
+    /// Returns true if the planner treats this generator's faults as process faults: they may kill
+    /// or stop a process, or they change the membership. Such faults may have to wait for earlier
+    /// ones.
     pub(crate) fn hits_processes(&self) -> bool {
         self.blast_radius != BlastRadius::NoNodes || self.class == FaultClass::Membership
     }

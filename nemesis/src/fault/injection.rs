@@ -105,14 +105,16 @@ pub(crate) struct Injection<'a> {
     /// The nodes that claimed leadership at injection time. Empty if the fault needs no leader.
     pub(crate) leaders: Vec<Node>,
     stimulus_schedule: StimulusSchedule,
-    /// The stimuli applied so far, each with the milliseconds from injection to its first use.
+    /// The stimuli (actions that force a node to exercise the fault) applied so far, each with the
+    /// milliseconds from injection to its first use.
     stimuli: Vec<(Stimulus, u64)>,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     window_ns: Option<(u64, u64)>,
     /// Whether the fault has been reported as confirmed.
     pub(crate) is_installed: bool,
-    /// The node and pid of each process that hit the fault, if the fault can make a process exit.
+    /// The node and pid of each process that was affected by the fault. Recorded only for faults
+    /// that can make a process exit, so that such an exit can be attributed to them.
     pub(crate) met_by: Vec<(Node, u32)>,
 }
 
@@ -212,9 +214,9 @@ impl<'a> Injection<'a> {
         Instant::now() >= self.heal_at || self.injector.stop.is_requested()
     }
 
-    /// Returns true if it is time to heal a fault that has not been hit yet. Nothing can hit it
-    /// while other faults keep all `concerned` nodes down, so its duration restarts when one of
-    /// them is back. The extension is bounded by the serving timeout.
+    /// Returns true if it is time to heal a fault that has affected nothing yet. It cannot affect
+    /// anything while other faults keep all `concerned` nodes down, so its duration restarts when
+    /// one of them is back. The extension is bounded by the serving timeout.
     pub(crate) fn is_due_unhit(&mut self, concerned: &BTreeSet<Node>) -> bool {
         let extension = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
         let all_down = || {

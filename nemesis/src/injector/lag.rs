@@ -14,7 +14,8 @@ use crate::{
     planner::atlas::CATCH_UP_MS,
 };
 
-/// The maximum lag. A schedule that is this far behind stops waiting for admin commands.
+/// The maximum time by which a schedule may fall behind its plan. Once it is this far behind, its
+/// faults stop waiting for earlier admin commands.
 const LAG_MAX_MS: u64 = 1000;
 
 /// The current lag of a schedule. Faults must be passed in schedule order, and all times are

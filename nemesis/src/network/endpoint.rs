@@ -21,11 +21,13 @@ const RETRY_COUNTS: [(&str, &str); 4] = [
     ("tcp_orphan_retries", "103"),
 ];
 
-/// A lower bound on how long a connection survives without a response, per second of backoff cap.
+/// The time for which a connection survives without a response if the TCP backoff is capped at one
+/// second, rounded down. It scales with the cap, and is used to choose a cap that outlasts an
+/// outage.
 const LIFETIME_PER_CAP_SECOND: Duration = Duration::from_secs(250);
 
-/// The largest cap in seconds. With it, a connection outlives the kernel's default timeout of 924
-/// s.
+/// The largest TCP backoff cap that is ever needed, in seconds. With it, a connection already
+/// survives longer than the kernel's default of 924 s.
 const BACKOFF_MAX_S: u64 = 4;
 
 /// Returns the backoff cap with which connections survive an outage of length `silence`, provided

@@ -104,7 +104,8 @@ pub struct Traffic {
 #[derive(Debug)]
 pub struct Switch {
     options: SwitchOptions,
-    /// The installed faults. The lock is held during each change, so that the matrix matches them.
+    /// The installed faults. The lock is held during each change, so that the per-edge fault table
+    /// ([`Matrix`]) matches them.
     faults: Mutex<SwitchFaults>,
     shared: Arc<SharedState>,
     thread: Option<JoinHandle<()>>,
@@ -124,12 +125,13 @@ struct SwitchFaults {
 /// The state shared with the forwarding thread.
 #[derive(Debug)]
 struct SharedState {
-    /// The carrier locks this for one batch of packets at a time; other threads only swap it.
+    /// The per-edge fault table. The forwarding thread locks it for one batch of packets at a time;
+    /// other threads only replace it.
     matrix: Mutex<Matrix>,
     quit: AtomicBool,
-    /// An eventfd that interrupts the carrier's epoll wait.
+    /// An eventfd that interrupts the forwarding thread's epoll wait.
     wake: OwnedFd,
-    /// Replacement ports for the carrier to install, with their indexes.
+    /// Replacement ports for the forwarding thread to install, with their indexes.
     fresh: Mutex<Vec<(usize, Port)>>,
     counters: carrier::Counters,
 }
@@ -187,10 +189,10 @@ impl Switch {
         }
     }
 
-    /// Replaces the matrix with one built from `faults`.
+    /// Replaces the per-edge fault table with one built from `faults`.
     ///
-    /// The new matrix is built before taking the lock, so the carrier waits only for a swap. It
-    /// applies to every packet that the carrier reads after this returns.
+    /// The new table is built before taking the lock, so the forwarding thread waits only for a
+    /// swap. It applies to every packet that the thread reads after this returns.
     fn apply(&self, faults: &SwitchFaults) {
         let ports = self.wiring.namespaces.len() + 1;
         let mut matrix = Matrix::of(ports, faults.cuts.values(), faults.shapings.values());

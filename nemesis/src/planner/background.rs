@@ -43,8 +43,8 @@ const PARTITION_INTERVAL_MS: RangeInclusive<u64> = 4000..=8000;
 /// The overlap between isolating a leader and isolating its successor. The successor has only just
 /// been elected when the old leader returns with its unreplicated entries.
 const OVERLAP_MS: u64 = 50;
-/// The minimum gap to conflicting faults. A partition of edges that are already blocked cannot be
-/// confirmed.
+/// The minimum time between a brief partition and a fault that conflicts with it. A partition of
+/// edges that are already blocked cannot be confirmed.
 const CONFLICT_GAP_MS: u64 = 300;
 
 /// The time allowed for a graceful restart.

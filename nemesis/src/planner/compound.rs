@@ -6,8 +6,9 @@
 //!   disk n2: fsync-error  ├──┤
 //!   power-loss n2                 ├────┤       drops the data that the failed fsync left unwritten
 //! ```
-//!
 //! Compound faults run one after another in the first three fifths of a run, or four fifths if the
+//! target supports admin commands, which most of them use. Only the first 60 s of a run count
+//! toward this share. Random faults fill the rest.
 //! target supports admin commands, which most of them use. Random faults fill the rest.
 //!
 //! A step may start later than planned. It waits for a leader if it targets `leader`, for the node
@@ -70,7 +71,8 @@ pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError>
     Ok(numbered(faults))
 }
 
-/// The number of 30 s runs with consecutive seeds that together cover all compound faults.
+/// The number of groups into which the compound faults are divided. The seed selects the group that
+/// a run starts with, so this many 30 s runs with consecutive seeds cover all of them.
 const GROUPS: u8 = 3;
 
 /// Returns which group of compound faults this run starts with. Seed 1 selects group 0.

@@ -20,8 +20,8 @@ use crate::{
     text::{joined, named_enum, stored_as_text},
 };
 
-/// The narrowest combined nemesis that uses a generator. `swarm` and `flip-flop` also use those of
-/// `mixed`.
+/// The combined nemeses (`mixed`, `swarm`, `flip-flop`) that use a generator. `swarm` and
+/// `flip-flop` also use all generators of `mixed`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Pool {
     /// Used by `mixed`. Its disk faults are those that any writing node hits immediately, because

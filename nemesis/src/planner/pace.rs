@@ -10,7 +10,9 @@ use super::{
 };
 use crate::fault::{Fault, FaultClass, Targets};
 
-/// The time for which nodes are left alone after a process fault is healed.
+/// The default recovery time after a fault is healed, before the planner reuses its nodes. It also
+/// separates one clock fault from the next. Disk, damage and membership faults, and faults on all
+/// nodes, have the longer times below.
 pub(super) const REST_MS: u64 = 1000;
 
 /// The recovery time after a disk fault or damage. The node may exit, so it is watched and possibly

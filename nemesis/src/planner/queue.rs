@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::fault::generator::Generator;
 
-/// Swaps the first generator that matches `predicate` with the first generator of the same class.
+/// Makes the first generator that matches `predicate` the earliest of its fault class in `queue`,
+/// by swapping the two.
 pub(super) fn first_of_its_class(queue: &mut [Generator], predicate: impl Fn(&Generator) -> bool) {
     let Some(index) = queue.iter().position(predicate) else {
         return;

@@ -7,8 +7,8 @@ use super::stack_trace::{Line, LineKind, classify};
 /// The number of characters after which a quoted message is truncated.
 const MESSAGE_MAX: usize = 600;
 
-/// The number of messages that may follow a Python or logged Java exception for it to count as
-/// the cause of the exit. Servers also log exceptions that they handle.
+/// The maximum number of log messages that may follow a Python or logged Java exception that counts
+/// as the cause of the exit. If more follow, the server is assumed to have handled the exception.
 const TRAILING_MESSAGES_MAX: usize = 3;
 
 /// A crash message, and the indexes of the log lines that it was assembled from.

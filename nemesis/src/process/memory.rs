@@ -30,8 +30,8 @@ pub(super) struct MemoryLimits {
     total: u64,
     /// The length of the log when the limits were set.
     log_from: u64,
-    /// The original limit for each limit that was applied. The applied value also identifies the
-    /// processes that were given it or inherited it.
+    /// A map from each limit that was applied, in bytes, to the original limit that lifting it
+    /// restores. The key also identifies the processes that were given that limit or inherited it.
     before: BTreeMap<u64, Rlimit>,
     programs: ProgramLimits,
 }
@@ -172,7 +172,8 @@ impl MemoryLimits {
         }
     }
 
-    /// Returns the total limit minus the smallest headroom of any process.
+    /// Returns the node's memory usage for comparison with its total limit: that limit minus the
+    /// smallest amount that any process has left. It reaches the limit as soon as one process does.
     fn effective_usage(&self, tree: &ProcessTree) -> io::Result<u64> {
         let scan = tree.scan()?;
         let headrooms = scan.processes().filter_map(|(pid, thread)| {

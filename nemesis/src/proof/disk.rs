@@ -34,12 +34,12 @@ pub struct Lost {
     pub names: u64,
 }
 
-/// Evidence that requests hit a fault on one node's disk.
+/// Evidence that a fault on one node's disk failed, delayed or altered requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskHits {
     /// The node that owns the disk.
     pub node: Node,
-    /// The number of requests that hit the fault.
+    /// The number of requests that the fault affected.
     pub requests: u64,
     /// The replacement process, if the node exited because of the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -17,7 +17,8 @@ pub struct Shaped {
     pub edges: BTreeMap<Edge, PacketCounts>,
 }
 
-/// The number of packets on an edge, and how many of them each effect hit.
+/// The number of packets on an edge, and how many of them each effect, such as delay or loss, was
+/// applied to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PacketCounts {
     /// The total number of packets sent.
@@ -39,7 +40,7 @@ impl Shaped {
         total
     }
 
-    /// Returns the configured effects that hit no packet.
+    /// Returns the configured effects that were not applied to any packet.
     pub fn missing(&self) -> Vec<PacketEffect> {
         let effects = self.total().effects.into_iter();
         let missing = effects.filter(|(_, packets)| *packets == 0);

@@ -215,9 +215,9 @@ impl Raft {
         self.maybe_adopt_pre_vote_term(campaign);
     }
 
-    /// Repeats a pre-vote immediately after learning that its term was stale. During another
-    /// election timeout, a node that cannot win, runs without pre-vote and reaches only the other
-    /// nodes could raise their term again.
+    /// Repeats a pre-vote immediately after learning that this node's term was stale. Waiting for
+    /// another election timeout could make the term stale again: a node that cannot win, runs
+    /// without pre-vote and cannot reach this one may keep raising the other nodes' terms.
     fn retry_pre_vote(&mut self) {
         if self.is_promotable() {
             self.request_pre_votes();

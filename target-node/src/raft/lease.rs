@@ -15,8 +15,8 @@ pub(super) struct Lease {
     pub(super) is_given_up: bool,
 }
 
-/// The lease time granted per tick of the election timeout, in thousandths of a tick. The remaining
-/// 10% allows for clock drift.
+/// The length of the lease as a share of the election timeout, in thousandths. It is 90%, so that
+/// the lease expires before another leader can be elected even if clock rates differ by 10%.
 const LEASE_PER_TICK: u64 = 900;
 
 impl Raft {

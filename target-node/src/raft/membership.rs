@@ -120,9 +120,9 @@ impl Membership {
         before.map_or(&self.base, |(_, members)| members)
     }
 
-    /// Returns true if the cluster may need `id` as its leader. That is the case if `id` is a voter
-    /// in the current configuration, or if that configuration is not known to be committed and `id`
-    /// is a voter in one that it would replace.
+    /// Returns true if `id` must be allowed to campaign, because the cluster may be unable to elect
+    /// any other node. That is the case if `id` is a voter in the current configuration, or if that
+    /// configuration is not known to be committed and `id` is a voter in one that it would replace.
     fn may_need(&self, id: NodeId, commit: Index) -> bool {
         let (in_effect, members) = self.current();
         let logged = self.logged.iter();

@@ -62,7 +62,8 @@ pub(super) struct LeaderReads {
 }
 
 impl LeaderReads {
-    /// Takes over the local reads of the new leader `id` that no previous leader responded to.
+    /// Queues the reads of this node's own clients that still have no read index, now that this
+    /// node (`id`) has become the leader and must confirm them itself.
     pub(super) fn adopt(&mut self, id: NodeId, reads: &LocalReads) {
         for (read, mode) in reads.unanswered() {
             self.enqueue(Reader { node: id, read }, mode);

@@ -87,7 +87,8 @@ struct Auditor {
     /// For each applied index: the entry, its payload hash, the resulting state, and the term of
     /// the first node that applied it.
     applied: BTreeMap<Index, (LogId, Digest, StateHash, Term)>,
-    /// Commits that lacked a majority, by leader. The leader's next record resolves each one.
+    /// For each leader, a commit that appears to lack a majority. The leader's next record decides
+    /// whether it is a violation; see [`UnsettledCommit`].
     unsettled: BTreeMap<NodeId, UnsettledCommit>,
     clients: ClientAudit,
     activity: Activity,
@@ -369,7 +370,8 @@ impl Auditor {
             return;
         };
         if id.term != node.term {
-            // A new leader may have learned this commit index from a peer, even with the last vote.
+            // A new leader may have learned this commit index from a peer, as late as in the vote
+            // response that elected it. It then did not commit by counting replicas.
             if id.term > 0 && !node.is_just_elected {
                 let (entry, term) = (describe::entry(id), node.term);
                 let detail = format!(

@@ -34,9 +34,9 @@ pub(crate) const SHRINK_LEADER: Generator = members(BlastRadius::AnyNode, |_| {
 
 /// Sends a member removal to a leader that is partitioned from the other nodes.
 pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::NoNodes, |draw| {
-    // Remove at most all nodes but one, so that the leader alone could be a majority of the new
-    // configuration. Remove at least two, because the leader receives the command and always stays
-    // a member.
+    // Remove up to all nodes but one, so that the leader alone could be a majority of the new
+    // configuration. Pick at least two: the leader never removes itself here, so picking only the
+    // leader would change nothing.
     let leaving = match usize::from(draw.view.count) {
         2 => Targets::Followers,
         all => {

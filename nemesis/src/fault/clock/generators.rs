@@ -22,8 +22,8 @@ pub(crate) const OFFSET: Generator = clock(|draw| {
 /// Rates far beyond real oscillator drift, so that even a short fault has a visible effect.
 pub(crate) const RATE: Generator = clock(|draw| {
     skewed(draw, |draw, is_ahead| {
-        // A swarm interpolates between rates, so its list must stay on one side of 1. A rate of
-        // exactly 1 would not be a fault.
+        // A `swarm` run interpolates between the listed rates, so they must all be on one side of
+        // 1. Otherwise it could pick exactly 1, which is not a fault.
         let millionths = match (draw.strength.is_preset(), is_ahead) {
             (true, _) => &[500_000, 900_000, 1_010_000, 1_100_000, 2_000_000][..],
             (false, true) => &[1_010_000, 1_100_000, 2_000_000],

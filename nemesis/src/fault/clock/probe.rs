@@ -58,7 +58,7 @@ fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
             return Err(ProbeError::Failed(reason));
         }
     }
-    Ok("one hour ahead during the fault, correct after healing".to_owned())
+    Ok("`date` was one hour ahead during the fault and correct after healing".to_owned())
 }
 
 fn now_s() -> i64 {

@@ -67,8 +67,9 @@ impl Injection<'_> {
         Ok(failures.confirm_if(was_hit, proof, "no disk request hit the fault"))
     }
 
-    /// Polls the request counts until it is time to heal. Reports the fault as confirmed at the
-    /// first hit and records which processes hit it. Returns the nodes that a stimulus restarted.
+    /// Polls the number of disk requests that the fault has affected, until it is time to heal.
+    /// Reports the fault as confirmed at the first such request, and records which processes made
+    /// them. Returns the nodes that were restarted to force them to use their disks.
     fn watch_requests(
         &mut self,
         disks: &dyn Disks,
@@ -113,8 +114,8 @@ impl Injection<'_> {
         }
     }
 
-    /// Restarts the nodes that exited because of the healed fault, and waits for the nodes that a
-    /// stimulus `restarted` to serve.
+    /// Restarts the nodes that exited because of the healed fault, and waits for the nodes in
+    /// `restarted`, which were restarted to force them to use their disks, to serve.
     fn restart_exited(
         &self,
         met: &mut [DiskHits],

@@ -61,7 +61,7 @@ fn power_loss(context: &ProbeContext<'_>) -> ProbeResult {
     let lost = disks.lose_power(N1, Keep::Nothing, 0)?;
     context.switch.renew(N1)?;
     match fs::read_to_string(&path)?.as_str() {
-        "synced" => Ok(format!("lost {lost}")),
+        "synced" => Ok(format!("the synced data survived; lost {lost}")),
         other => probe_failure(format!(
             "expected only the synced data after the power loss, found `{other}`"
         )),
@@ -87,7 +87,7 @@ fn disk_errors(context: &ProbeContext<'_>) -> ProbeResult {
     }
     match during {
         Err(error) if error.raw_os_error() == Some(libc::EIO) => {
-            Ok("EIO until healed, then ENOSPC after 1024 bytes".to_owned())
+            Ok("fsync failed with EIO until healed; a write to a full disk got ENOSPC".to_owned())
         }
         other => probe_failure(format!("expected fsync to fail with EIO, got {other:?}")),
     }
@@ -101,7 +101,7 @@ fn damage(context: &ProbeContext<'_>) -> ProbeResult {
     disks.repair(N1)?;
     let left: u32 = fs::read(&path)?.iter().map(|byte| byte.count_ones()).sum();
     match (flipped, left) {
-        (1, 0) => Ok("one bit flipped and repaired".to_owned()),
+        (1, 0) => Ok("the flipped bit was read back, then repaired".to_owned()),
         _ => probe_failure(format!(
             "expected 1 flipped bit and 0 after the repair, found {flipped} and {left}"
         )),

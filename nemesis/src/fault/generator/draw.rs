@@ -15,13 +15,14 @@ pub(crate) struct Draw<'a> {
 }
 
 impl Draw<'_> {
-    /// Picks one or more available nodes, at most as many as the budget allows.
+    /// Picks one or more nodes that no process fault affects, at most [`ClusterView::budget`] of
+    /// them.
     pub(crate) fn some(&mut self) -> Targets {
         self.some_of(self.view.nodes.clone())
     }
 
-    /// Picks one or more of `nodes`, at most as many as the budget allows. All of `nodes` must be
-    /// available.
+    /// Picks one or more of `nodes`, at most [`ClusterView::budget`] of them. No process fault may
+    /// be affecting any of `nodes`.
     pub(crate) fn some_of(&mut self, mut nodes: Vec<Node>) -> Targets {
         nodes.shuffle(self.rng);
         let max = self.view.budget.min(nodes.len());
@@ -99,14 +100,15 @@ pub(crate) struct ClusterView {
     pub(crate) count: u16,
     /// The available nodes: those not affected by a process fault.
     pub(crate) nodes: Vec<Node>,
-    /// How many more nodes a process fault may affect.
+    /// How many more nodes may be taken down before the limit is reached. The limit is a minority
+    /// of the cluster, but at least one node.
     pub(crate) budget: usize,
     /// Whether no node is affected by a process fault.
     pub(crate) all_available: bool,
     /// The nodes whose disks may be damaged. See [`crate::planner::atlas`].
     pub(crate) expendable: BTreeSet<Node>,
-    /// The nodes whose fsyncs may fail. This is restricted because a later power loss can drop the
-    /// data of a failed fsync.
+    /// The nodes whose fsyncs may be made to fail. If the run has power losses, these are only the
+    /// `expendable` nodes, because a power loss drops the data of a failed fsync.
     pub(crate) unsyncable: BTreeSet<Node>,
     /// Whether the cluster has had its original members for long enough to settle.
     pub(crate) has_original_members: bool,

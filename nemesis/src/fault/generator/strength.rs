@@ -28,7 +28,8 @@ pub(crate) enum Strength {
 /// The distance between two adjacent presets on the intensity scale.
 const STEP: u64 = 1000;
 
-/// The number of the seed's streams that are reserved for other parts of the planner.
+/// The number of random streams of the plan's seed that other parts of the planner use. It is added
+/// to each [`StrengthStream`] so that they do not collide.
 const RESERVED_STREAMS: u64 = 16;
 
 /// A position on the intensity scale. The presets are at 0, 1000, 2000 and so on.

@@ -173,8 +173,9 @@ impl Failures {
         })
     }
 
-    /// Concludes a fault that counts only if it was hit. If it was not hit and no error occurred,
-    /// returns no effect with the reason `otherwise`.
+    /// Concludes a fault that is confirmed only if it affected something, such as a request or a
+    /// process. If it affected nothing and no error occurred, returns [`Effect::NoEffect`] with the
+    /// reason `otherwise`.
     pub(crate) fn confirm_if(
         &self,
         was_hit: bool,

@@ -73,7 +73,8 @@ pub struct FaultRecord {
     pub effect: Effect,
     /// Whether the fault is known to be inactive. False only if healing failed.
     pub healed: bool,
-    /// The node and pid of each process that hit the fault, if the fault can make a process exit.
+    /// The node and pid of each process that was affected by the fault. Recorded only for faults
+    /// that can make a process exit, so that such an exit can be attributed to them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
 }

@@ -13,7 +13,8 @@ use std::{
 
 use crate::{fault::PlannedFault, node::Node, sync::lock};
 
-/// The upper bound on the planned gap that is enforced after a node recovers.
+/// The longest time for which the next fault waits after a node has recovered. It waits for the gap
+/// that the schedule has between the two faults, capped at this value.
 const REST_MS: u64 = 2000;
 
 /// The current or most recent reservation of each node.

@@ -113,9 +113,10 @@ impl Injection<'_> {
         false
     }
 
-    /// Ensures that a node that hit the fault serves after healing. Restarts it if it exited
-    /// because of the fault, even if it does so only now. If a stimulus `restarted` it, waits for
-    /// it to serve. Returns the replacement process, if this function started one.
+    /// Ensures that a node affected by the fault serves after healing. Restarts it if it exited
+    /// because of the fault, even if it does so only now. If the injector already `restarted` it to
+    /// make it exercise the fault, waits for it to serve. Returns the replacement process, if this
+    /// function started one.
     pub(crate) fn settle(
         &self,
         processes: &dyn Lifecycle,

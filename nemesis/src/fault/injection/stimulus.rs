@@ -24,14 +24,15 @@ use std::{
 use super::Injection;
 use crate::{node::Node, process::State, text::spaced};
 
-/// The minimum number of stimulus intervals in a fault's duration.
+/// The divisor that gives the interval between stimuli from a fault's duration, so that even a
+/// short fault leaves time for several attempts. [`INTERVAL_MAX`] caps the result.
 const INTERVALS_MIN: u32 = 5;
 
 /// The longest interval between stimuli. It is below the one second for which a scenario step waits
 /// for confirmation.
 const INTERVAL_MAX: Duration = Duration::from_millis(700);
 
-/// An action that was taken to make a node hit a fault.
+/// An action, such as a restart, that the injector took to make an idle node exercise a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stimulus {
     Restart(BTreeSet<Node>),

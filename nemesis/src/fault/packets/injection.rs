@@ -1,4 +1,5 @@
-//! Injection of packet faults. A fault is confirmed once each of its effects has hit a packet.
+//! Injection of packet faults. A fault is confirmed once each of its effects, such as delay or
+//! loss, has affected a packet.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -93,9 +94,10 @@ impl Injection<'_> {
     }
 }
 
-/// Returns an explanation if some effect hit no packet. A fault with several effects is confirmed
-/// only if all of them hit.
+/// Returns the reason to report the fault as having no effect, if one of its effects (such as delay
+/// or loss) affected no packet. A fault is confirmed only if each of its effects affected one.
 fn missing_effects(shaped: &Shaped) -> Option<String> {
     let missing = joined(shaped.missing(), " or ");
-    (!missing.is_empty()).then(|| format!("no packet was hit by {missing} ({shaped})"))
+    (!missing.is_empty())
+        .then(|| format!("no packet was affected by the injected {missing} ({shaped})"))
 }

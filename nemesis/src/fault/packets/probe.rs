@@ -106,7 +106,8 @@ fn delay(sockets: &ProbeSockets) -> ProbeResult {
     if took < Duration::from_millis(20) {
         return probe_failure(format!("expected a delay of 20 ms, measured {took:?}"));
     }
-    Ok(format!("delayed by {:.1} ms", took.as_secs_f64() * 1000.0))
+    let ms = took.as_secs_f64() * 1000.0;
+    Ok(format!("the datagram was delayed by {ms:.1} ms"))
 }
 
 fn loss(sockets: &ProbeSockets) -> ProbeResult {
@@ -132,7 +133,7 @@ fn await_hits(
             .map(|shaped| shaped.total().effects.get(&effect).copied());
         counts.flatten().sum::<u64>()
     };
-    let failure = format!("fewer than {packets} packets were hit");
+    let failure = format!("the fault affected fewer than {packets} packets");
     sockets.budget.until(&failure, || counted() >= packets)
 }
 
@@ -172,7 +173,9 @@ fn corrupt(sockets: &ProbeSockets) -> ProbeResult {
     }
     // A bit flip in the source MAC address is not covered by any checksum.
     if arrived < SENT / 2 {
-        Ok(format!("{arrived} of {SENT} corrupted datagrams accepted"))
+        Ok(format!(
+            "the receiver dropped all but {arrived} of {SENT} corrupted datagrams"
+        ))
     } else {
         probe_failure(format!(
             "the receiver accepted {arrived} of {SENT} corrupted datagrams"

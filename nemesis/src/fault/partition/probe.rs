@@ -27,5 +27,5 @@ pub(crate) fn cut(switch: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
     let _ = switch.heal(cut)?;
     stopped?;
     sockets.expect(b"after", 1)?;
-    Ok("dropped during the partition, delivered after healing".to_owned())
+    Ok("a datagram was dropped during the partition, and one arrived after healing".to_owned())
 }

@@ -121,7 +121,7 @@ pub(crate) const PROBE: Probe = Probe {
         }
         pids.dedup();
         match pids.len() {
-            3 => Ok("three successive processes reaped".to_owned()),
+            3 => Ok("three successive processes were killed".to_owned()),
             _ => probe_failure(format!("expected three distinct pids, got {pids:?}")),
         }
     },

@@ -45,6 +45,9 @@ pub(crate) const PROBE: Probe = Probe {
         let killed = processes.kill(N1)?;
         processes.start(N1)?;
         let _ = processes.kill(N1)?;
-        Ok(format!("reaped after {} µs", killed.gone_after_us))
+        Ok(format!(
+            "the process was killed in {} µs",
+            killed.gone_after_us
+        ))
     },
 };

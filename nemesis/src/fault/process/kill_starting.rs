@@ -127,7 +127,7 @@ pub(crate) const PROBE: Probe = Probe {
             return probe_failure("`sleep` was wrongly reported to have a listening socket");
         }
         Ok(format!(
-            "reaped after {} µs, before listening",
+            "the process was killed in {} µs, before it listened",
             killed.gone_after_us
         ))
     },

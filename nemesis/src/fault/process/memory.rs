@@ -183,7 +183,9 @@ pub(crate) const PROBE: Probe = Probe {
             .until("the process did not reach its memory limit", died)?;
         let kib = limited.limit >> 10;
         match processes.state(N1) {
-            State::Died(_) => Ok(format!("exited at the {kib} KiB data limit")),
+            State::Died(_) => Ok(format!(
+                "the process exited at its {kib} KiB limit, as expected"
+            )),
             _ => probe_failure(format!("the process exceeded its {kib} KiB data limit")),
         }
     },

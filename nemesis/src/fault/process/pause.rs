@@ -63,6 +63,9 @@ pub(crate) const PROBE: Probe = Probe {
         let paused = processes.pause(N1)?;
         processes.resume(N1)?;
         let _ = processes.kill(N1)?;
-        Ok(format!("paused after {} µs", paused.stopped_after_us))
+        Ok(format!(
+            "the process was paused in {} µs",
+            paused.stopped_after_us
+        ))
     },
 };

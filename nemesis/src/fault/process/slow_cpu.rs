@@ -90,7 +90,7 @@ pub(crate) const PROBE: Probe = Probe {
         let ms = |us: u64| us / 1000;
         let (cpu_ms, total_ms) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
         Ok(format!(
-            "{} stops, {cpu_ms} ms of CPU time in {total_ms} ms",
+            "the process was stopped {} times and used {cpu_ms} ms of CPU time in {total_ms} ms",
             slowed.stops
         ))
     },

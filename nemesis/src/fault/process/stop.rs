@@ -73,7 +73,7 @@ pub(crate) const PROBE: Probe = Probe {
                 .timed_out("`sleep` did not exit after SIGTERM"));
         }
         Ok(format!(
-            "{} after {} µs",
+            "the process exited ({}) after {} µs",
             stopped.status, stopped.gone_after_us
         ))
     },

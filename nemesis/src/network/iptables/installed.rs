@@ -65,7 +65,8 @@ impl IptablesFaults {
         found.ok_or(NetworkError::NoSuchShaping(id))
     }
 
-    /// Marks every fault as disturbed at `sites`, because packets there bypassed all fault rules.
+    /// Records that another process damaged the base chains at `sites`. Packets there bypassed the
+    /// rules of every fault, so no fault's counters can be trusted.
     pub(super) fn disturb(&mut self, sites: &BTreeSet<Endpoint>) {
         for fault in self.installed.values_mut() {
             fault.disturbed.extend(fault.sites.intersection(sites));
@@ -131,7 +132,8 @@ impl InstalledFault {
         }
     }
 
-    /// Returns the result of a completed heal: `counters`, or an error if the fault was disturbed.
+    /// Returns the result of a completed heal: `counters`, or an error if another process deleted
+    /// some of the fault's rules while it was active.
     pub(super) fn healed<T: ToString>(&self, counters: T) -> Result<T, NetworkError> {
         if self.disturbed.is_empty() {
             return Ok(counters);

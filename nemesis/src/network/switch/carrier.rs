@@ -45,7 +45,8 @@ pub(super) struct Carrier {
     delayed: DelayQueue,
     /// The time for which `timer` is armed.
     timer_at: Option<Instant>,
-    /// The value of [`Matrix::healed`] when delayed packets were last released.
+    /// The value of [`Matrix::healed`] when the delayed packets of healed faults were last
+    /// delivered. A different value means that another packet fault has been healed since.
     released: u64,
     /// The time at which the ports' drop counters were last read.
     polled_at: Instant,

@@ -74,7 +74,8 @@ pub(super) struct ShapedLink {
     counts: PacketCounts,
     /// The time at which the rate-limited link finishes sending its backlog.
     busy_until: Option<Instant>,
-    /// The packets in flight that have not been overtaken yet, by delivery time.
+    /// The packets in flight that no later packet has overtaken yet, by delivery time. Used to
+    /// count reordered packets.
     in_flight: BTreeSet<(Instant, u64)>,
 }
 

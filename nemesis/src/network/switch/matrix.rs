@@ -64,8 +64,8 @@ pub(super) struct Matrix {
     ports: usize,
     /// The faults of each edge, at index `from * ports + to`.
     edges: Vec<EdgeFaults>,
-    /// The number of packet faults removed so far. If it changes, delayed packets may need
-    /// releasing.
+    /// The number of packet faults removed so far. When it changes, the forwarding thread delivers
+    /// the delayed packets of edges that no longer have a packet fault.
     pub(super) healed: u64,
 }
 

@@ -7,8 +7,8 @@ pub(super) struct CompoundFault {
     /// The time until all nodes have recovered and the next compound fault may start.
     pub(super) takes_ms: u64,
     pub(super) steps: &'static [TimedFault],
-    /// Alternative steps, used in every other cycle of seeds if the cluster has at least five
-    /// nodes. Empty if there is no alternative.
+    /// Alternative steps, which replace `steps` for seeds 4 to 6, 10 to 12 and so on if the cluster
+    /// has at least five nodes. Empty if there is no alternative.
     pub(super) variant: &'static [TimedFault],
 }
 

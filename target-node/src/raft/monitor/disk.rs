@@ -137,8 +137,8 @@ impl DiskRules {
         self.in_flight.push_back((batch.id, first));
     }
 
-    /// Checks that nothing depends on an in-flight batch, and that all committed entries are
-    /// applied if no batch is in flight.
+    /// Checks that the core neither applies nor acknowledges anything from a batch that is not
+    /// durable yet, and that it has applied all committed entries once every batch is durable.
     fn check_durable(&self, step: &Transition<'_>, output: &Output) {
         let (raft, applied) = (step.raft, step.raft.applied());
         let relied_on = raft.durable().max(applied);

@@ -143,8 +143,8 @@ struct WaitingRead {
     /// Whether this node has been the leader since the read began, and so may have confirmed the
     /// read itself.
     has_led: bool,
-    /// The term and the latest round at the time when this leader had nothing else to wait for. The
-    /// read is due once a later round is confirmed.
+    /// This leader's term and latest heartbeat round when it first had its whole log applied and no
+    /// leadership transfer in progress. The read must be served once a later round is confirmed.
     due_after: Option<(Term, u64)>,
 }
 

@@ -7,8 +7,9 @@ use super::LapseKind::{
 use super::transition::Transition;
 use crate::raft::{AppendOutcome, Body, Index, LogId, NodeId, Role};
 
-/// The number of consecutive times that a leader may fail to send the data that a follower needs.
-/// Some slack is necessary because requests and responses cross in flight.
+/// The number of consecutive times that a leader may fail to send the data that a follower needs
+/// before the monitor reports a violation. Some slack is necessary because requests and responses
+/// cross in flight.
 const MISSES_MAX: u32 = 2;
 
 /// The monitor's record of one follower in one term. Times are in ticks.

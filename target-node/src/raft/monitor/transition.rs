@@ -17,7 +17,8 @@ pub(in crate::raft) enum Input<'a> {
     Persisted(BatchId),
     /// A call to `take_output`. The output is complete but has not been taken yet.
     Flush,
-    /// All proposals, reads and admin commands since the last input of another kind.
+    /// The calls (proposals, reads and admin commands) made since the last input of another kind,
+    /// which the monitor checks together as one input.
     Calls,
 }
 

@@ -96,8 +96,8 @@ impl Traces {
             .filter(|_| !violations.iter().any(is_gap))
     }
 
-    /// Audits the records that no future record can precede, and frees their disk space. A
-    /// provisional audit frees nothing.
+    /// Audits the records written so far, except for those that a record still to be written could
+    /// precede in time, and frees their disk space. A provisional audit frees nothing.
     ///
     /// # Errors
     /// Returns an error if a trace cannot be read or contains a malformed line.

@@ -10,7 +10,8 @@ use crate::raft::{Index, LogId, NodeId, Term};
 /// in the trace.
 const BATCH_MAX: u64 = 100_000;
 
-/// The number of overwritten logs to track. Acknowledgements for older ones were sent long ago.
+/// The number of overwritten logs that are remembered, to validate acknowledgements that were sent
+/// just after their entries were overwritten. Those for older logs were sent long ago.
 const REPLACED_MAX: usize = 8;
 
 /// The entry IDs of a log, as far as the trace reveals them.
