@@ -37,7 +37,6 @@
 //!
 //! # Example
 //!
-//!
 //! ```
 //! use ordeal_checker::format::{Format, events};
 //! use ordeal_checker::history::EventKind;

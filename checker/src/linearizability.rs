@@ -231,8 +231,9 @@ pub(crate) struct KeyHistory<O, R> {
     /// The key as it is displayed, or `None` if the object has no keys.
     pub(crate) key: Option<String>,
     pub(crate) operations: Vec<Operation<O, R>>,
-    /// The same operations with equal times left concurrent. Set if `operations` breaks such ties
-    /// by file position, which is known to be the real order only within one client.
+    /// The same operations, with events that have equal times treated as concurrent. Set if
+    /// `operations` breaks such ties by file position, which is known to be the real order only
+    /// within one client.
     pub(crate) loose: Option<Vec<Operation<O, R>>>,
 }
 

@@ -126,7 +126,8 @@ impl Checker for Labeled {
     }
 }
 
-/// Checks are spread over one more pass for each multiple of this number of events.
+/// Bounds the memory for checking a long history: for every this many events, the history is read
+/// once more, so that fewer checkers are in memory at a time.
 const EVENTS_PER_EXTRA_PASS: u64 = 1_000_000;
 
 /// Returns how many of `checks` checks should share one pass over a history of `events` events.

@@ -68,7 +68,8 @@ pub(crate) enum Summary {
         releases: usize,
         lost_releases: usize,
     },
-    /// `denied` releases were refused to their holder. The lock model found `other` anomalies.
+    /// `denied` releases returned false although their client held the lock. The lock model found
+    /// `other` further anomalies.
     DeniedReleases {
         denied: usize,
         other: usize,
@@ -275,7 +276,8 @@ pub(crate) enum LockViolation {
     },
 }
 
-/// An id that `process` received for a request invoked `at` a time after `first_issued`.
+/// An id that was issued twice: first at the time `first_issued`, and again to `process`, whose
+/// request was invoked later, at the time `at`.
 #[derive(Serialize)]
 pub(crate) struct ReissuedId {
     pub(crate) id: Value,

@@ -42,8 +42,8 @@ impl Conclusion<'_> {
     }
 }
 
-/// Returns the number of distinct operations that come first in the anomalies of `kind`. An anomaly
-/// about a loss starts with the lost write, which several anomalies may share.
+/// Returns the number of distinct writes that the anomalies of `kind` are about. Each anomaly lists
+/// its write as its first event, and several anomalies may share one write.
 pub(crate) fn count_writes(anomalies: &[Anomaly], kind: &str) -> usize {
     let of_kind = anomalies.iter().filter(|anomaly| anomaly.kind == kind);
     let writes = of_kind.filter_map(|anomaly| anomaly.events.first());

@@ -13,7 +13,7 @@ use rand::RngExt;
 
 /// One integer in this many is stored as a large value.
 const ONE_IN: u32 = 20;
-/// The number of padding sizes. Each is half of the previous one.
+/// The number of different padding sizes, which start at the maximum and halve each time.
 const SIZES: u32 = 10;
 
 /// An integer whose large value has the maximum size.

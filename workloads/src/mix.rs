@@ -54,8 +54,8 @@ pub(crate) struct Phase {
 
 const KEYS: RangeInclusive<u64> = 1..=1_000;
 const REQUESTS: RangeInclusive<u64> = 1..=1_000_000;
-/// The maximum ratio of `keys` to `requests_per_key`. It makes a component's billion keys last for
-/// days.
+/// Limits how fast a workload consumes keys, so that its range of a billion keys lasts for days:
+/// `keys` may be at most this many times `requests_per_key`.
 const KEYS_PER_REQUEST: u64 = 20;
 const SKEW_MAX: u32 = 100;
 const SHARE_MAX: u32 = 1_000;

@@ -364,8 +364,8 @@ fn part_check(filter: PartFilter, check: HistoryCheck) -> HistoryCheck {
 /// A component with fewer requests than this may be inconclusive by chance, for example because all
 /// of them were of one kind.
 const REQUESTS_MIN: u64 = 20;
-/// If the overall success rate predicts more successes than this for a component and it had none,
-/// the failures are not attributed to chance.
+/// Distinguishes bad luck from a broken component. If a component had no successful request, its
+/// inconclusive check is excused only if the run's overall success rate predicts at most this many.
 const EXPECTED_SUCCESSES_MAX: u64 = 10;
 
 struct PartChecker {

@@ -35,7 +35,8 @@ struct ModelChecker {
     events: u32,
 }
 
-/// An upper estimate of the number of events for one key, which is what a [`Budget`] is meant for.
+/// The number of events that one [`Budget`] is sized for. A model that checks all keys together
+/// gets one more budget of states and time for every this many events.
 const EVENTS_PER_KEY: u32 = 100_000;
 
 impl ModelChecker {

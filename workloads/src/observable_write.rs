@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// The first key that is reserved for observable writes.
 const FIRST_KEY: u64 = 3_000_000_000_000;
-/// The first value counter that is reserved for observable writes.
+/// The first `count` that observable writes use to generate their unique values.
 const FIRST_VALUE: u64 = 1_000_000;
 
 /// Decides whether a write took effect, from the results of the requests before and after it.

@@ -77,7 +77,8 @@ impl Placeholders {
     }
 }
 
-/// Shows `checker` the original values instead of placeholders. Its model must accept strings.
+/// Wraps `checker` so that it sees the non-integer values that the system returned, instead of
+/// their integer placeholders. Its model must accept strings.
 pub(crate) fn restored(checker: Box<dyn Checker>) -> Box<dyn Checker> {
     let mut placeholders = Placeholders::default();
     adapted(checker, move |event| {
@@ -135,7 +136,8 @@ impl NonIntegerResults {
     }
 }
 
-/// Adds the original values to the violations of `checker`, whose model accepts only integers.
+/// Wraps `checker`, whose model accepts only integers, so that an invalid result also lists the
+/// non-integer values that placeholders stand for.
 pub(crate) fn explained(checker: Box<dyn Checker>) -> Box<dyn Checker> {
     let results = NonIntegerResults::default();
     Box::new(Explained { checker, results })

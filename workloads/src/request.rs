@@ -88,7 +88,8 @@ impl Request {
         }
     }
 
-    /// Returns true if the request must take effect only once, even if it is sent repeatedly.
+    /// Returns true if the client deliberately sends this request twice, and the system must apply
+    /// it only once.
     pub fn may_be_repeated(&self) -> bool {
         self.f == "add-once"
     }

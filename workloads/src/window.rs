@@ -20,8 +20,8 @@ pub(crate) struct Windows {
     pub(crate) keys: u64,
     /// The number of requests after which a worker moves to the next window.
     pub(crate) length: u64,
-    /// The bias toward the first keys of a window, where 0 is uniform. If `None`, successive
-    /// windows cycle through 0, 1 and 2.
+    /// The bias toward the first keys of a window, where 0 is uniform. If `None`, the bias cycles
+    /// through 0, 1 and 2 in successive windows.
     pub(crate) skew: Option<u32>,
     /// The maximum padding of a large value in bytes, or 0 to disable large values.
     pub(crate) longest: u32,
@@ -37,7 +37,8 @@ pub(crate) const PROBE_KEY: Key = Key(1_000_000_000_000);
 /// The first of the keys that are reserved for probes and examples. No worker uses them.
 pub(crate) const RESERVED_KEYS: u64 = 2_000_000_000_000;
 
-/// The number of skews that successive windows cycle through by default.
+/// The number of levels of key bias ([`Windows::skew`]) that successive windows cycle through by
+/// default.
 const SKEWS: u64 = 3;
 
 impl Windows {
@@ -92,7 +93,8 @@ impl KeyWindow {
         self.done = self.done.next_multiple_of(self.windows.length);
     }
 
-    /// Returns a random key of the current window. It is the minimum of `skew + 1` uniform samples.
+    /// Returns a random key of the current window, biased toward its first keys to create
+    /// contention: it is the minimum of `skew + 1` uniform samples.
     pub(crate) fn key(&mut self) -> Key {
         let Windows { keys, skew, .. } = self.windows;
         let window = (self.first - self.windows.first) / keys;

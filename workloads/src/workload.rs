@@ -9,7 +9,8 @@ use ordeal_checker::history::{Event, Outcome};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The number of requests that [`Workload::kinds`] samples. It is enough to include every kind.
+/// The number of generated requests that [`Workload::kinds`] examines to find out whether the
+/// workload has reads, writes or both.
 pub(crate) const SAMPLE_SIZE: usize = 100;
 
 /// A set of client requests, together with the checks that apply to the resulting history.

@@ -37,7 +37,7 @@ pub(crate) struct CheckSummary {
     pub(crate) validity: Validity,
     /// The number of violations in the object that `object` describes.
     pub(crate) violations: usize,
-    /// The first object that has the worst result.
+    /// The summary of the first object that has the worst result.
     #[serde(flatten)]
     pub(crate) object: ObjectSummary,
     /// Set if the history has more than one object.

@@ -52,8 +52,8 @@ struct LineOrder {
 }
 
 impl LineOrder {
-    /// Records the next event. `is_set_back` is true if it is earlier than its client's previous
-    /// event.
+    /// Updates the evidence with the next event. `is_end` is true for a completion, and
+    /// `is_set_back` if the event is earlier than its client's previous event.
     fn record(&mut self, process: Process, at: Time, is_end: bool, is_set_back: bool) {
         if let Some((last, time)) = self.last.replace((process, at))
             && last != process

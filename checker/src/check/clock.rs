@@ -111,7 +111,8 @@ impl FileClock {
         }
     }
 
-    /// Returns `back` if the times contradict the indices by more than one clock tick.
+    /// Returns the largest decrease in time and the lines of its two events, if the times
+    /// contradict the indices by more than one clock tick.
     fn contradiction(&self) -> Option<(u64, usize, usize)> {
         let back = self.back.filter(|(by, ..)| *by > self.resolution);
         back.filter(|_| self.is_indexed)

@@ -14,8 +14,8 @@ use super::CheckResult;
 use super::facts::{Conditional, Order, Undecided};
 use crate::finding::{Details, Validity};
 
-/// Returns `by_index` if both orders give the same result, and otherwise an unknown result with the
-/// anomalies of the worse one.
+/// Combines the results of checking a file in `:index` order and in time order. Returns `by_index`
+/// if they agree, and otherwise an unknown result with the anomalies of the worse one.
 pub(super) fn agreed(by_index: CheckResult, by_time: CheckResult) -> CheckResult {
     let [index, time] = [&by_index, &by_time].map(|result| result.finding.validity);
     if index == time {

@@ -81,7 +81,7 @@ pub(crate) enum Undecided {
     OnlyNilReads,
     /// The file has additions and no successful read, so it could be of a set or a counter.
     NoReads,
-    /// The last line is a violation if it is complete, but it may be truncated.
+    /// The history is invalid only if its last line is complete, and that line may be truncated.
     TruncatedLastLine { line: usize },
     /// The times and the `:index` values contradict each other, and give different results.
     ConflictingOrders {

@@ -102,7 +102,8 @@ impl EventFeed {
         }
     }
 
-    /// Fails if an event is still deferred when time advances.
+    /// Fails if an event is still deferred. It can only wait for an event with the same time, so it
+    /// is invalid once time advances.
     fn reject_deferred(&mut self) -> Result<(), EventError> {
         match std::mem::take(&mut self.deferred).into_iter().next() {
             Some((_, error)) => Err(error),

@@ -92,7 +92,8 @@ struct Input<'a> {
 #[derive(Clone, Copy)]
 struct Layout {
     model: ModelName,
-    /// True if the file has only adds, so that `model` is an arbitrary choice.
+    /// True if the file has adds but no read results, so that it fits both a set and a counter and
+    /// `model` is an arbitrary choice between them.
     has_only_adds: bool,
     /// True if a value `[a b]` is a key and its value.
     has_keys: bool,

@@ -99,8 +99,8 @@ impl Initial {
         }
     }
 
-    /// Returns a copy with the given value for each key. If `is_all` is true, the history has no
-    /// other keys, so equal values can be merged into one.
+    /// Returns a copy with the given value for each key. `is_all` is true if `values` covers every
+    /// key of the history, so that equal values can be merged into one value for all keys.
     pub(super) fn with_keys(&self, values: BTreeMap<String, Value>, is_all: bool) -> Initial {
         let mut each = values.values();
         let first = each.next().cloned().unwrap_or_default();

@@ -34,14 +34,14 @@ const NO_ARGUMENT: [&str; 9] = [
 ];
 
 impl KeyDetection {
-    /// Collects the evidence in `events`.
+    /// Collects the evidence in `events` on whether values of the form `[a b]` contain a key.
     pub(super) fn of<'e>(events: impl Iterator<Item = &'e Event>) -> Self {
         let mut keys = KeyDetection::default();
         events.for_each(|event| keys.record(event));
         keys
     }
 
-    /// Records an event that is not a transaction.
+    /// Records whether `event`, which must not be a transaction, certainly has or lacks a key.
     pub(super) fn record(&mut self, event: &Event) {
         if event.kind != EventKind::Invoke {
             return;
@@ -159,7 +159,8 @@ impl ObjectKeys {
         }
     }
 
-    /// Updates the keys in flight for an event that was lifted and accepted.
+    /// Remembers the key of an invocation until its process completes the operation. Call this
+    /// after [`Self::lift`] has set `event.key` and the sink has accepted the event.
     pub(super) fn track(&mut self, event: &Event) {
         match &event.key {
             Some(key) if event.kind == EventKind::Invoke => {

@@ -53,7 +53,7 @@ impl InvocationLines {
     }
 }
 
-/// The lines and indices of selected invocations, by rank.
+/// The lines and indices of selected invocations, keyed by rank (position among all invocations).
 pub(super) struct Locations {
     found: FxHashMap<usize, (u64, u64)>,
     has_lines: bool,

@@ -85,11 +85,11 @@ models! {
     Mutex "mutex" Search Typed Keys
     /// a lock with fencing tokens: acquire (returns a token), release
     FencedLock "fenced-lock" Search Typed Keys
-    /// short histories of register transactions, with repeated values: txn of w and r
+    /// register transactions (w, r) with repeated values, for short histories only
     Registers "registers" Search Steps Parts
-    /// transactions on lists: txn of append and r
+    /// transactions that append to lists (append) and read them (r)
     ListAppend "list-append" Dependencies Steps Keys
-    /// transactions on registers: txn of w and r
+    /// transactions that write unique values to registers (w) and read them (r)
     RwRegister "rw-register" Dependencies Steps Keys
     /// a register that returns [version value]: read, write, cas
     VersionedRegister "versioned-register" Search Typed Keys
@@ -97,7 +97,7 @@ models! {
     ReentrantLock "reentrant-lock" Search Typed Keys
     /// accounts with a constant total: transfer, read
     Bank "bank" Check Typed Parts
-    /// writes that all readers see in the same order: txn of one w or of several r
+    /// single-key writes (w) that all multi-key reads (r) must see in one order
     LongFork "long-fork" Check Steps Parts
     /// an unordered queue: enqueue, dequeue, and a final drain
     TotalQueue "total-queue" Check Typed Keys

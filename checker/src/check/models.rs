@@ -18,7 +18,7 @@ use super::reading::InputError;
 use crate::history::{Event, Operation};
 use crate::model::{Describe, Model};
 
-/// The maximum number of candidate initial values.
+/// The maximum number of initial values to try as an explanation for a violation.
 const CANDIDATES_MAX: usize = 12;
 
 /// An operation or a result that can be stored in compact form.
@@ -98,8 +98,8 @@ pub(super) trait FileModel:
     }
 }
 
-/// Returns the operations, with their results, that were invoked before any operation that
-/// satisfies `is_change` completed.
+/// Returns the successful operations, with their results, that may have observed the initial value:
+/// those invoked before any operation that satisfies `is_change` had completed.
 fn early<O, R>(
     all: &[Operation<O, R>],
     is_change: fn(&O) -> bool,

@@ -12,7 +12,8 @@ use super::model_name::ModelName;
 use crate::finding::{Anomaly, Names, Operation};
 use crate::history::{Event, EventKind, Process};
 
-/// The number of anomalies of a finding that get operations.
+/// The number of anomalies, from the start of a finding, whose operations are looked up and
+/// attached.
 const ANOMALIES_MAX: usize = 10;
 /// The maximum number of operations per anomaly.
 const OPERATIONS_MAX: usize = 32;
@@ -103,7 +104,7 @@ impl OperationCollector {
         }
     }
 
-    /// Keeps the operation if it is wanted, with its key separated from its values.
+    /// Keeps the operation if an anomaly refers to it, with its key separated from its values.
     fn offer(&mut self, invocation: &StampedEvent, completion: Option<&Event>, names: Names<'_>) {
         if !self.wanted.remove(&position(invocation)) {
             return;

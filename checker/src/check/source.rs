@@ -9,7 +9,8 @@ use crate::linearizability::facts::{FileSpan, Location, Moment};
 pub(super) struct SourceFile {
     events: u64,
     last_line: u64,
-    /// True if some event's time differs from its index, which stands in for a missing time.
+    /// True if the file has real timestamps: some event's time differs from its index, which is the
+    /// substitute for a missing time.
     has_times: bool,
     /// True if no two events share a line.
     has_lines: bool,

@@ -19,8 +19,8 @@ pub(super) struct Transactions {
     kind: Kind,
     level: Level,
     log: TransactionLog,
-    /// The pending transaction of each process: its rank in the log, the time of its invocation,
-    /// and its steps.
+    /// The pending transaction of each process: its position in the log, the time of its
+    /// invocation, and its steps.
     pending: BTreeMap<Process, (usize, Time, Vec<Step>)>,
     lines: InvocationLines,
     /// The time of the most recent event.
@@ -155,7 +155,8 @@ impl EventSink for Transactions {
         for (rank, since, steps) in std::mem::take(&mut self.pending).into_values() {
             self.log.complete(rank, since, OutcomeKind::Info, &steps);
         }
-        // A complete history names its processes, so one that does not is an excerpt.
+        // A complete history names its processes. One that does not is treated as an excerpt of a
+        // longer history, whose lists may already have elements.
         self.log.initial_contents.is_excerpt = file.names == [UNNAMED];
         self.log.has_clock = !file.source.is_clock_unusable;
         self.log.finish();

@@ -86,8 +86,8 @@ impl<R: BufRead> Forms<R> {
         Err(FormatError::new(self.line, what))
     }
 
-    /// Returns the error for an end of file where `expected` was required. It is marked as torn if
-    /// the current form is alone on the last line and is not wrapped in a list.
+    /// Returns the error for an end of file where `expected` was required. It is marked as a
+    /// truncated last line if the current form is alone on that line and is not wrapped in a list.
     fn end_of_file<T>(&self, expected: &str) -> Result<T, FormatError> {
         let is_line = self.wrapped.is_none() && self.began == self.line && self.ended < self.line;
         let error = unexpected_end(self.line, expected);

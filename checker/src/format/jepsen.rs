@@ -44,8 +44,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Records an event that was parsed in ordeal's format, and returns the process that it would
-    /// have in a Jepsen history.
+    /// Updates the reader's state for an event that was parsed in ordeal's format, in case the file
+    /// turns out to be Jepsen's. Returns the process that the event would have in a Jepsen history.
     pub(super) fn follow(&mut self, event: &Event) -> Process {
         self.index += 1;
         self.is_timed = Some(true);

@@ -172,7 +172,8 @@ impl<R: BufRead> Objects<R> {
                     (0, _) => "']'",
                     _ => "'}'",
                 };
-                // The file is torn only if the object is alone on the last line, outside any array.
+                // The error counts as a truncated last line only if the object is alone on that
+                // line, outside any array.
                 let is_line = depth > 0 && self.arrays == 0;
                 let is_last = self.began == self.line && self.ended < self.line;
                 let error = unexpected_end(self.line, expected);

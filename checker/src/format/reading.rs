@@ -93,7 +93,8 @@ impl EventReader {
         self.reader.names()
     }
 
-    /// Accepts an unterminated last line as complete, in formats in which that is ambiguous.
+    /// Accepts a last line without a newline as complete, even in a console log, whose last value
+    /// may then be truncated.
     pub(crate) fn accept_unterminated(&mut self) {
         self.events.accept_unterminated();
     }

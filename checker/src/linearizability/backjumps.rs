@@ -43,7 +43,9 @@ impl Backjumps {
         Some(distance)
     }
 
-    /// Returns the sort key `(rank, returns)` of operation `index`, randomized if `salt` is not 0.
+    /// Returns the sort key of the candidate operation `index`: its priority `rank` and the
+    /// position of its return. After a jump, both are randomized so that the search tries another
+    /// order.
     pub(super) fn perturb(&self, index: u32, rank: u32, returns: u32) -> (u32, u32) {
         if self.salt == 0 {
             return (rank, returns);

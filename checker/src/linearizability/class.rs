@@ -121,8 +121,8 @@ impl<'p> Classes<'p> {
     }
 }
 
-/// Assigns each operation a bit position, which is reused after the operation returns.
-/// Indeterminate operations are numbered separately.
+/// Assigns each operation a slot: its bit position in the set of linearized in-flight operations. A
+/// slot is reused after its operation returns. Indeterminate operations are numbered separately.
 pub(crate) fn slots(problem: &Problem<'_>) -> Vec<u32> {
     let mut slots = vec![0; problem.calls.len()];
     let mut free: Vec<u32> = Vec::new();

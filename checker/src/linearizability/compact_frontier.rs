@@ -53,12 +53,13 @@ pub(super) struct CompactFrontier {
     init: u32,
     /// The in-flight operations that will return, ordered by return.
     live: Vec<LiveOperation>,
-    /// The bits assigned to `live`.
+    /// The bits of a configuration's `done` mask that are assigned to the operations in `live`.
     taken: u64,
     /// The indeterminate operations invoked so far.
     open: Vec<u32>,
     counted: Vec<CountedClass>,
-    /// For each state, the states reachable by one uncounted indeterminate operation.
+    /// For each state, the states reachable by one indeterminate operation of a class whose uses
+    /// are not counted, and so not limited.
     edges: Vec<u64>,
     /// For each class, whether `edges` includes its transitions.
     has_edges: Vec<bool>,
@@ -69,7 +70,8 @@ pub(super) struct CompactFrontier {
     /// The configurations examined at the previous return.
     tried: Vec<CompactConfiguration>,
     left: VecDeque<CompactConfiguration>,
-    /// For each state, the `(done, used)` pairs already visited.
+    /// For each state, the configurations already visited, as pairs of the linearized in-flight
+    /// operations (`done`) and the use counts of indeterminate operations (`used`).
     visited: Vec<Vec<(u64, u64)>>,
     nodes: Vec<PathNode>,
 }
@@ -121,7 +123,8 @@ impl CompactFrontier {
         }
     }
 
-    /// Searches once with the current counted classes. Returns `None` if a configuration survives.
+    /// Searches once, limiting the uses of only those indeterminate classes that are counted so
+    /// far. Returns `None` if a configuration survives all events.
     fn run_once(
         &mut self,
         problem: &Problem<'_>,

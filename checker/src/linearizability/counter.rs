@@ -55,7 +55,7 @@ fn negate(step: &CounterStep) -> CounterStep {
     }
 }
 
-/// A read, and the rank of its return.
+/// A completed read, and the position of its return among all events.
 #[derive(Clone, Copy)]
 struct ReturnedRead {
     index: u32,
@@ -73,8 +73,8 @@ struct Past {
     latest: Option<ReturnedRead>,
 }
 
-/// Finds the first read below its lower bound. Returns the rank of its return, and a conflict set
-/// that includes the read.
+/// Finds the first read below its lower bound. Returns the position of its return among all events,
+/// and a conflict set that includes the read.
 fn first_read_below_bound(
     problem: &Problem<'_>,
     steps: &[CounterStep],
@@ -110,7 +110,8 @@ fn first_read_below_bound(
 }
 
 impl Past {
-    /// Returns the fewest operations that prove that the positive adds exceed `missing`.
+    /// Returns a small set of operations that proves that the positive adds so far sum to more than
+    /// `missing`, or `None` if there is no such proof.
     fn more_than(
         &self,
         missing: i64,
@@ -137,7 +138,8 @@ impl Past {
     }
 }
 
-/// Returns the positive adds that were invoked and returned between the ranks `from` and `to`.
+/// Returns the positive adds that were invoked and returned between the event positions `from` and
+/// `to`, as (amount, index).
 fn adds(problem: &Problem<'_>, steps: &[CounterStep], from: usize, to: usize) -> Vec<(i64, u32)> {
     let returns = problem.events[from..to]
         .iter()

@@ -98,7 +98,7 @@ pub(super) fn ends(
     }
 }
 
-/// Returns the numbers of all states in `states`.
+/// Returns the number that identifies each state in the table `states`.
 fn starts(states: &dyn States) -> Vec<u32> {
     (0..).take(states.count()).collect()
 }
@@ -114,8 +114,8 @@ fn from(problem: &Problem<'_>, states: &mut dyn States, meter: &mut Meter) -> Fr
     Frontier::new(problem, &mut classes, scope).run(meter)
 }
 
-/// Returns the ranks at which to split: 0, the first quiescent point after every `piece_min`
-/// operations, and the end.
+/// Returns the event positions at which to split: 0, the first quiescent point after every
+/// `piece_min` operations, and the end.
 fn cuts(events: &[PackedEvent], piece_min: u32, is_open: impl Fn(u32) -> bool) -> Vec<usize> {
     let mut cuts = vec![0];
     let (mut in_flight, mut called) = (0_u32, 0);

@@ -27,8 +27,8 @@ pub struct Contradiction {
     /// True if the contradiction holds in the presence of the other operations. False if those were
     /// too many to analyze, in which case `minimal` is only known to be contradictory by itself.
     pub is_whole: bool,
-    /// The time at which the contradiction is complete. Operations that completed later are treated
-    /// as indeterminate.
+    /// The time by which the history is known to be invalid. Operations that completed later are
+    /// treated as indeterminate.
     pub until: Time,
     /// The longest valid order of the operations in `minimal`, including any other operations that
     /// it needs.

@@ -95,7 +95,8 @@ fn narrowed(
 }
 
 impl Prefix {
-    /// Returns true if `other` explains the history at least as far as this prefix does.
+    /// Returns true if this order is empty, or `other` stays valid until at least as late in the
+    /// history.
     fn is_behind(&self, other: &Prefix) -> bool {
         let until = |prefix: &Prefix| prefix.until.unwrap_or(Time(u64::MAX));
         self.order.is_empty() || until(self) <= until(other)

@@ -73,7 +73,7 @@ impl EndStates {
 /// The part of a problem to search.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
-    /// The ranks of the events.
+    /// The range of events to search, as positions in `Problem::events`.
     pub(crate) events: std::ops::Range<usize>,
     /// The possible start states.
     pub(crate) states: Vec<u32>,

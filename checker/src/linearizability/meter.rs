@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use crate::budget::Budget;
 
-/// The number of visited configurations between two reads of the clock.
+/// The number of configurations to visit between two checks of the wall-clock limit.
 const VISITS: u64 = 256;
 /// The number of cheap steps between two checks of the limits.
 const TICKS: u64 = 4096;

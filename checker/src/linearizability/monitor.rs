@@ -39,8 +39,8 @@ use crate::history::{
 };
 use crate::model::{Model, RegisterStep};
 
-/// A key is checked once the unchecked completions are at least 1/`STRIDE` of its operations since
-/// the last cut point.
+/// Limits how often a busy key is rechecked, since each check covers all of its operations since it
+/// was last idle. A check is due once the unchecked completions are 1/`STRIDE` of those.
 const STRIDE: usize = 32;
 /// The maximum number of configurations that one incremental check visits.
 const VISITS_MAX: u64 = 50_000;
@@ -51,7 +51,6 @@ const VISITS_MAX: u64 = 50_000;
 /// reported violation is final: [`check`] rejects every extension of the history too. An invocation
 /// at the same instant as a completion is concurrent with it, so a completion is checked only after
 /// a later event or a call to [`Monitor::advance`].
-///
 ///
 /// ```
 /// use ordeal_checker::budget::Budget;
@@ -96,13 +95,15 @@ pub struct Monitor<M: Model> {
 struct WatchedKey<S> {
     /// The indices of the key's operations in the history.
     indices: Vec<usize>,
-    /// The position in `indices` of the first operation after the last cut point.
+    /// The position in `indices` of the first operation after the last cut point, a moment at which
+    /// the key had nothing in flight.
     from: usize,
     /// The possible states at the last cut point, or `None` to check from the initial state.
     starts: Option<Vec<S>>,
     /// The number of operations that may still change the state or return a result.
     in_flight: usize,
-    /// True if the key no longer uses cut points.
+    /// True if the key's history is no longer split at idle moments, so that every check starts
+    /// from the initial state.
     is_uncut: bool,
     /// The time of the latest completion.
     returned: Time,

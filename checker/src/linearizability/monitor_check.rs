@@ -43,7 +43,7 @@ pub(super) trait SimulatedSystem<M: Model> {
 }
 
 /// Generates a history of `count` operations, up to `clients` of them concurrent. Each takes effect
-/// atomically, and one in `honest` may return a wrong result.
+/// atomically. With probability 1/`honest`, an operation may return a wrong result.
 pub(super) fn random_history<M: Model>(
     simulated: &mut impl SimulatedSystem<M>,
     seed: u64,

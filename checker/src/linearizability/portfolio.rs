@@ -38,9 +38,10 @@ use super::zone;
 
 /// The number of configurations that each algorithm may visit in the first round.
 const FIRST_SLICE: u64 = 4_000;
-/// The factor by which the slice grows in each round.
+/// The factor by which each algorithm's limit on configurations grows from one round to the next.
 const GROWTH: u64 = 8;
-/// A history with more operations than this counts as long.
+/// The number of operations above which a history skips the compact frontier search, and is checked
+/// piece by piece early in each round.
 const LONG: u32 = 5_000;
 /// The number of backjumps allowed without progress in the first round.
 const FIRST_JUMPS: u32 = 24;
@@ -107,7 +108,8 @@ struct Portfolio<'s, 'p> {
     states: Option<Vec<u32>>,
     /// The longest legal order found so far.
     deepest: Vec<u32>,
-    /// Whether an attempt of this round was limited by its number of configurations.
+    /// Whether an attempt of this round reached its limit on configurations, so that another round
+    /// with a higher limit may decide.
     is_short: bool,
 }
 
@@ -254,8 +256,8 @@ impl<'p> Portfolio<'_, 'p> {
         })
     }
 
-    /// Tries to refute windows around the point at which the search got stuck. Each window starts
-    /// at the point with the least concurrency.
+    /// Looks for a violation in short ranges of events ("windows") around the point at which the
+    /// search got stuck. Each window starts where the fewest operations are in flight.
     fn windows(&mut self) -> Option<Answer> {
         let states = self.states.clone()?;
         let stuck = self.stuck_at();
@@ -281,7 +283,8 @@ impl<'p> Portfolio<'_, 'p> {
         None
     }
 
-    /// Returns the rank of the first return whose operation is missing from the longest order.
+    /// Returns the position in `events` of the first return whose operation is missing from the
+    /// longest order.
     fn stuck_at(&self) -> usize {
         let mut is_done = vec![false; self.problem.calls.len()];
         for index in &self.deepest {
@@ -296,7 +299,7 @@ impl<'p> Portfolio<'_, 'p> {
     }
 }
 
-/// Returns, for each rank, the number of operations in flight that will return.
+/// Returns, for each event, the number of operations in flight that will return.
 fn live_counts(problem: &Problem<'_>) -> Vec<u32> {
     let mut live = 0;
     let mut counts = Vec::with_capacity(problem.events.len() + 1);

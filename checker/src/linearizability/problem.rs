@@ -79,9 +79,9 @@ pub(crate) struct Problem<'a> {
     first: u32,
     /// All calls and returns, in order. The position of an event is its *rank*.
     pub(crate) events: Vec<PackedEvent>,
-    /// The rank of each operation's call.
+    /// The position in `events` of each operation's call.
     pub(crate) calls: Vec<u32>,
-    /// The rank of each operation's return, or [`OPEN`] if it is indeterminate.
+    /// The position in `events` of each operation's return, or [`OPEN`] if it is indeterminate.
     pub(crate) returns: Vec<u32>,
 }
 
@@ -114,7 +114,7 @@ impl PackedEvent {
 }
 
 impl<'a> Problem<'a> {
-    /// Ranks the events of `object`.
+    /// Builds the problem by sorting the calls and returns of `object` by time.
     ///
     /// # Panics
     /// If `object` has 2³¹ operations or more.
@@ -161,7 +161,8 @@ impl<'a> Problem<'a> {
         problem
     }
 
-    /// Returns the subproblem of the ranks `events`. No operation may be in flight at either end.
+    /// Returns the subproblem that consists of the range `events`. No operation may be in flight at
+    /// either end.
     pub(crate) fn part(&self, events: Range<usize>) -> Self {
         let calls = events.clone().filter(|at| !self.events[*at].is_return());
         let count = u32::try_from(calls.count()).expect("asserted by Problem::new");

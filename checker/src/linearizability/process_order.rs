@@ -86,7 +86,7 @@ fn keeps_own_order<O, R>(order: &[OperationId], operations: &[&Operation<O, R>])
 #[derive(Clone, Copy)]
 struct Position {
     state: u32,
-    /// The rank of the first return whose operation is not yet linearized.
+    /// The position in `events` of the first return whose operation is not yet linearized.
     front: u32,
     /// All operations with a lower index are linearized.
     low: u32,
@@ -100,7 +100,8 @@ struct Frame {
 
 const NONE: u32 = u32::MAX;
 
-/// A visited configuration: state, front, low, and the operations linearized ahead of the front.
+/// A visited configuration: the state, the `front` and `low` of its [`Position`], and the
+/// linearized operations that return after `front`.
 type VisitedConfiguration = (u32, u32, u32, Box<[u32]>);
 
 struct ProcessOrderSearch<'p> {
@@ -200,7 +201,8 @@ impl<'p> ProcessOrderSearch<'p> {
         }
     }
 
-    /// Returns the operations from `here.low` on that were invoked before the front.
+    /// Returns the operations from `here.low` on that were invoked before `here.front`, the first
+    /// return that is not yet linearized. Only these can come next.
     fn called(&self, here: Position) -> impl Iterator<Item = u32> + '_ {
         let is_called = move |index: &u32| self.problem.calls[*index as usize] < here.front;
         (here.low..self.problem.len()).take_while(is_called)

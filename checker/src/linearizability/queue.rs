@@ -47,8 +47,8 @@ use crate::model::QueueStep;
 /// The call and return bounds of a value that is never taken.
 const NEVER: (u64, u64) = (u64::MAX - 1, u64::MAX);
 
-/// A value that was certainly enqueued. Its bounds are doubled ranks, which leaves room between
-/// events.
+/// A value that was certainly enqueued, with bounds on when its put and take happened. Bounds are
+/// event positions times two, which leaves room for points between events.
 #[derive(Clone, Copy, Debug)]
 struct QueuedValue {
     put: u32,
@@ -76,7 +76,8 @@ const ROUNDS_MAX: usize = 16;
 /// The effect of each operation, or `None` for an indeterminate take.
 type Steps = [Option<QueueStep>];
 
-/// Returns the rank of operation `index` in `ranks`, doubled.
+/// Returns the event position of operation `index` in `ranks`, doubled to leave room for points
+/// between events.
 fn bound(ranks: &[u32], index: u32) -> u64 {
     2 * u64::from(ranks[index as usize])
 }

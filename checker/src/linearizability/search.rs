@@ -53,7 +53,7 @@ pub(crate) enum SearchOutcome {
 /// Heuristics that make the search faster but incomplete.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Heuristics {
-    /// Try only the candidates that the operation at the front needs.
+    /// Whether to skip the candidates that do not help to linearize the next operation to return.
     pub(crate) is_narrow: bool,
     /// The maximum number of backjumps without progress, or 0 to disable them. A backjump skips
     /// branches, so it is useful only for finding an order.
@@ -62,7 +62,8 @@ pub(crate) struct Heuristics {
 
 type Indices = SmallVec<[u32; 4]>;
 
-/// A candidate's priority, the rank of its return, and its index. The best candidate sorts last.
+/// A candidate's priority, the position of its return, and its index. The best candidate sorts
+/// last.
 type RankedCandidate = (Reverse<u32>, Reverse<u32>, u32);
 
 const NOWHERE: u32 = u32::MAX;
@@ -74,7 +75,7 @@ struct Position {
     /// The previous state, if the last step was an indeterminate operation. The next step must
     /// depend on that operation.
     before: u32,
-    /// The rank of the first return whose operation is not yet linearized.
+    /// The position in `events` of the first return whose operation is not yet linearized.
     front: u32,
 }
 
@@ -254,7 +255,8 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         known
     }
 
-    /// Sorts the candidates, best last. A narrow search drops those that the front does not need.
+    /// Sorts the candidates, best last. A narrow search drops those that do not help to linearize
+    /// the next operation to return.
     fn ranked(&mut self, here: Position, firsts: &[(u32, u32)]) -> Indices {
         let Some(urgent) = self.problem.events.get(here.front as usize) else {
             return Indices::new();
@@ -383,7 +385,8 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         self.stack.iter().map(|frame| frame.applied).collect()
     }
 
-    /// Saves the current order if it has a later front than `deepest`, or is longer.
+    /// Saves the current order as `deepest` if it explains the history up to a later return, or is
+    /// longer.
     fn keep_deepest(&mut self) {
         let front = self.stack.last().map_or(0, |frame| frame.position.front);
         if (front, self.stack.len()) > (self.deepest_front, self.deepest.len()) {

@@ -65,7 +65,7 @@ struct Element {
     lifetime: Lifetime,
     /// Whether the remove, if any, certainly followed the add or certainly had no effect.
     is_sure: bool,
-    /// For a permanent element, the first group of reads that contains it.
+    /// For an element that is never removed, the first [`Snapshot::group`] whose reads contain it.
     group: u32,
 }
 
@@ -83,7 +83,8 @@ enum Lifetime {
 struct Snapshot {
     index: u32,
     elements: Vec<u32>,
-    /// The rank of this read by the number of permanent elements that it contains.
+    /// The position of this read in the chain of reads, which is ordered by the number of
+    /// never-removed elements that they contain. Reads with equal numbers share a group.
     group: u32,
 }
 
@@ -311,7 +312,8 @@ impl<'p> SetHistory<'p> {
         Ok(self.linearize(&windows))
     }
 
-    /// Orders the reads and the adds of permanent elements into one chain, by inclusion.
+    /// Orders the reads and the adds of never-removed elements into one chain, in which each read
+    /// contains all such elements of the reads before it.
     fn grow(&mut self, precedence: &mut Precedence) -> Result<(), MonitorOutcome> {
         let mut by_size: Vec<(usize, u32)> = (0..)
             .zip(&self.reads)

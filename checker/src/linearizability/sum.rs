@@ -117,7 +117,8 @@ struct CounterFrontier<'p> {
     amounts: Vec<Amount>,
     /// The index of each amount in `amounts`.
     indices: FxHashMap<i64, usize>,
-    /// The bounds that later reads impose, for each event rank.
+    /// For each event, the range that the sum of the indeterminate adds must be able to reach in
+    /// order to explain the reads invoked after it.
     open_bounds: Vec<OpenBounds>,
     /// The totals of the positive and of the negative indeterminate adds.
     gains: i64,

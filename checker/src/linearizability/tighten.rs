@@ -26,11 +26,12 @@ use rustc_hash::FxHashMap;
 use super::problem::{ConflictSet, PackedEvent, Problem};
 use crate::model::Mark;
 
-/// The writer recorded for a mark that several operations leave.
+/// The sentinel for the writer of a value ([`Mark`]) that several operations may have stored.
 const MANY: u32 = u32::MAX;
 
-/// Returns `problem` with earlier returns, or `None` if no return can move. Fails with a conflict
-/// set if it finds a contradiction.
+/// Returns `problem` with each write's return moved back to that of the first operation that
+/// certainly observed it, or `None` if no return can move. Fails with a conflict set if it finds a
+/// contradiction.
 pub(super) fn tightened<'a>(problem: &Problem<'a>) -> Result<Option<Problem<'a>>, ConflictSet> {
     let mut writers: FxHashMap<(i64, i64), u32> = FxHashMap::default();
     for index in 0..problem.len() {
@@ -66,7 +67,7 @@ pub(super) fn tightened<'a>(problem: &Problem<'a>) -> Result<Option<Problem<'a>>
     Ok(Some(problem.with_events(events(problem, &returns, &moved))))
 }
 
-/// Returns true if operation `index` observed a mark that no operation leaves.
+/// Returns true if operation `index` observed a value that no operation can have stored.
 fn observes_unwritten_mark(
     problem: &Problem<'_>,
     writers: &FxHashMap<(i64, i64), u32>,
@@ -83,11 +84,12 @@ fn observes_unwritten_mark(
 
 struct ReturnBounds<'p> {
     problem: &'p Problem<'p>,
-    /// The only operation that leaves each mark, or [`MANY`].
+    /// For each value ([`Mark`]), the only operation that can have stored it, or [`MANY`].
     writers: FxHashMap<(i64, i64), u32>,
-    /// The earliest known return of each operation, as a rank in `problem`.
+    /// The earliest known bound on each operation's return, as a position in `problem.events`.
     returns: Vec<u32>,
-    /// The operations whose returns moved, by new rank. A writer precedes its observers.
+    /// The operations whose returns moved, ordered by new position. A writer precedes its
+    /// observers.
     moved: Vec<u32>,
 }
 
@@ -119,7 +121,8 @@ impl ReturnBounds<'_> {
         Ok(())
     }
 
-    /// Returns the unique writers of the marks that operation `index` observed or needed.
+    /// Returns the operations that operation `index` depends on: each is the only possible writer
+    /// of a value that it observed or needed.
     fn seen_by(&self, index: u32) -> Vec<u32> {
         let mut seen = Vec::new();
         self.problem.marks(index, &mut |mark| {
@@ -142,7 +145,7 @@ fn path(chain: &[(u32, u32)], mut index: u32, writer: u32) -> ConflictSet {
     core
 }
 
-/// Returns the events of `problem` with the `moved` returns at their new ranks.
+/// Returns the events of `problem` with the `moved` returns at their new positions.
 fn events<'p>(
     problem: &'p Problem<'p>,
     returns: &'p [u32],

@@ -3,9 +3,8 @@
 //!
 //! ```text
 //!   write a  ├───┤                              the zone of a spans f, the first return, and s,
-//!   the
-//!   read a          ├────┤                      last call of its operations; if f < s, the
-//!   cas a→b               ├───┤                 register held a from f to s.
+//!   read a          ├────┤                      the last call of its operations; if f < s,
+//!   cas a→b               ├───┤                 the register held a from f to s.
 //!   read b                  ├──┤                b directly follows a, so they form one block.
 //!            call  f     s
 //! ```
@@ -58,7 +57,8 @@ enum ZoneOp {
     FailedCas(u32),
 }
 
-/// The operations and the zone of one value.
+/// The operations on one value, and its zone: the interval from their first return to their last
+/// call.
 #[derive(Clone, Copy, Debug)]
 struct ValueZone {
     writer: u32,
@@ -72,7 +72,7 @@ struct ValueZone {
     late: Bound,
 }
 
-/// An event rank and the operation that determines it.
+/// The position of a call or return among all events, and the operation that it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Bound {
     rank: i64,
@@ -226,7 +226,8 @@ impl<'p> RegisterHistory<'p> {
         i64::from(self.calls[index as usize])
     }
 
-    /// Returns the rank of the operation's return, which exceeds all others if it is indeterminate.
+    /// Returns the position of the operation's return among all events. It exceeds all others if
+    /// the operation is indeterminate.
     fn ret(&self, index: u32) -> i64 {
         i64::from(self.returns[index as usize])
     }
@@ -279,8 +280,8 @@ impl<'p> RegisterHistory<'p> {
         Ok(())
     }
 
-    /// Updates the zones, given that operation `index` takes effect between the ranks `call` and
-    /// `ret`.
+    /// Updates the zones of the values that operation `index` accesses, given that it takes effect
+    /// between the event positions `call` and `ret`.
     fn bound_by(&mut self, index: u32, call: i64, ret: i64) {
         let (early, late) = (Bound { rank: ret, index }, Bound { rank: call, index });
         let mut touch = |value: u32, early: Option<Bound>| {

@@ -54,7 +54,7 @@ pub enum VersionedRet {
         /// The new version, if the response includes it.
         version: Option<i64>,
     },
-    /// The compare-and-set found a different value.
+    /// The compare-and-set found a value other than the expected one, and changed nothing.
     Refused,
 }
 

@@ -128,7 +128,8 @@ fn headline(violation: &Violation) -> String {
     }
 }
 
-/// Ranks edges for the headline, lowest first. A missed write is usually the clearest symptom.
+/// Returns the priority of `edge` for being named in the headline; the lowest wins. A missed write
+/// is usually the clearest symptom.
 fn salience(edge: &Edge) -> u8 {
     match edge.dependency {
         Dependency::Rw => 0,

@@ -313,7 +313,8 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         self.shared = self.shared.min(until);
     }
 
-    /// Adds operation number `rank` of `process` to the configuration hash, or removes it.
+    /// Adds the operation at position `rank` in `process` to the configuration hash, or removes it
+    /// if it is already included.
     fn toggle(&mut self, process: u32, rank: u32) {
         self.configuration ^= mix(u64::from(process) << 32 | u64::from(rank));
     }

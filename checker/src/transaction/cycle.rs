@@ -341,7 +341,8 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         self.searches += 1;
         let bound = u32::try_from(bound).unwrap_or(u32::MAX);
         self.reach(start, NONE, Reasons::ANY, 1);
-        // Gates do not add to the length of a cycle, so they go to the front of the queue.
+        // Gates are auxiliary nodes that do not add to the length of a cycle, so they go to the
+        // front of the queue.
         let mut queue = VecDeque::from([start]);
         while let Some(node) = queue.pop_front() {
             if !self.effort.visit() && !is_required {

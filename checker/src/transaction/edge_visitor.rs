@@ -42,7 +42,8 @@ impl<'l> EdgeVisitor<'l> {
         self.allowed.intersects(reasons)
     }
 
-    /// Creates a gate and returns its node.
+    /// Creates and returns a gate: an auxiliary node that stands for an edge from each of its
+    /// predecessors to each of its successors.
     pub(super) fn gate(&mut self) -> u32 {
         self.nodes += 1;
         self.nodes - 1

@@ -10,7 +10,7 @@ use std::time::Instant;
 use super::facts::Resource;
 use crate::budget::Budget;
 
-/// The number of ticks between two readings of the clock.
+/// The number of steps of a linear stage between two checks of the time limit.
 const TICKS: u64 = 4096;
 
 /// The error of a search that ran out of budget before it had a result.

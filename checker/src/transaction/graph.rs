@@ -132,7 +132,8 @@ pub(super) struct Subgraph<'g> {
     /// The component of each node. Unless this is empty, the view excludes edges between
     /// components.
     pub(super) component: &'g [u32],
-    /// Once this is exhausted, the view has no edges, which ends any traversal quickly.
+    /// The budget of the analysis. Once it is exhausted, the view has no edges, which ends any
+    /// traversal quickly.
     pub(super) effort: &'g Effort,
 }
 

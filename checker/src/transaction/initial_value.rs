@@ -60,8 +60,8 @@ pub(super) fn mark(objects: &mut ObjectHistories<'_>) {
     }
 }
 
-/// Returns true if `reader` read before `writer` can have written. A transaction precedes itself,
-/// because its external read comes before its writes.
+/// Returns true if the read by `reader` cannot have observed the write by `writer`, because it came
+/// first. This includes `reader == writer`, whose external read comes before its writes.
 fn precedes(log: &TransactionLog, reader: u32, writer: u32) -> bool {
     let is_same = log.process(reader) == log.process(writer);
     is_same && reader <= writer || log.returned(reader) < Some(log.invoked(writer))
@@ -235,7 +235,7 @@ impl Disambiguator<'_, '_> {
         rewrite.collect()
     }
 
-    /// Records whether `value` collides with the reserved values of `object`.
+    /// Clears `is_range_free` if `value` collides with the values reserved for rewriting `object`.
     fn check_free(&self, object: &ObjectHistory<'_>, value: i64) {
         let is_free = value < reserved_value(object.writes.len());
         self.is_range_free.set(self.is_range_free.get() && is_free);

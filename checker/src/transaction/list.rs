@@ -138,8 +138,8 @@ pub(super) fn unread_writers(object: &ObjectHistory<'_>, committed: &[bool]) -> 
 
 /// Methods that apply only to lists.
 impl ObjectHistory<'_> {
-    /// Returns true if the initial elements are inferred from reads, because the history is an
-    /// excerpt that neither declares them nor appends to this list.
+    /// Returns true if the list's initial elements must be inferred from reads: the history is an
+    /// excerpt of a longer one, and it neither declares them nor appends to this list.
     pub(super) fn is_preloaded(&self) -> bool {
         self.log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
     }

@@ -123,8 +123,9 @@ impl TransactionLog {
         log
     }
 
-    /// Records an invocation, and returns the rank to pass to [`TransactionLog::complete`]. Until
-    /// then, the transaction is indeterminate and has no steps.
+    /// Records an invocation, and returns its rank (its position in the order of logging) to pass
+    /// to [`TransactionLog::complete`]. Until then, the transaction is indeterminate and has no
+    /// steps.
     pub(crate) fn invoke(&mut self, process: Process, invoked: Time) -> usize {
         let rank = self.indices().end;
         self.entries.push(LoggedTransaction {
@@ -138,8 +139,8 @@ impl TransactionLog {
         rank as usize
     }
 
-    /// Records the outcome of the transaction with this `rank`. `steps` are those of the
-    /// completion, or those of the invocation if the completion has none.
+    /// Records the outcome of the transaction for which [`TransactionLog::invoke`] returned `rank`.
+    /// `steps` are those of the completion, or those of the invocation if the completion has none.
     pub(crate) fn complete(
         &mut self,
         rank: usize,

@@ -19,8 +19,8 @@ use super::effort::Effort;
 use super::object::ObjectHistories;
 use super::reason::Reasons;
 
-/// Peels the graph of `allowed` edges. Returns whether each node remains, and the total number of
-/// edges. Returns `None` if the budget runs out.
+/// Removes the nodes that cannot be in a cycle of `allowed` edges. Returns whether each node
+/// remains, and the total number of edges. Returns `None` if the budget runs out.
 pub(super) fn peel(
     objects: &ObjectHistories<'_>,
     allowed: Reasons,

@@ -21,7 +21,8 @@ impl Reasons {
     /// An `rw` edge inferred from real time: the target was invoked after the write that the source
     /// read had completed.
     pub(super) const MISSED: Reasons = Reasons(64);
-    /// All reasons. An edge out of a gate has this, so that it inherits the reason of the edge in.
+    /// All reasons. An edge out of a gate (an auxiliary node) has all of them, so that a path
+    /// through the gate has the reason of the edge into it.
     pub(super) const ANY: Reasons = Reasons(127);
 
     /// The reasons that mean that the source did not see a write of the target.

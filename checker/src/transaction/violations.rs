@@ -1,4 +1,4 @@
-//! Collects violations. All are counted, and the first of each kind are reported.
+//! Collects violations. All are counted, but at most [`REPORTED_MAX`] of each kind are reported.
 
 use std::collections::BTreeMap;
 

@@ -215,8 +215,8 @@ impl SumDurabilityChecker {
         Vec::from_iter(changes.collect::<BTreeSet<usize>>())
     }
 
-    /// Returns true if indeterminate changes can account for each entry of `excess`, taken
-    /// separately.
+    /// Returns true if indeterminate changes can account for each sum's `excess` (its observed
+    /// minus its acknowledged value), taking each sum separately.
     fn is_each_possible(&self, excess: &[(SumIndex, i64)]) -> bool {
         excess
             .iter()

@@ -1,4 +1,5 @@
-//! Collects the anomalies of one object. All are counted, and the first of each kind are reported.
+//! Collects the anomalies of one object. All are counted, but at most [`REPORTED_MAX`] of each kind
+//! are reported.
 
 use std::collections::BTreeMap;
 

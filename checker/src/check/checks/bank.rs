@@ -115,7 +115,7 @@ impl Check for Bank {
         Ok(())
     }
 
-    /// Accepts either the total or the balances.
+    /// Sets the expected total from `value`, which is either that total or the initial balances.
     fn set_initial(&mut self, value: &Value) -> Result<(), InputError> {
         let error = || {
             format!(

@@ -31,7 +31,9 @@ pub(super) const HYPOTHESIS_BUDGET: Budget = Budget {
     bytes_max: 32 << 20,
     wall_max: None,
 };
-/// The number of operations on a key above which only the cheapest hypotheses are tested.
+/// The number of operations on a key above which the search for the cause of a violation is cut
+/// short: at most one initial value is tried, and failed operations are tested only against the
+/// contradiction.
 pub(super) const LONG_HISTORY: usize = 50_000;
 
 /// One key while it is being checked.
@@ -110,7 +112,8 @@ impl<M: FileModel> KeyCase<'_, M> {
         (report, initial)
     }
 
-    /// Returns the failed operations that would resolve `contradiction` if they had taken effect.
+    /// Returns the operations recorded as failed that would resolve `contradiction` if they had
+    /// taken effect.
     fn explaining_failures(
         &self,
         all: &Ops<M>,

@@ -45,8 +45,9 @@ pub(super) struct PackedOperations<O, R> {
     kind: PhantomData<fn() -> (O, R)>,
 }
 
-/// The encoding of one operation. `invoked` and `line` are relative to the previous invocation.
-/// `event` and `index` usually advance with `line`, so only their deviations are stored.
+/// The encoding of one operation. `invoked` and `line` are differences from the previous
+/// invocation. `event` and `index` usually advance as much as `line` does, so only the remaining
+/// difference is stored.
 #[derive(Serialize, Deserialize)]
 struct PackedRecord<O, R> {
     process: u64,
@@ -112,8 +113,8 @@ impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
     }
 }
 
-/// Returns the time by which recorded operations are delayed to make space for `before` setup
-/// operations.
+/// Returns the offset that is added to all recorded times, so that the `before` operations that set
+/// up the initial value can come first.
 pub(super) fn setup_duration(before: usize) -> u64 {
     2 * before as u64
 }

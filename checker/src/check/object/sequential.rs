@@ -25,8 +25,8 @@ use crate::linearizability::facts::CitedOperation;
 use crate::model::Model;
 use crate::sequential::{Decision, ObjectOperation, decide};
 
-/// The search of a single key gets 1/`KEY_SHARES` of the state budget. The search of all keys gets
-/// the full budget in addition.
+/// The divisor of the state budget for the preliminary search of each key alone. It keeps those
+/// searches cheap; the search of all keys together still gets the full budget.
 const KEY_SHARES: u64 = 16;
 /// The maximum number of blocked operations that an anomaly describes.
 const BLOCKED_MAX: usize = 8;

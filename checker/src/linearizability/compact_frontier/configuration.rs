@@ -39,7 +39,7 @@ pub(super) struct CompactConfiguration {
     /// depend on that operation.
     pub(super) before: u32,
     pub(super) done: u64,
-    /// The number of uses of each counted class.
+    /// The number of indeterminate operations used from each counted class, in 4-bit fields.
     pub(super) used: u64,
     /// The last node of the path to this configuration.
     pub(super) node: u32,
@@ -51,9 +51,9 @@ pub(super) struct CompactConfiguration {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Extension {
     Known(u32),
-    /// An indeterminate operation of any uncounted class.
+    /// An indeterminate operation of any class whose uses are not counted.
     Open,
-    /// An indeterminate operation of this counted class.
+    /// An indeterminate operation of this class, whose uses are counted against its invocations.
     Counted(u32),
 }
 

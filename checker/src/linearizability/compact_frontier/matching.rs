@@ -14,7 +14,8 @@ use super::configuration::{
 };
 use crate::linearizability::class::Classes;
 
-/// The number of surviving configurations to try to match before counting more classes.
+/// The maximum number of surviving configurations to try to turn into a linearization. If none
+/// works, the search is repeated with a limit on the overused classes of indeterminate operations.
 const MATCHED_MAX: usize = 8;
 const COUNTED_MAX: usize = WORD / FIELD as usize;
 
@@ -22,8 +23,8 @@ const COUNTED_MAX: usize = WORD / FIELD as usize;
 pub(super) type OverusedClasses = SmallVec<[u32; 2]>;
 
 impl CompactFrontier {
-    /// Returns the order of the first of `configs` that can be matched. If none can, returns the
-    /// classes that the first one overuses.
+    /// Returns the order of the first of `configs` in which each indeterminate step can be assigned
+    /// a distinct operation. If there is none, returns the classes that the first one overuses.
     pub(super) fn first_matched(
         &self,
         configs: &[CompactConfiguration],
@@ -93,8 +94,8 @@ impl CompactFrontier {
             .collect()
     }
 
-    /// Starts counting the `overused` classes. Returns false if none is new or the limit is
-    /// reached.
+    /// Limits the `overused` classes to their number of invocations in later searches. Returns
+    /// false if all are already counted, or no more classes can be counted.
     pub(super) fn count(&mut self, overused: &[u32]) -> bool {
         let before = self.counted.len();
         for class in overused {

@@ -21,15 +21,16 @@ use crate::finding::Validity;
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
 
-/// The total number of configurations for all rechecks. Beyond it, the remaining operations are
-/// kept untested, unless the history is small.
+/// The total number of configurations that all rechecks may visit. Beyond it, the remaining
+/// operations stay in the contradiction untested, unless the history is small.
 const EFFORT_MAX: u64 = 400_000;
 /// The fixed cost of a recheck per operation, in configurations.
 pub(super) const CHECK_COST: u64 = 1;
 /// Up to this many equal operations are tested one by one, because often all of them are needed.
 const ONE_BY_ONE_MAX: usize = 16;
 
-/// The state of a minimization. Its known facts are always a contradiction.
+/// The state of a minimization. The operations that it has not [forgotten](super::core) always form
+/// a contradiction.
 pub(super) struct Bisection<'r, 'p> {
     pub(super) recheck: Recheck<'p>,
     pub(super) effort: &'r mut u64,
@@ -44,8 +45,8 @@ impl Bisection<'_, '_> {
         validity
     }
 
-    /// Forgets the operations for which `is_known` is false. Returns `None` if the rest is not a
-    /// contradiction.
+    /// [Forgets](super::core) the times and results of the operations for which `is_known` is
+    /// false. Returns `None` if the rest is not a contradiction.
     pub(super) fn forget_others(&mut self, is_known: impl Fn(u32) -> bool) -> Option<()> {
         let universe = self.recheck.universe.iter();
         let is_forgotten: Vec<bool> = universe.map(|index| !is_known(*index)).collect();
@@ -88,7 +89,8 @@ impl Bisection<'_, '_> {
         self.recheck.keep(KnownFacts { until, ..known });
     }
 
-    /// Forgets as many operations as possible. Returns true if the result is proven minimal.
+    /// [Forgets](super::core) the times and results of as many operations as possible, while the
+    /// rest remains a contradiction. Returns true if that rest is proven minimal.
     pub(super) fn forget(&mut self) -> bool {
         let Recheck { known, times, .. } = &self.recheck;
         let is_invoked = |at: &usize| times[*at].0 <= known.until && !known.is_forgotten[*at];
@@ -201,7 +203,8 @@ impl Bisection<'_, '_> {
         }
     }
 
-    /// Returns the verdict with `numbers` forgotten. They stay forgotten if it is invalid.
+    /// Rechecks the history with the operations `numbers` forgotten, and returns the verdict. They
+    /// stay forgotten if the history is still invalid.
     fn forget_all(&mut self, numbers: &[usize]) -> Validity {
         let is_small = self.recheck.universe.len() <= SMALL;
         if self.recheck.budget.is_spent() || *self.effort >= EFFORT_MAX && !is_small {

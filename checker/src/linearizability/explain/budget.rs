@@ -15,9 +15,10 @@ use crate::linearizability::problem::Problem;
 const WORK_MAX: u64 = 1_500_000_000;
 /// The memory limit of each search in an explanation, in bytes.
 const BYTES_MAX: u64 = 48 << 20;
-/// The work to add one operation to a problem.
+/// The work units charged for adding one operation to a search problem.
 const OPERATION_WORK: u64 = 300;
-/// The cap on the estimated number of successors of a configuration.
+/// The cap on the estimated number of successors of a configuration, which determines the work
+/// units charged for visiting it.
 const BREADTH_MAX: usize = 64;
 
 /// The remaining budget of one explanation.

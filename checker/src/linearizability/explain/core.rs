@@ -36,7 +36,8 @@ const BISECTED_MAX: u32 = 5_000;
 /// The maximum number of operations for minimizing a known conflict set within its history.
 const IN_CONTEXT_MAX: u32 = 200_000;
 
-/// A contradiction in which no more operations can be forgotten.
+/// A reduced contradiction: the operations that prove a violation, with the times and results of
+/// all others ignored ("forgotten").
 pub(super) struct Core<'o> {
     /// The complete history of the key.
     pub(super) object: &'o dyn Object,
@@ -47,7 +48,7 @@ pub(super) struct Core<'o> {
     /// Whether the contradiction holds in the complete history. If false, it holds only with the
     /// operations outside `facts` removed.
     pub(super) is_whole: bool,
-    /// The time at which the contradiction is complete. No later event is used.
+    /// The time by which the history is known to be invalid. No later event is used.
     pub(super) until: Time,
     /// The state-changing operations invoked after `until`.
     pub(super) late: Vec<u32>,
@@ -61,7 +62,7 @@ pub(super) fn is_needed(relaxation: Relaxation) -> bool {
 }
 
 impl Core<'_> {
-    /// Returns the fact about operation `id`.
+    /// Returns the index of operation `id` and how much of its record the contradiction uses.
     pub(super) fn find(&self, id: OperationId) -> Option<Fact> {
         let mut facts = self.facts.iter();
         facts
@@ -84,7 +85,8 @@ impl Core<'_> {
         summary
     }
 
-    /// Returns the facts that cannot be forgotten.
+    /// Returns the operations that the contradiction needs, each with how much of its record is
+    /// used.
     pub(super) fn needed(&self) -> impl Iterator<Item = Fact> + '_ {
         let needed = |(_, relaxation): &&Fact| is_needed(*relaxation);
         self.facts.iter().filter(needed).copied()
@@ -140,8 +142,8 @@ pub(super) fn narrow<'o>(
     alone.filter(is_better).or(Some(whole))
 }
 
-/// Returns the first operation to return that `deepest` does not include. It is often a
-/// contradiction by itself.
+/// Returns the earliest-returning operation that the longest legal order, `deepest`, does not
+/// include. It is often a contradiction by itself.
 fn missed(object: &dyn Object, deepest: &[u32]) -> Option<u32> {
     let explained: BTreeSet<u32> = deepest.iter().copied().collect();
     let missed = (0..object.count()).filter_map(|index| {

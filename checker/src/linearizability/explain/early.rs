@@ -36,7 +36,8 @@ pub(super) struct EarlyGroup {
     pub(super) before: u32,
 }
 
-/// Removes the groups that can be set aside from `core`, updates `longest`, and returns the groups.
+/// Removes from `core` each group of equal operations that matters only because it returned too
+/// early, so that the explanation can summarize it. Updates `longest`, and returns the groups.
 pub(super) fn set_aside(
     core: &mut Core<'_>,
     states: &mut dyn States,
@@ -106,8 +107,8 @@ fn distinct_ops(core: &Core<'_>) -> Vec<u32> {
     distinct_ops
 }
 
-/// If `group` can be set aside, returns the facts with only its times known, and their longest
-/// legal order.
+/// Tests whether the contradiction holds with the results of `group` ignored. If so, returns the
+/// facts in which only the times of `group` are known, and their longest legal order.
 fn without(
     core: &Core<'_>,
     states: &mut dyn States,

@@ -19,7 +19,8 @@ use crate::linearizability::{OperationSummary, OrderStep, Prefix};
 
 /// The maximum number of configurations for finding the order.
 const STATES_MAX: u64 = 20_000;
-/// The maximum number of late operations to test for whether they would explain the contradiction.
+/// The maximum number of operations, invoked after the contradiction, to test for whether they
+/// would have resolved it if invoked earlier.
 const LATE_MAX: usize = 4;
 
 /// The longest legal order of a set of facts.
@@ -63,14 +64,15 @@ impl LongestOrder {
         }
     }
 
-    /// Returns the operations that might come next, at which the order ends.
+    /// Returns the blocked operations: those that real time allows next, but that cannot extend the
+    /// order.
     pub(super) fn stuck(&self) -> Vec<OperationId> {
         let stuck = self.prefix.stuck.iter();
         stuck.map(|stuck| stuck.telling.operation).collect()
     }
 
-    /// Returns the first late operation that would make the history linearizable if it had been
-    /// invoked at the start.
+    /// Returns the first operation invoked after the contradiction that would resolve it if it had
+    /// been invoked at the start. Tests at most [`LATE_MAX`] operations.
     pub(super) fn helpful(&self, core: &Core<'_>, states: &mut dyn States) -> Option<u32> {
         let stuck = self.prefix.stuck.first()?;
         let (stuck, _) = core.find(stuck.telling.operation)?;
@@ -89,7 +91,8 @@ impl LongestOrder {
     }
 }
 
-/// Removes the forgotten operations that `order` does not need, by bisection, later halves first.
+/// Removes from `order` the optional (forgotten) operations that it is legal without, by bisection,
+/// later halves first.
 fn needed_only(
     problem: &Problem<'_>,
     is_helper: impl Fn(&u32) -> bool,

@@ -24,17 +24,19 @@ use crate::linearizability::portfolio;
 use crate::linearizability::problem::{Answer, PackedEvent, Problem};
 use crate::linearizability::reachable::reachable;
 
-/// The maximum number of configurations per recheck. If it is exceeded, the operation is kept.
+/// The maximum number of configurations per recheck. If it is exceeded, the operations under test
+/// stay in the contradiction.
 const STATES_MAX: u64 = 20_000;
 /// A history of at most this many operations is always minimized, with a larger limit per recheck.
 pub(super) const SMALL: usize = 16;
 const SMALL_STATES_MAX: u64 = 1_000_000;
 /// The maximum number of configurations for the compact frontier in a recheck.
 const COMPACT_STATES_MAX: u64 = 4_000;
-/// The work per event or configuration of the compact frontier.
+/// The work units charged per event or configuration of a compact frontier search.
 const COMPACT_WORK: u64 = 30;
 
-/// The forgotten and the known copy of each operation.
+/// Two copies of each operation, of which a recheck selects one: as recorded ("known"), and with
+/// its times and result ignored ("forgotten").
 pub(super) struct FactPairs {
     /// The operations of the problem.
     pub(super) facts: Vec<Fact>,
@@ -180,7 +182,8 @@ impl<'p> Recheck<'p> {
         times.filter_map(|((_, returned), is_forgotten)| returned.filter(|_| !is_forgotten))
     }
 
-    /// Returns the time of the return that the compact frontier refutes, if it refutes one.
+    /// Returns the time of the first return that no order can explain, if the compact frontier
+    /// search finds one.
     pub(super) fn refuted_at(&mut self) -> Option<Time> {
         match self.run_compact(&[]).0 {
             CompactOutcome::Refuted(index) => self.problem.object.returned(index),
@@ -188,7 +191,7 @@ impl<'p> Recheck<'p> {
         }
     }
 
-    /// Makes `known` the current facts.
+    /// Adopts `known` as the part of the history that later rechecks start from.
     pub(super) fn keep(&mut self, known: KnownFacts) {
         let pairs = self.pairs;
         let chosen = |event: &PackedEvent| {

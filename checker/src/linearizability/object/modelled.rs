@@ -26,8 +26,8 @@ struct Relaxed<'a, M: Model> {
     all: Vec<(&'a M::Op, Option<&'a M::Ret>)>,
 }
 
-/// `None` for an indeterminate operation, `Some(None)` for one that took effect but whose result is
-/// ignored, and otherwise the result.
+/// What is known about an operation's outcome: `None` if it is indeterminate, `Some(None)` if it
+/// took effect but its result is ignored, and otherwise the result.
 pub(super) type KnownResult<'a, R> = Option<Option<&'a R>>;
 
 pub(super) fn known_result<O, R>(

@@ -17,9 +17,11 @@ use super::precedence::{Precedence, Windows};
 use super::{Lifetime, OpKind, SetHistory};
 use crate::indirect::SortIndirectly;
 
-/// The maximum number of (read, missing element) pairs per operation and observed element.
+/// Keeps the check near-linear by limiting the (read, missing element) pairs to this many per
+/// operation and observed element. With more pairs, the result is undecided.
 const PAIRS_PER_OPERATION: usize = 8;
-/// The maximum number of rounds in which settled pairs narrow the windows of the others.
+/// The maximum number of rounds of deciding whether reads precede an add or follow a remove. Each
+/// decision narrows the time windows of other reads.
 const ROUNDS: usize = 16;
 
 /// An operation that did not observe an element, with that element's add and remove.
@@ -30,8 +32,8 @@ struct Absence {
     remove: u32,
 }
 
-/// Returns windows in which every operation that missed an element is outside that element's
-/// lifetime.
+/// Returns a time window for each operation, such that every operation that missed an element takes
+/// effect before the element's add or after its remove.
 pub(super) fn settle(
     set: &SetHistory<'_>,
     precedence: &mut Precedence,

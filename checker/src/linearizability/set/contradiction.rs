@@ -72,8 +72,8 @@ impl SetHistory<'_> {
         }
     }
 
-    /// Returns the position of an operation in the chain of reads and permanent adds, if it has
-    /// one.
+    /// Returns the position of an operation in the chain that orders the reads and the adds of
+    /// never-removed elements, if it is part of that chain.
     fn level(&self, index: u32) -> Option<u32> {
         let about = self.about[index as usize] as usize;
         match self.kinds[index as usize] {

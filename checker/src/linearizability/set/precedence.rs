@@ -12,17 +12,18 @@
 
 use crate::linearizability::rows::Rows;
 
-/// A partial order on nodes with intervals. Operations come first, followed by joints.
+/// A partial order on nodes with time intervals. The operations are numbered first, followed by the
+/// joints, which are auxiliary nodes that only connect operations.
 pub(super) struct Precedence {
-    /// The lower bound of each node.
+    /// For each node, the event position after which it must take effect.
     calls: Vec<u32>,
-    /// The upper bound of each node.
+    /// For each node, the event position before which it must take effect.
     returns: Vec<u32>,
     pairs: Vec<(u32, u32)>,
 }
 
-/// The window in which each node can take effect: after the rank `early` and before the rank
-/// `late`.
+/// The window in which each node can take effect: after the event position `early` and before the
+/// event position `late`.
 pub(super) struct Windows {
     pub(super) early: Vec<u32>,
     pub(super) late: Vec<u32>,
@@ -53,7 +54,8 @@ impl Precedence {
         }
     }
 
-    /// Adds a joint and returns its node.
+    /// Adds and returns a joint: an auxiliary node that orders all its predecessors before all its
+    /// successors.
     pub(super) fn joint(&mut self) -> u32 {
         self.calls.push(0);
         self.returns.push(NONE);

@@ -9,7 +9,8 @@
 use crate::linearizability::problem::Problem;
 use crate::model::CounterStep;
 
-/// The range of the total of indeterminate adds that later reads allow.
+/// The range in which the sum of the indeterminate adds that take effect must lie to explain later
+/// reads.
 #[derive(Clone, Copy)]
 pub(super) struct OpenBounds {
     pub(super) least: i64,
@@ -21,7 +22,8 @@ const UNBOUNDED: OpenBounds = OpenBounds {
     most: i64::MAX / 4,
 };
 
-/// Returns, for each event rank, the tightest bounds from the reads invoked after it.
+/// Returns, for each event, the tightest bounds that the reads invoked after it put on the sum of
+/// the indeterminate adds.
 pub(super) fn open_bounds(problem: &Problem<'_>, steps: &[CounterStep]) -> Vec<OpenBounds> {
     // First, the bounds of each read alone, stored at its call.
     let mut bounds = vec![UNBOUNDED; problem.events.len()];

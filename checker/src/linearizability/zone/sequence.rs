@@ -19,7 +19,7 @@ use super::{Bound, NIL, RegisterHistory, ZoneOp};
 const CHOICES_MAX: usize = 12;
 /// The maximum number of blocks that backtracking can undo.
 const DEPTH_MAX: usize = 64;
-/// The maximum number of attempts in addition to one per block.
+/// The maximum number of attempts to place a block, beyond the first attempt for each block.
 const TRIES_MAX: usize = 200_000;
 
 /// Returns a candidate linearization, or `None` if none is found within the budget. Each repeated
@@ -87,11 +87,12 @@ struct BlockSequence<'r, 'p> {
     order: Vec<u32>,
     placed: usize,
     is_placed: Vec<bool>,
-    /// The rank of the first return whose operation is not yet placed.
+    /// The position among all events of the first return whose operation is not yet placed.
     front: usize,
     /// The current value of the register.
     value: u32,
-    /// The invoked failed compare-and-sets that expect the current value.
+    /// The failed compare-and-sets that have been invoked but cannot be placed yet, because the
+    /// register still holds the value that they expect.
     stuck: Vec<u32>,
     /// The unobserved indeterminate writes in invocation order, of which the first `used` are used.
     spare: Vec<u32>,
@@ -177,7 +178,8 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         None
     }
 
-    /// Places the remaining stuck operations. Returns false if that is impossible.
+    /// Places the failed compare-and-sets that still wait for the value to change. Returns false if
+    /// that is impossible.
     fn finish(&mut self) -> bool {
         let checkpoint = self.checkpoint(0);
         while !self.stuck.is_empty() {
@@ -236,7 +238,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
     }
 
     /// Places operation `index` and every failed compare-and-set that it makes legal. Returns false
-    /// if the operation is invoked after the front.
+    /// if an unplaced operation returned before `index` was invoked.
     fn try_append(&mut self, index: u32) -> bool {
         if self.register.calls[index as usize] as usize >= self.front {
             return false;

@@ -9,7 +9,8 @@ use crate::linearizability::facts::Explanation;
 use crate::linearizability::{OperationSummary, SHOWN_MAX};
 use crate::render::counted;
 
-/// The minimum number of identical assumed operations that are drawn as one row.
+/// The minimum number of identical assumed steps that are drawn as one row. A step is assumed if
+/// the order uses it without regard to its recorded times.
 const GROUP_MIN: usize = 4;
 /// The maximum width of a client's name, in characters.
 const CLIENT_MAX: usize = 20;
@@ -86,7 +87,8 @@ impl Explanation<'_> {
         }
     }
 
-    /// Returns the assumed steps of the order, grouped by their description.
+    /// Returns the steps that the order only assumes, ignoring their recorded times, grouped by
+    /// their description.
     fn assumed_groups(&self) -> impl Iterator<Item = Vec<NumberedStep<'_>>> {
         let mut groups: BTreeMap<&str, Vec<NumberedStep<'_>>> = BTreeMap::new();
         for (number, step) in (1..).zip(&self.contradiction.steps) {

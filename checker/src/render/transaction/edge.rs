@@ -70,7 +70,8 @@ pub(super) fn explain(edge: &Edge, from: &str, to: &str) -> String {
     }
 }
 
-/// Explains an edge that the register `key` implies, or that nothing explains.
+/// Describes an edge that follows from the accesses to the register `key`, or one whose cause the
+/// checker could not identify.
 fn explain_register(reason: &EdgeReason, key: &str, from: &str, to: &str) -> String {
     match reason {
         EdgeReason::ReadWrite { value } => {

@@ -111,7 +111,8 @@ impl<'h> ListAnomalies<'_, 'h> {
         }
     }
 
-    /// Reports the reads that lack some elements of a preloaded list.
+    /// Reports the reads that lack some of the initial elements that were inferred from other
+    /// reads.
     fn missing_initial(&self, violations: &mut Violations) {
         let (object, initial) = (self.object, self.initial_len());
         let is_short = |read: &&ExternalRead| (read.length as usize) < initial;

@@ -16,7 +16,8 @@ use super::super::level::Level;
 use super::super::object::ObjectHistories;
 use super::super::reason::Reasons;
 
-/// The mapping between points and nodes, which are transactions or gates.
+/// The mapping between graph nodes (transactions or gates) and points, the instants at which they
+/// read and write.
 #[derive(Clone, Copy)]
 pub(super) struct Points {
     /// The number of points per node: 1 or 2.

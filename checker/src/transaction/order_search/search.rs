@@ -1,4 +1,5 @@
-//! Schedules points one at a time, with support for backtracking.
+//! Schedules points (the instants at which transactions read and write) one at a time, with
+//! backtracking.
 
 mod choice;
 
@@ -32,7 +33,8 @@ pub(super) struct OrderSearch<'a, 'h> {
     added_after: BTreeMap<u32, Vec<u32>>,
     added_before: BTreeMap<u32, Vec<u32>>,
     choices: Vec<WaitChoice>,
-    /// The transactions that took part in an inference or a choice.
+    /// The transactions that took part in an inference or a choice, for reporting if there is no
+    /// valid order.
     involved: BTreeSet<u32>,
 
     /// The scheduled points, in order.

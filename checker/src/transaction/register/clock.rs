@@ -31,8 +31,8 @@ use super::super::reason::Reasons;
 use super::{ValueOrigin, origin_of, writers};
 use crate::history::Time;
 
-/// The maximum number of direct edges to writers that a chain cannot reach. A correct history has
-/// few such writers.
+/// The maximum number of writers that a transaction is connected to directly, because the shared
+/// chain of gates would create a self-loop. A correct history has few such writers.
 const DIRECT_EDGES_MAX: usize = 16;
 
 /// Adds the edges that real time implies for one register.

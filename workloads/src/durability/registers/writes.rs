@@ -62,7 +62,7 @@ pub(super) struct FinalRead {
     pub(super) seen: Option<i64>,
 }
 
-/// The provenance of a register's final value.
+/// The chain of writes that led to a register's final value, and a bound on when it began.
 struct Provenance {
     /// An upper bound on the time at which the first write of `chain` took effect.
     since: TimeBound,
@@ -236,8 +236,8 @@ impl RegisterWrites {
         nodes.into_iter().map(Into::into).collect()
     }
 
-    /// Returns the first final read, and its value, for which there is no possibly successful
-    /// write.
+    /// Returns the first final read, and its value, that returned a value that no acknowledged or
+    /// indeterminate write stored.
     pub(super) fn invented_read(&self) -> Option<(&FinalRead, i64)> {
         self.final_reads.iter().find_map(|read| {
             let value = read.seen?;

@@ -153,8 +153,8 @@ impl SumDurabilityChecker {
         )
     }
 
-    /// Returns the smallest explanations of `excess`, and deducts the search steps from
-    /// `steps_left`.
+    /// Returns the smallest sets of changes that account for `excess`, the observed minus the
+    /// acknowledged value of each sum. Deducts the search steps from `steps_left`.
     fn explanations(
         &self,
         excess: &[(SumIndex, i64)],

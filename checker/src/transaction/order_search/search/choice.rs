@@ -7,7 +7,8 @@ use rustc_hash::FxHashMap;
 use super::{Edge, NONE, OrderSearch};
 use crate::history::Time;
 
-/// The maximum number of blocked points that are tested for waiting on themselves.
+/// The maximum number of blocked points that are tested for indirectly waiting on themselves, which
+/// would force an edge without a choice.
 const WAITING_MAX: usize = 256;
 
 /// The reason that a point is blocked although all its predecessors are scheduled. In the example
@@ -29,7 +30,7 @@ pub(super) struct WaitChoice {
     edges: usize,
     /// The waits whose alternatives have not been tried. The last one is tried next.
     untried: Vec<WaitsFor>,
-    /// The waits whose alternatives failed. They must hold, so they are added as edges.
+    /// The edges for the waits whose alternatives led to no order. Those waits must therefore hold.
     tried: Vec<Edge>,
 }
 
