@@ -58,8 +58,7 @@ pub(super) struct CompactFrontier {
     /// The indeterminate operations invoked so far.
     open: Vec<u32>,
     counted: Vec<CountedClass>,
-    /// For each state, the states reachable by one indeterminate operation of a class whose uses
-    /// are not counted, and so not limited.
+    /// For each state, the states reachable by one indeterminate operation with no use limit.
     edges: Vec<u64>,
     /// For each class, whether `edges` includes its transitions.
     has_edges: Vec<bool>,
