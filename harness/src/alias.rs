@@ -61,7 +61,7 @@ impl HiddenKeys {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Spellings(Vec<&'static str>);
 
-/// Spelling does not affect the meaning of a table, so all values are equal.
+/// Any two `Spellings` compare equal, because spelling does not affect the meaning of a table.
 impl PartialEq for Spellings {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -92,7 +92,8 @@ impl Spellings {
     }
 }
 
-/// A wrapper for each layer between a deserializer and the keys of one table.
+/// An adapter that maps the old key names of one table to the new ones. It wraps, in turn, each
+/// serde layer between the deserializer and the keys.
 ///
 /// Values pass through unchanged, and keys are resolved inside the deserializer's own calls, so
 /// errors keep their line numbers.

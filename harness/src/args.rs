@@ -180,7 +180,8 @@ pub(crate) struct RunArgs {
     /// The settings that a plan file can also contain.
     #[command(flatten)]
     pub(crate) settings: Draft,
-    /// The old name of `--long-timeout-clients`. A clap alias could not name both in a conflict.
+    /// The old name of `--long-timeout-clients`. It is a separate flag because, with a clap alias,
+    /// the error for passing both could not name both.
     #[arg(long = OLD_FLAG, value_name = "N", hide = true, allow_negative_numbers = true)]
     #[arg(conflicts_with = "long_timeout_clients")]
     old_long_timeout_clients: Option<u32>,

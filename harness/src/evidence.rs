@@ -38,7 +38,7 @@ pub(crate) struct Evidence {
     pub(crate) cluster: Vec<Observation>,
     /// The offsets of the nodes' wall clocks, if the plan has clock faults.
     pub(crate) clocks: Vec<ClockReading>,
-    /// The contents of `course.read_json`.
+    /// The contents of `course.json`.
     pub(crate) record: RunRecord,
 }
 
@@ -47,10 +47,10 @@ pub(crate) struct Evidence {
 pub(crate) struct StoredRun {
     pub(crate) directory: RunDirectory,
     pub(crate) evidence: Evidence,
-    /// The contents of `verdict.read_json`, if it exists.
+    /// The contents of `verdict.json`, if it exists.
     pub(crate) verdict: Option<Verdict>,
     /// Whether the evidence suffices to repeat all checks. Early versions did not write
-    /// `course.read_json`.
+    /// `course.json`.
     pub(crate) is_complete: bool,
 }
 
@@ -162,8 +162,8 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, F
 pub(crate) mod tests {
     use super::*;
 
-    /// Creates in `run` a run with a violation that has `course.read_json` but no
-    /// `verdict.read_json`, as if the disk had filled up.
+    /// Creates in `run` a run with a violation that has `course.json` but no `verdict.json`, as if
+    /// the disk had filled up.
     pub(crate) fn run_without_verdict(run: &Path) {
         let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         let record = Evidence::open(&fixture).unwrap().evidence.record;

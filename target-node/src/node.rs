@@ -340,8 +340,9 @@ fn log_settings(settings: &Settings, console: Console) {
 
 /// Returns a number that increases with every process start: microseconds since the Unix epoch.
 ///
-/// If the clock is set back, read IDs can repeat across incarnations. A late response could then
-/// match a new read only by surviving the restart, which closes the connection that carries it.
+/// Read IDs start at this number, so they can repeat across incarnations if the clock is set back.
+/// That is harmless in practice: a response in flight to the old process is lost when the restart
+/// closes its connection, so it cannot be mistaken for the response to a new read.
 fn boot_number() -> u64 {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -110,7 +110,7 @@ pub enum Invariant {
     LeaderAppendOnly,
     /// If two logs contain the same entry, they are identical up to that entry.
     LogMatching,
-    /// A pre-candidate neither starts a new term nor casts a vote.
+    /// A node that runs a pre-vote neither increments its term nor casts a vote.
     PreVoteIsFree,
     /// With check-quorum enabled, a leader has recently received messages from a majority.
     LeaderInContact,

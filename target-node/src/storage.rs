@@ -229,7 +229,8 @@ fn load(
         }
         identity.claim(&**files, dir)?;
     } else if let Some(found) = found.filter(|_| repair.is_identity_unconfirmed) {
-        // The identity was read back, but like the log it may exist only in the page cache.
+        // Write the identity again. It was readable, but like the log it may exist only in the page
+        // cache.
         found.claim(&**files, dir)?;
     }
     if is_new || repair.rewritten_bytes > 0 {
@@ -260,8 +261,9 @@ fn make_dir(files: &dyn Vfs, dir: &Path) -> Result<(), StorageError> {
     let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent_or_cwd = parent.unwrap_or(Path::new("."));
     if files.is_dir(dir) {
-        // The process that created the directory may have exited before syncing its parent. If this
-        // process may not open the parent, a more privileged user created the directory.
+        // Sync the parent anyway, because the process that created the directory may have exited
+        // before doing so. Ignore a permission error: it means that a more privileged user created
+        // the directory.
         return match files.sync_dir(parent_or_cwd) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
             synced => synced.map_err(StorageError::io("sync directory", parent_or_cwd)),

@@ -4,9 +4,10 @@
 //! the amount at which a verdict becomes unreliable. Concurrency rises by one while the strain is
 //! low, falls by one as it approaches 1, and is halved if it reaches 1.
 
-/// Below this strain, one more run is allowed.
+/// If a run reports a strain (CPU contention; 1 is overload) below this value, the number of
+/// concurrent runs rises by one.
 const SCALE_UP_BELOW: f64 = 0.35;
-/// Above this strain, one run fewer is allowed.
+/// If a run reports a strain above this value, the number of concurrent runs falls by one.
 const FULL_ABOVE: f64 = 0.7;
 
 /// The number of concurrent runs, and its bounds.

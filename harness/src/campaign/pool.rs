@@ -79,7 +79,8 @@ impl RunPool {
         self.interrupt.is_requested() || is_late
     }
 
-    /// Calls `work` for each job in `open`.
+    /// Calls `work` for each job in the queue `open`, with as many concurrent calls as
+    /// `parallelism` allows.
     ///
     /// # Errors
     /// The first error of `work`, after which no more jobs start.
@@ -89,7 +90,8 @@ impl RunPool {
         parallelism: Parallelism,
         work: impl Fn(T) -> Result<JobResult<T>, E> + Sync,
     ) -> Result<(), E> {
-        // An earlier batch may have been canceled. An interrupt is recorded separately.
+        // Reset the flag, which a canceled earlier batch may have left set. This does not forget an
+        // interrupt, which is recorded separately.
         self.is_ended.store(false, Relaxed);
         let most = usize::from(parallelism.most).min(open.len());
         let queue = Mutex::new(Queue {

@@ -15,7 +15,7 @@ pub(crate) struct Rate {
 const Z: f64 = 1.959_964;
 
 impl Rate {
-    /// Counts one run.
+    /// Counts one run. `is_hit` is true if it reproduced the violation.
     pub(crate) fn add(&mut self, is_hit: bool) {
         self.runs += 1;
         self.hits += u32::from(is_hit);
@@ -36,8 +36,8 @@ impl Rate {
         (bound(middle - spread), bound(middle + spread))
     }
 
-    /// Returns whether at least `percent` percent of `times` runs will be hits, or `None` if that
-    /// still depends on the remaining runs.
+    /// Returns whether at least `percent` percent of `times` runs will reproduce the violation, or
+    /// `None` if that still depends on the remaining runs.
     pub(crate) fn reaches(self, percent: u8, times: u32) -> Option<bool> {
         let needed = (times * u32::from(percent)).div_ceil(100).max(1);
         let misses = self.runs - self.hits;

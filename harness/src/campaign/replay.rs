@@ -72,8 +72,8 @@ impl Replays<'_> {
         (seen, worked)
     }
 
-    /// Runs `plan` once. Returns whether the violation recurred and the run's strain, or `None` if
-    /// the run was interrupted or undecided.
+    /// Runs `plan` once. Returns whether the violation recurred and the CPU contention during the
+    /// run, or `None` if the run was interrupted or undecided.
     fn once(&self, plan: &str, directory: &Path) -> Result<Option<(bool, f64)>, Failure> {
         // Never regenerate the schedule: that would be a different plan.
         let checked = match run(self.pool, plan, false, directory)? {

@@ -74,8 +74,9 @@ impl Shard {
         Ok(None)
     }
 
-    /// Returns true if the run at the zero-based `index` belongs to this shard. Runs are dealt
-    /// round-robin with a rotating start, so that every shard gets every combination.
+    /// Returns true if the run at the zero-based `position` belongs to this shard. Runs are dealt
+    /// round-robin with a rotating start, so that every shard gets every combination of target,
+    /// workload and nemesis.
     pub(crate) fn has(self, position: usize) -> bool {
         let of = self.of as usize;
         (position + position / of) % of == (self.number - 1) as usize

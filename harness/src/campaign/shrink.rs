@@ -16,11 +16,11 @@ use ordeal_nemesis::PlannedFault;
 use std::collections::VecDeque;
 use std::fmt;
 
-/// The time before the first fault, so that there are writes to lose.
+/// The time that a shortened plan leaves before its first fault, so that there are writes to lose.
 const BEFORE_MS: u64 = 1_000;
-/// The gap between two faults.
+/// The gap that a shortened plan leaves between two faults.
 const BETWEEN_MS: u64 = 1_000;
-/// The time after the last fault.
+/// The time for which a shortened plan continues after its last fault.
 const AFTER_MS: u64 = 3_000;
 
 /// One way to make a plan smaller.
@@ -153,7 +153,8 @@ impl Shrink {
         is_other
     }
 
-    /// Enqueues the reduction that follows from the result of `one`.
+    /// Enqueues the reduction to try after `one`. `is_held` is true if the plan that `one` produced
+    /// still reproduced the violation.
     fn enqueue_next(&mut self, one: &Reduction, is_held: bool) {
         let count = self.best().schedule.faults.len();
         let next = match (one, is_held) {

@@ -297,7 +297,7 @@ impl CampaignRunner<'_> {
         }
         self.record(outcome)?;
         if exit == Exit::Valid {
-            // The journal entry is all that is needed.
+            // The run is valid, so its journal entry is enough and its directory can be deleted.
             drop(fs::remove_dir_all(&directory));
         }
         Ok(JobResult {

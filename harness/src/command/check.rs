@@ -202,7 +202,8 @@ fn open_history(path: &Path) -> Result<EventReader, Failure> {
     Ok(open_history.expect("the format was specified"))
 }
 
-/// The length of a history prefix, in events, that contains every operation type of its workload.
+/// The number of events at the start of a history from which its workload is inferred. That is
+/// enough to include every operation type of the workload.
 const INFERENCE_EVENTS: usize = 1_000;
 
 /// The workload of a run, which determines the checks for its history.
@@ -285,7 +286,8 @@ fn budget(args: &CheckArgs) -> Budget {
     budget
 }
 
-/// The size of an event in a run's history file, in bytes. Only the shortest events are smaller.
+/// A low estimate of the size of one event in a history file, in bytes. The number of events is
+/// estimated from the file size with it.
 const EVENT_BYTES: u64 = 150;
 
 /// Estimates the number of events in `path`. Returns 0 for a pipe, which can be read only once.

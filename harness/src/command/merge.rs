@@ -65,7 +65,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let exit = publish(&into, &name, &summary, left.as_deref(), files);
     Ok(match missing {
         0 => exit,
-        // Missing runs must not pass.
+        // A campaign with missing runs must not be reported as valid.
         _ => exit.worse(Exit::Undecided),
     })
 }

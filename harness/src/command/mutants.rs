@@ -223,7 +223,7 @@ impl MutantRunner<'_> {
         if verdict.signal.is_some() {
             return Ok(JobResult::default());
         }
-        // Keep a false alarm, which may not recur.
+        // Keep the files of a control run that is not valid, because the false alarm may not recur.
         let is_suspect = run.defect.is_none() && verdict.exit() != Exit::Valid;
         if !self.args.keep && !is_suspect {
             // The plan remains, so the run can be repeated.

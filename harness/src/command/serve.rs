@@ -74,8 +74,8 @@ fn routes(results: PathBuf, port: u16) -> Router {
         .layer(from_fn_with_state(Arc::new(names), check_host))
 }
 
-/// Rejects requests whose `Host` is not a loopback name, which prevents DNS rebinding, and adds the
-/// security headers to other responses.
+/// Rejects requests whose `Host` is not a loopback name with this server's port, which prevents DNS
+/// rebinding. Adds the security headers to all other responses.
 async fn check_host(
     State(names): State<Arc<[String; 2]>>,
     request: Request,
@@ -84,7 +84,7 @@ async fn check_host(
     let host = request.headers().get(header::HOST);
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !names.iter().any(|name| name == host) {
-        let why = "forbidden: the host must be 127.0.0.1 or localhost";
+        let why = format!("forbidden: the Host header must be {}", names.join(" or "));
         return (StatusCode::FORBIDDEN, why).into_response();
     }
     let mut response = next.run(request).await;

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 /// The smallest timer delay that is recorded. Shorter delays do not affect any deadline.
 const LATE: Duration = Duration::from_millis(100);
-/// The machine is overloaded if timer delays add up to more than this fraction of a period.
+/// The machine counts as overloaded during a period if the delays of the harness's timers add up to
+/// more than this fraction of that period.
 const LATE_SHARE_MAX: f64 = 0.2;
-/// The machine is overloaded if the ratio of CPU wait time to run time exceeds this value.
+/// The machine counts as overloaded if threads waited for a CPU more than this many times as long
+/// as they ran.
 const WAITS_PER_RUN_MAX: u32 = 3;
 
 /// The time that threads spent running and waiting in the run queue.

@@ -55,12 +55,12 @@ pub(crate) struct UnconfirmedFault {
 pub(crate) struct Service {
     /// The number of successful operations.
     pub(crate) ok: u64,
-    /// The number of those that completed while a confirmed fault was active. It is `None` unless
-    /// some fault left a majority available.
+    /// The number of successful operations that completed while a confirmed fault was active. It is
+    /// `None` unless some fault left a majority available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ok_during_faults: Option<u64>,
-    /// The number of those that completed after the first heal. It is `None` unless the check
-    /// treats the faults as outages, during which no operation has to succeed.
+    /// The number of successful operations that completed after the first heal. It is `None` unless
+    /// the check treats the faults as outages, during which no operation has to succeed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ok_after_outage: Option<u64>,
     #[serde(flatten)]
@@ -144,9 +144,9 @@ pub(crate) struct ClusterActivity {
     pub(crate) elections: u64,
     /// The number of periods in which a node claimed leadership although a newer leader existed.
     pub(crate) two_leaders: u64,
-    /// The total length of those periods.
+    /// The total length of the periods with two leaders, in milliseconds.
     pub(crate) two_leaders_ms: u64,
-    /// The number of reads sent to the older leader during those periods.
+    /// The number of reads sent to the older leader while there were two leaders.
     pub(crate) reads_at_old_leader: u64,
     /// Counts copied from the statistics of the trace check, by their keys.
     #[serde(flatten)]

@@ -86,8 +86,9 @@ impl FileFaults {
         }
     }
 
-    /// Returns an error that names `--nodes` or `--time`, if the plan is valid without these two
-    /// flags and invalid with that one.
+    /// Finds out whether `--nodes` or `--time` conflicts with the file's faults, and returns an
+    /// error that names the flag. A flag conflicts if the plan is valid without both flags, but
+    /// invalid with that one.
     fn find_conflicting_flag(
         &self,
         flags: &Draft,
@@ -115,7 +116,8 @@ impl FileFaults {
 }
 
 impl Draft {
-    /// Sets `long_timeout_clients` from `--patient`, its old flag, which errors then name.
+    /// Sets `long_timeout_clients` from its old flag, `--patient`, and records that spelling so
+    /// that error messages use it.
     pub(crate) fn set_from_old_flag(&mut self, long_timeout_clients: u32) {
         self.long_timeout_clients = Some(long_timeout_clients);
         self.spellings.insert(LONG_TIMEOUT_CLIENTS.old);
@@ -136,7 +138,8 @@ impl Draft {
         if self.concurrency.is_some() {
             (other.long_timeout_clients, other.readers) = (None, None);
         }
-        // Serialization would lose the line numbers of steps and the spellings of keys.
+        // The merge below goes through JSON, which would lose the line numbers of steps and the
+        // spellings of keys, so those are carried over separately.
         let scenario = self.scenario.take().or(other.scenario.take());
         let system = self.system.take().or(other.system.take());
         let table = |draft: &Draft| match serde_json::to_value(draft) {

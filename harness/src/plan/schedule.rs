@@ -39,7 +39,7 @@ pub(super) fn assign(
         plan.excluded_faults.extend(unsupported.clone());
     }
     plan.admin_commands = has_admin_commands(plan, target);
-    // A custom node binary need not detect corruption as the target's own node does.
+    // Inject corruption only into the target's own node: a custom binary may not detect it.
     plan.schedule = generate(plan, target.distrusts_disks() && plan.node_binary.is_none())?;
     let faults = plan.schedule.faults.iter();
     let mut classes = faults.map(|planned| planned.fault.class());

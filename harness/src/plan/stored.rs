@@ -10,10 +10,11 @@ use crate::target::system::Protocol;
 use ordeal_nemesis::backend::AdminCommandKind;
 use std::path::Path;
 
-/// The minimum full-read timeout of the versions whose plans do not record it.
+/// The minimum timeout of a read of all data, for stored plans from versions that did not record
+/// that timeout.
 const FULL_READ_TIMEOUT: Span = Span::from_secs(10);
 
-/// Returns the marker for a duration that the file does not set.
+/// Returns the sentinel value that stands for a duration that the file does not set.
 pub(super) const fn unset() -> Span {
     Span::from_millis(0)
 }

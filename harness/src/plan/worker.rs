@@ -24,9 +24,11 @@ const LONG_TIMEOUT_FACTOR: u32 = 6;
 /// The default number of long-timeout workers per node. They model the many clients of a real
 /// system that rarely send a request, and their writes accumulate in the log of an isolated leader.
 const LONG_TIMEOUT_WORKERS_PER_NODE: u32 = 5;
-/// The standard timeout divided by the short timeout of readers.
+/// Readers and short-timeout workers give up sooner than other workers: their timeout is the
+/// standard timeout divided by this value.
 const SHORT_TIMEOUT_DIVISOR: u32 = 4;
-/// The number of standard workers for each one that gets a special role.
+/// One in this many standard workers pauses between bursts, and another one has a short timeout.
+/// [`Plan::special_role_counts`] has the conditions under which each role is used.
 const WORKERS_PER_SPECIAL_ROLE: u32 = 5;
 /// The default request rate of a standard worker, in operations per second.
 const DEFAULT_RATE: u32 = 20;
@@ -44,8 +46,9 @@ enum Role {
 }
 
 impl Role {
-    /// Returns the role's relative request rate. Long-timeout workers and readers exist to observe
-    /// the system, not to load it, so they send less.
+    /// Returns the role's relative request rate, which is its weight when the total rate is divided
+    /// among workers. Long-timeout workers and readers exist to observe the system, not to load it,
+    /// so they send less.
     fn share(self) -> u32 {
         match self {
             Role::Standard | Role::Bursty | Role::ShortTimeout => 10,
@@ -152,8 +155,8 @@ impl Worker {
                 == default_rate([plan.concurrency, plan.long_timeout_clients, plan.readers])
     }
 
-    /// Returns true if the worker drops overdue requests instead of catching up. Readers do,
-    /// because they observe the current state.
+    /// Returns true if the worker skips the requests that fell due while it was blocked, instead of
+    /// sending them late. Readers do, because they observe the current state.
     pub(crate) fn drops_overdue_requests(&self) -> bool {
         self.role == Role::Reader
     }

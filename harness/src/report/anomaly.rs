@@ -34,7 +34,8 @@ pub(super) struct ExplainedAnomaly<'a> {
     /// The operations involved, in order of invocation.
     pub(super) witnesses: Vec<&'a Operation>,
     claim: Option<Claim<'a>>,
-    /// The longest linearizable prefix, if it ends at the operation that `claim` names.
+    /// The longest linearizable prefix of the key's operations, if the operation that cannot follow
+    /// it is the one that `claim` names.
     prefix: Option<LinearizablePrefix<'a>>,
     /// True if a fault affected the node that the description names.
     has_fault: bool,
@@ -65,7 +66,8 @@ impl<'a> ExplainedAnomaly<'a> {
         explained
     }
 
-    /// Replaces the checker's sentence by the claim, if there is one, and adds the circumstances.
+    /// Replaces the checker's sentence by the report's own one-sentence statement (`claim`), if
+    /// there is one, and adds the related fault and leader change.
     fn describe(&mut self, run: &RunView<'a>) {
         let (node, during, fault) = if let Some(claim) = &self.claim {
             let message = self.anomaly.details.to_string();
@@ -106,8 +108,9 @@ impl<'a> ExplainedAnomaly<'a> {
     }
 }
 
-/// Returns the write of `claim` if the cluster lost it: either a check reported the loss, or the
-/// leader of a later term contradicts the write. A follower that does so may only be lagging.
+/// Returns the write that `claim` contradicts, if the cluster lost it: either a check reported the
+/// loss, or the leader of a later term responded without the write. A follower's response is not
+/// enough, because the follower may only be lagging.
 fn lost_write<'a>(run: &RunView<'_>, claim: &Claim<'a>) -> Option<&'a Operation> {
     let (write, observer) = (claim.contradicted?, claim.observer);
     let is_later =
@@ -120,7 +123,8 @@ fn lost_write<'a>(run: &RunView<'_>, claim: &Claim<'a>) -> Option<&'a Operation>
     (claim.is_loss || is_later && is_leader).then_some(write)
 }
 
-/// Reports the leader that succeeded the term of `suspect` before the anomaly was observed.
+/// Returns a sentence about the leader that was elected after the term in which `suspect` was
+/// served, if that happened before the anomaly was observed.
 fn election(run: &RunView<'_>, claim: &Claim<'_>, suspect: &Operation) -> Option<String> {
     let Leader { node, term, by } = next_leader(run, suspect.term())?;
     // A response in the new term proves the election, possibly before a status poll did.

@@ -97,7 +97,7 @@ fn diagnose_register<'a>(
     let attempts = writes_of(value);
     let possible = || attempts.iter().copied().filter(|one| !had_no_effect(one));
     let sources: Vec<&Operation> = possible().filter(|one| one.invoked() <= returned).collect();
-    // Nil is the initial value, so it needs no source.
+    // A read of nil needs no write to explain it, because nil is the initial value.
     if sources.is_empty() && !value.is_null() {
         let diagnosis = match (possible().next(), attempts.first()) {
             (Some(write), _) => Diagnosis::FutureWrite(write),
@@ -106,8 +106,8 @@ fn diagnose_register<'a>(
         };
         return (function(read) == "read").then_some(diagnosis);
     }
-    // An indeterminate source can take effect at any later time, unless it is the only source and
-    // an operation has already observed its value.
+    // An indeterminate write of the value can take effect at any later time, unless it is the only
+    // write of that value and an operation has already observed it.
     let is_unique = sources.len() == 1 && !value.is_null();
     let has_observed = |one: &&Operation| is_unique && observed(one) == Some(value);
     let first_seen = on_key

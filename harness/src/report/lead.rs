@@ -17,7 +17,8 @@ pub(super) struct Claim<'a> {
     pub(super) observer: &'a Operation,
     /// The operation that `observer` contradicts, if there is a single one.
     pub(super) contradicted: Option<&'a Operation>,
-    /// True if `contradicted` is a write that the cluster lost, so that its node is the suspect.
+    /// True if `contradicted` is a write that the cluster lost. The report then describes the
+    /// faults on the node that acknowledged the write, not on the node of `observer`.
     pub(super) is_loss: bool,
 }
 

@@ -32,7 +32,8 @@ const MOMENT_NS: u64 = 10_000;
 /// A systematic sample of the operations to embed.
 #[derive(Debug, Default)]
 pub(super) struct Selection {
-    /// The sampling intervals for successful and for other operations.
+    /// The sampling intervals: one in `every[0]` successful operations is embedded, and one in
+    /// `every[1]` of the others.
     every: [u64; 2],
     counted: [u64; 2],
     /// The number of operations selected so far.

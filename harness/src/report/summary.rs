@@ -162,15 +162,16 @@ impl Summary {
         }
     }
 
-    /// Returns the sentence that a failed verdict leads with: that of its first anomaly.
+    /// Returns the opening sentence of a failed verdict, which is that of its first anomaly.
     pub(super) fn lead(&self) -> Option<&str> {
         let has_failed = self.exit.validity() == Validity::Invalid;
         let first = self.anomalies.first().filter(|_| has_failed)?;
         Some(&first.sentence)
     }
 
-    /// Returns the number and the paragraphs of the first `max` anomalies. The lead is not
-    /// repeated, so the first anomaly is omitted if it has no details.
+    /// Returns the number and the paragraphs of each of the first `max` anomalies. The first
+    /// anomaly's sentence already opens the verdict and is not repeated, so that anomaly is omitted
+    /// if it has no details.
     pub(super) fn anomaly_paragraphs(&self, max: usize) -> Vec<(usize, Vec<&str>)> {
         let numbered = (1..).zip(&self.anomalies).take(max).map(|(number, text)| {
             let is_lead = number == 1 && self.lead().is_some();

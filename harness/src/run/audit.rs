@@ -12,9 +12,10 @@ use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 /// The interval between reads of the traces.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of flipped bits that a node is expected to detect. Two flips can hit both the
-/// last write and the 24 bytes that mark it as durable, which looks like a crash. With this few
-/// flips in a log of hundreds of kilobytes, the probability is about one in a million.
+/// The maximum number of flipped bits for which traces are still audited, because a node is
+/// expected to detect them. Two flips can hit both the last write and the 24 bytes that mark it as
+/// durable, which looks like a crash. With this few flips in a log of hundreds of kilobytes, the
+/// probability is about one in a million.
 const FLIPS_MAX: u16 = 3;
 
 /// A background task that reads the traces until all nodes have exited.

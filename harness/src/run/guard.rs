@@ -15,7 +15,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The time allowed for a graceful shutdown. No node can restart on a full disk, so a heal could
 /// otherwise wait for a long time. Remaining processes exit with the sandbox.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
-/// The free space, in bytes, below which a node may have failed to create a file.
+/// The free space, in bytes, below which a node's "disk full" error is attributed to the real disk
+/// and not to an injected fault.
 const LOW_SPACE_BYTES: u64 = 64 << 20;
 
 /// Runs `run`, and interrupts it if the run directory can no longer be written.
@@ -58,7 +59,7 @@ pub(super) fn disk_full_error(
     directory: &RunDirectory,
 ) -> Option<StoreError> {
     let is_real = match backend {
-        // The node's data is not on the real disk.
+        // With FUSE, the node's data is on a simulated disk, so the error was injected.
         Some(DiskBackend::Fuse) => false,
         Some(DiskBackend::Seccomp) => directory
             .free_space()

@@ -26,7 +26,9 @@ use ordeal_nemesis::{Effect, Node, Proof};
 use serde_json::json;
 use std::time::Duration;
 
-/// A node that recovers within the bound divided by this value was not slowed down by the machine.
+/// The threshold of a quick recovery: a node is quick if it recovers within the recovery bound
+/// divided by this value. One quick node shows that an overloaded machine does not explain why
+/// another node stayed unavailable.
 const QUICK_DIVISOR: u32 = 5;
 
 /// The recovery of all nodes after the last heal.
@@ -92,8 +94,8 @@ impl Recovery {
             && self.has_quick_node()
     }
 
-    /// Records that probing ended `time` after the last heal. Probing ends before the bound only if
-    /// the processes of all unavailable nodes have exited.
+    /// Marks the unavailable nodes as exited if probing ended before the bound, `time` after the
+    /// last heal. Probing ends that early only if the processes of all those nodes have exited.
     pub(crate) fn probed_for(mut self, time: Duration) -> Self {
         if time < self.bound {
             let unavailable = self

@@ -145,7 +145,7 @@ impl Target for Raft {
         Some(Box::new(TraceAuditor::of(directory)?))
     }
 
-    /// Serves first-generation callers, and `connect` through its default.
+    /// Implements the deprecated synchronous API. The default `connect` also calls this method.
     fn client(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(RaftClient {
             http: http(deadline)?,

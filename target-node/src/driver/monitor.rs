@@ -7,7 +7,8 @@ use super::{Driver, ReplicatedLog};
 use crate::raft::monitor::LapseKind;
 use crate::raft::{Index, LogId, Raft, ReadyRead, Role};
 
-/// The number of election timeouts after which a response counts as missing. It is due within two.
+/// The number of election timeouts after which the monitor reports a response to a client as
+/// missing. A correct node responds within two.
 const REPLY_TIMEOUTS: u64 = 3;
 
 /// The entries whose clients await a response, or `None` if monitoring is off. Each entry has the

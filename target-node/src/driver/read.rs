@@ -108,8 +108,9 @@ impl<C: ReplicatedLog> Driver<C> {
     fn begin(&mut self, mode: ReadMode, reads: Vec<ReadRequest>) {
         self.reads.batches += 1;
         let (batch, term) = (self.reads.batches, self.core.term());
-        // Trace before calling the core: the response need not reflect later commits. Update the
-        // core's clock after tracing, so that its lease is still valid at the traced time.
+        // Trace the read before calling the core, because the response need not reflect commits
+        // that follow the call. Update the core's clock after tracing, so that a lease that the
+        // core finds valid was also valid at the traced time.
         self.trace_client(clients::QUESTION, batch, term, None);
         self.observe();
         match self.core.read(mode) {

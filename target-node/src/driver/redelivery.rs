@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use crate::peer::PeerMessage;
 use crate::raft::Body;
 
-/// One in this many frequent messages is delivered again later. Every rare message is.
+/// One in this many appends, heartbeats and other frequent messages is delivered a second time,
+/// after a delay. All rare messages, such as votes, are duplicated in this way.
 const DUPLICATED_ONE_IN: u64 = 23;
-/// One in this many messages is only delivered late.
+/// One in this many messages is delayed: only its late copy is delivered.
 const HELD_ONE_IN: u64 = 7 * DUPLICATED_ONE_IN;
 /// One in this many frequent messages is dropped.
 const LOST_ONE_IN: u64 = 211;

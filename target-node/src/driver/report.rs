@@ -47,7 +47,7 @@ impl<C: ReplicatedLog> Driver<C> {
                 format!("installed the leader's snapshot at {last}")
             }
             Event::WentAlone { term, last } => {
-                format!("no backup responded in epoch {term}; acknowledging alone from {last}")
+                format!("no backup responded in epoch {term}; going asynchronous at {last}")
             }
             Event::Accompanied { term } => format!("a backup caught up in epoch {term}"),
             Event::Truncated { from, last } => format!("truncated log entries {from} to {last}"),

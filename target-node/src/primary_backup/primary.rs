@@ -132,7 +132,8 @@ impl PrimaryBackup {
     }
 
     /// Ends the `semisync` fallback once a backup has all entries that were durable on the primary
-    /// at the last heartbeat. Under load, a backup would never reach the current durable index.
+    /// at the last heartbeat. The current durable index is not used, because under load it keeps
+    /// advancing and a backup would never reach it.
     fn rejoin(&mut self) {
         let term = self.term();
         let Some(primary) = &mut self.primary else {

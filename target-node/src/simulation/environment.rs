@@ -124,8 +124,8 @@ impl Environment {
                 ..Config::new(0, BTreeSet::new())
             },
             snapshot_entries: match rng.random_range(0..4) {
-                // A defect that overwrites committed entries could truncate a log below its
-                // snapshot.
+                // Disable snapshots if there are seeded defects: one that overwrites committed
+                // entries could truncate a log below its snapshot.
                 _ if !plan.defects.is_empty() => None,
                 0 => None,
                 1 => Some(2),

@@ -309,7 +309,7 @@ impl World {
             return Ok(());
         }
         let detail = format!(
-            "node {id} is the leader of {1} in term {0} without contact to a quorum",
+            "node {id} still leads {1} in term {0}, although it has not heard from a quorum",
             raft.term(),
             raft.members()
         );

@@ -141,7 +141,8 @@ impl SnapshotStore {
     /// that durable index.
     ///
     /// The log never references a snapshot past its own end. Such a file was either written right
-    /// before a crash or outlived a lost log suffix, and `held` distinguishes the two.
+    /// before a crash or outlived a lost log suffix. The header's `held` field, the index up to
+    /// which the log was durable when the file was written, distinguishes the two.
     pub(super) fn find_durable_index_after(
         &self,
         last: Index,

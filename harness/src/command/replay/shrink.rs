@@ -87,7 +87,8 @@ fn describe(plan: &Plan) -> String {
     format!("{faults}, {}, {clients}, {nodes}", plan.time)
 }
 
-/// Runs a plan repeatedly until the predicate accepts the rate.
+/// A function that runs a plan repeatedly, until the given predicate finds that enough runs were
+/// made, and returns the reproduction rate.
 type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(Rate) -> bool + Sync)) -> Result<Rate, Failure> + 'a;
 
 struct Search<'a> {
@@ -149,7 +150,8 @@ impl Search<'_> {
     fn verify(&mut self) -> Result<(), Failure> {
         let ShrinkArgs { rate, times, .. } = *self.args;
         while !(self.is_interrupted)() {
-            // Stop early only on failure. Stopping at the first hits would overstate the rate.
+            // Stop early only once the required rate is out of reach. Stopping after the first few
+            // reproductions would overstate the rate.
             let enough = |seen: Rate| seen.reaches(rate, times) == Some(false);
             let seen = (self.measure)(self.shrink.best(), &enough)?;
             if (self.is_interrupted)() {

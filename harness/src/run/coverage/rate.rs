@@ -28,7 +28,8 @@ const SUGGESTED_RATE_MIN: u64 = 30;
 const REPORTED_BELOW: f64 = 0.75;
 /// The fraction of the planned rate below which the finding is `Unknown`.
 const UNKNOWN_BELOW: f64 = 0.5;
-/// A fault may still delay operations after its heal, for the recovery bound divided by this value.
+/// Sets the grace period after a heal, during which slow operations are still attributed to the
+/// fault. The period is the recovery bound divided by this value.
 const GRACE_DIVISOR: u32 = 5;
 /// The minimum number of planned operations for the check to apply. Workers wait for random
 /// intervals, so a small sample can miss its rate by chance. Half of 100 operations is five
@@ -65,7 +66,7 @@ impl RequestRate {
     pub(super) fn new(evidence: &Evidence) -> Self {
         let (plan, at) = (&evidence.plan, &evidence.record.phases);
         // Allow the cluster some time to return to normal, but not the entire recovery bound: a
-        // cluster that needs all of it misses the rate.
+        // cluster that needs all of it should be reported as missing the planned rate.
         let after = plan.recovery_bound.0 / GRACE_DIVISOR;
         let bound_ns = nanos(after);
         let faults = disruptive(&evidence.record.faults).filter_map(|record| record.window_ns);

@@ -23,36 +23,40 @@ use std::time::Duration;
 
 /// The number of successes required per second of the main phase.
 const OK_PER_SECOND: u64 = 2;
-/// The number of successes required in a short run.
+/// The number of successes required in a run that is too short for `OK_PER_SECOND` to require more.
 const OK_MIN: u64 = 20;
-/// The requirement is capped at one success per this many planned operations.
+/// Lowers the requirement for runs with a low request rate: at most one in this many planned
+/// operations has to succeed.
 const PLANNED_PER_OK: u64 = 4;
-/// If fewer operations than this are planned, the cap uses the number actually invoked. That number
-/// varies by chance, and a worker that is blocked by a fault invokes nothing.
+/// If fewer operations than this are planned, `PLANNED_PER_OK` applies to the number actually
+/// invoked, if that is lower. The number varies by chance, and a worker that is blocked by a fault
+/// invokes nothing.
 const PLANNED_FEW: u64 = 100;
-/// The number of successes required regardless of the cap.
+/// The number of successes that every run needs, however few operations it plans.
 const OK_OF_FEW_MIN: u64 = 5;
 /// The number of successes required during faults, or half of the total requirement if that is
 /// less.
 const OK_DURING_FAULTS: u64 = 10;
-/// The number of successes of one kind that is always sufficient.
+/// The number of successes that is always enough for one kind of operation, however often it was
+/// invoked.
 const OK_OF_KIND_MAX: u64 = 5;
-/// Below `OK_OF_KIND_MAX`, one success is required per this many invocations of a kind.
+/// One in this many invocations of each kind of operation must succeed, but at least one and at
+/// most `OK_OF_KIND_MAX`.
 const INVOKED_PER_OK: u64 = 10;
 /// If fewer operations than this are planned during faults, their kinds are a matter of chance, so
 /// successes anywhere in the main phase count.
 const PLANNED_INSIDE_MIN: u64 = 20;
-/// The minimum length of a window with a majority. A shorter one ends before a cluster can replace
-/// its leader.
+/// The minimum length of a period in which faults leave a majority, for successes to be required in
+/// it. A shorter period ends before a cluster can replace its leader.
 const INSIDE_MIN_NS: u64 = 1_000_000_000;
 
-/// The minimum number of invocations of one kind in a single window for zero successes to be
-/// significant.
+/// The minimum number of invocations of one kind of operation, within one period in which faults
+/// leave a majority, for the check to report that none of them succeeded.
 const WINDOW_INVOKED_MIN: u64 = 20;
 
-/// The number of expected successes at which zero successes of one workload in a mix is
-/// significant. The workload of each request is chosen randomly, independently of the cluster's
-/// state, so the probability of a false alarm is e⁻²⁰, or about 2 in a billion.
+/// A workload of a mix that had no success is reported only if at least this many were expected.
+/// The workload of each request is chosen randomly, independently of the cluster's state, so the
+/// probability of a false alarm is e⁻²⁰, or about 2 in a billion.
 const EXPECTED_MIN: u64 = 20;
 
 /// The period in which operations must succeed.
@@ -240,11 +244,11 @@ pub(super) struct ServiceCoverage<'a> {
     /// The counts within `kind_period`.
     served: BTreeMap<Kind, RequestCount>,
     parts: PartCounts,
-    /// Each long window, with its own counts.
+    /// Each period with a majority that is long enough for an election, with its own counts.
     window_counts: Vec<(RequiredPeriod, BTreeMap<Kind, RequestCount>)>,
     /// The number of operations invoked in the main phase.
     invoked: u64,
-    /// The number of those that succeeded.
+    /// The number of operations invoked in the main phase that succeeded.
     ok: u64,
     /// The number of successes while a confirmed fault was active.
     during: u64,
@@ -298,7 +302,8 @@ impl<'a> ServiceCoverage<'a> {
             let served = self.parts.entry((part, request.kind)).or_default();
             served.record(request.is_ok || request.is_declined);
         }
-        // A declined request wrote nothing, but it is not a failure of the node either.
+        // A request that was rejected because of the object's state, such as a held lock, wrote
+        // nothing, but it is not a failure of the node either.
         if request.is_declined {
             return;
         }

@@ -156,7 +156,7 @@ fn node_recovery(
     let promptness = match (probed, both) {
         (None, Some(_)) => Promptness::Relapsed,
         (None, None) => Promptness::Never,
-        // The probe can succeed even before the last heal, whose time includes TCP's backoff.
+        // `at` can even precede the time of the last heal, which includes TCP's backoff.
         (Some(at), _) if at <= until => Promptness::InTime,
         _ if times.iter().all(|kind| kind.in_time) => Promptness::InTime,
         _ if times.iter().any(|kind| kind.unserved && !kind.in_time) => Promptness::Late,

@@ -22,13 +22,14 @@ fn speedup(since_first: Duration) -> f64 {
     }
 }
 
-/// The time at the start of each burst during which a sprinting worker sends requests almost back
-/// to back, in addition to its share of the rate.
+/// The length of a sprint: the start of each burst, during which some workers send requests almost
+/// back to back, in addition to their share of the rate.
 const SPRINT: Duration = Duration::from_millis(50);
 /// The gap between the requests of a sprint. It limits sprints to doubling the total load.
 const SPRINT_GAP: Duration = Duration::from_millis(2);
 
-/// Returns the longest time that a sprinting worker may wait before its next request.
+/// Returns the longest time that a worker that sprints may wait before its next request:
+/// `SPRINT_GAP` during a sprint, and otherwise the time until the next one.
 fn until_sprint(since_first: Duration) -> Duration {
     match offset_in(BURST_INTERVAL, since_first) {
         offset if offset < SPRINT => SPRINT_GAP,
@@ -42,7 +43,8 @@ fn offset_in(round: Duration, since_first: Duration) -> Duration {
     Duration::from_nanos(offset.expect("a cycle lasts only seconds"))
 }
 
-/// The active period of a resting worker, during which it sends at three times its mean rate.
+/// The active period of a worker that alternates between activity and rest. In it, the worker sends
+/// at three times its mean rate.
 const ACTIVE: Duration = Duration::from_secs(2);
 /// The idle period of a resting worker. Afterward it accesses keys that were written long before.
 const REST: Duration = Duration::from_secs(4);
@@ -65,7 +67,7 @@ pub(crate) struct WorkerPace {
     bursts: (Instant, Duration),
     /// The origin of the rest cycle, if this worker rests.
     rests: Option<Instant>,
-    /// Whether the worker skips the requests of the turns that it missed.
+    /// Whether the worker discards the requests that fell due while it was blocked.
     skips: bool,
     sprints: bool,
 }
@@ -110,8 +112,8 @@ impl WorkerPace {
         }
     }
 
-    /// Returns the number of requests to skip for the turns missed since the last one. It is zero
-    /// unless this worker skips.
+    /// Returns the number of requests that fell due while the worker was blocked and are to be
+    /// discarded. It is zero unless `skips` is set.
     pub(super) fn missed(&self) -> usize {
         let late = Instant::now().saturating_duration_since(self.next);
         if self.skips {

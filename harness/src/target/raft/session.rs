@@ -34,7 +34,8 @@ enum Interleaving {
 impl Interleaving {
     /// Derives the interleaving from `element`, so that the same seed produces the same requests.
     fn of(element: &Value) -> Self {
-        // The modulus is prime because each worker's elements increase by a fixed stride.
+        // Each worker's elements increase by a fixed stride. With a prime modulus, a worker still
+        // cycles through all interleavings, unless the stride is a multiple of it.
         match element.as_u64().unwrap_or(0) % 7 {
             1 => Self::NextFirst,
             2 => Self::NextBetween,

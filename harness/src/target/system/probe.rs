@@ -19,7 +19,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Deserialize)]
 struct Status {
     is_leader: Option<bool>,
-    /// The old name of `is_leader`. It takes precedence, because old clients may send other fields.
+    /// The old name of `is_leader`. It takes precedence if both are set, because an old client may
+    /// use `is_leader` for something else.
     leads: Option<bool>,
     #[serde(default)]
     term: u64,

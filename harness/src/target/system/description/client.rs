@@ -71,7 +71,8 @@ impl ClientProgram {
         self.protocol.unwrap_or(Protocol::V1)
     }
 
-    /// Fixes the protocol version, so that it survives in a stored plan, which has old key names.
+    /// Records an inferred version 2 in `protocol`, because a stored plan has only old key names
+    /// and so the version could not be inferred from it again.
     ///
     /// Without an explicit `protocol`, a description gets version 2 if it uses any new key name.
     /// `has_new_key` is true if it does so outside this table.
