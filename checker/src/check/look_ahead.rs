@@ -127,7 +127,7 @@ impl LookAhead {
     }
 
     /// Sorts the events by `:index` if they are out of order and the whole file fits in the buffer.
-    /// If an index is missing or repeated, indices are not an order, and nothing is sorted.
+    /// Leaves the order unchanged if an event has no index or two events have the same index.
     pub(super) fn sort_by_index(&mut self, lines: &mut EventReader) -> Result<(), FormatError> {
         let index = |stamped: &StampedEvent| stamped.stamp.index;
         if self.events.is_sorted_by_key(index) {

@@ -12,6 +12,7 @@ use std::path::PathBuf;
 impl Draft {
     /// Returns the requested workload, or else the first of `mixed`, `register` and the target's
     /// own workloads that the target supports. For `mixed`, also stores the mix in the draft.
+    /// A scenario never defaults to `mixed`.
     pub(super) fn select_workload(
         &mut self,
         target: &dyn Target,

@@ -60,7 +60,7 @@ defects! {
     NoLogCheckInVote "no_log_check_in_vote" 1 "jgroups-raft #14"
         "a node votes for a candidate whose log is less up to date than its own"
     NoStaleTermNudge "no_stale_term_nudge" 1 "etcd #5468"
-        "a node with a higher term never replies to a stale leader, so it cannot rejoin"
+        "a node with a higher term cannot rejoin, because it ignores a stale leader"
     VoteNotPersisted "vote_not_persisted" 2 "akka-raft #56"
         "a node loses its vote on restart and can vote twice in the same term"
     TermNotPersisted "term_not_persisted" 1 ""

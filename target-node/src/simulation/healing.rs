@@ -195,7 +195,7 @@ impl World {
     fn statuses(&self) -> String {
         let status = |raft: &Raft| {
             format!(
-                "node {} is {:?} of {} in term {}, last entry {}, committed {}, applied {}",
+                "node {}: role {:?}, members {}, term {}, last entry {}, committed {}, applied {}",
                 raft.id(),
                 raft.role(),
                 raft.members(),
