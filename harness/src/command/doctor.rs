@@ -99,7 +99,7 @@ fn last_line(run: &Result<Vec<FaultClass>, String>) -> String {
         Ok(left_out) if left_out.is_empty() => format!("{works}\n"),
         Ok(left_out) => {
             let left_out: Vec<String> = left_out.iter().map(ToString::to_string).collect();
-            format!("{works}, without {} faults\n", left_out.join(" and "))
+            format!("{works}, without these faults: {}\n", left_out.join(", "))
         }
         Err(why) => format!("run        NO   `ordeal run` does not work here: {why}\n"),
     }

@@ -87,7 +87,7 @@ impl<'a> NodeFault<'a> {
     }
 
     /// Returns [`describe`](Self::describe) as a sentence. If no fault targeted `node`, it also
-    /// lists the faults that were active elsewhere in `during`.
+    /// lists the faults that were active elsewhere in `during`, or else the last one on `node`.
     pub(super) fn sentence(self, run: &RunView<'_>, node: &str, during: TimeInterval) -> String {
         let description = self.describe(run, node);
         if self != NodeFault::None {
@@ -98,8 +98,16 @@ impl<'a> NodeFault<'a> {
         let labels = active
             .take(OTHER_FAULTS_MAX)
             .map(|(fault, _)| fault.label());
-        match labels.reduce(|all, label| format!("{all}; {label}")) {
-            Some(labels) => format!("{description} (active faults: {labels})."),
+        if let Some(labels) = labels.reduce(|all, label| format!("{all}; {label}")) {
+            return format!("{description} (active faults: {labels}).");
+        }
+        let healed = faults_on(run, node).filter(|(_, (_, end))| *end < during.0);
+        match healed.max_by_key(|(_, (_, end))| *end) {
+            Some((fault, (_, end))) => format!(
+                "No fault was active at the time; the last one on {node} ({}) ended at {}.",
+                fault.what,
+                at(end)
+            ),
             None => "No fault was active at the time.".to_owned(),
         }
     }
