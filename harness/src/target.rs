@@ -327,13 +327,16 @@ pub trait Auditor: Send {
         None
     }
 
+    /// The untyped predecessor of [`into_finding`](Auditor::into_finding). Implement that instead.
+    #[allow(deprecated, reason = "part of the deprecated API")]
+    fn conclude(self: Box<Self>) -> Option<Finding> {
+        None
+    }
+
     /// Returns the finding for the complete traces, or `None` if the nodes wrote none. Called after
     /// all nodes have exited. A reported violation must be certain, because it fails the run.
-    #[allow(deprecated, reason = "part of the deprecated API")]
-    fn conclude(self: Box<Self>) -> Option<Finding>;
-
-    /// Returns the result of [`conclude`](Auditor::conclude) as a typed finding. The harness calls
-    /// only this method. Override it to store typed details in `verdict.json`.
+    ///
+    /// The default converts the result of [`conclude`](Auditor::conclude).
     fn into_finding(self: Box<Self>) -> Option<ordeal_checker::finding::Finding> {
         compat::into_finding(self)
     }

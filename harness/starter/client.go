@@ -29,7 +29,7 @@ type request struct {
 	Within int64           `json:"timeout_ms"`
 }
 
-// Connections are our own affair: net/http asks again by itself on one that it had kept.
+// Keep-alives are disabled, because net/http silently retries a request on a reused connection.
 var transport = &http.Transport{DisableKeepAlives: true}
 
 func answer(node string, asked request) map[string]any {
@@ -77,7 +77,7 @@ func answer(node string, asked request) map[string]any {
 		if number, err := strconv.ParseInt(string(said), 10, 64); err == nil {
 			return map[string]any{"ok": number}
 		}
-		return map[string]any{"ok": string(said)} // nobody wrote such a thing: it is handed on
+		return map[string]any{"ok": string(said)} // report a non-numeric value as is, so that ordeal flags it
 	case asked.F == "read" && status == 404:
 		return map[string]any{"ok": nil}
 	case asked.F == "cas" && (status == 200 || status == 412):

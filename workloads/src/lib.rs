@@ -73,6 +73,7 @@ pub use request::Request;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::placeholder::{Placeholders, placeholder_note};
+    pub use crate::window::PROBE_KEY;
 }
 
 #[allow(deprecated, reason = "released paths")]

@@ -32,7 +32,7 @@ pub(crate) const PADDING_DEFAULT: u32 = 100_000;
 
 /// The register that the harness uses to probe whether a node is serving. No worker reaches this
 /// key.
-pub(crate) const PROBE_KEY: Key = Key(1_000_000_000_000);
+pub const PROBE_KEY: Key = Key(1_000_000_000_000);
 
 /// The first of the keys that are reserved for probes and examples. No worker uses them.
 pub(crate) const RESERVED_KEYS: u64 = 2_000_000_000_000;

@@ -147,7 +147,7 @@ impl Display for LocatedViolation {
             return Ok(());
         }
         let positions: Vec<String> = self.positions.iter().map(Position::to_string).collect();
-        write!(f, "\nSee {}.", positions.join(" and "))
+        write!(f, " See {}.", positions.join(" and "))
     }
 }
 

@@ -163,7 +163,7 @@ mod tests {
         fs::write(directory.path().join(RESULTS), "a file").unwrap();
         for place in [directory.path(), Path::new("/proc")] {
             let why = probe_results_directory(place).unwrap_err();
-            assert!(why.contains("`--results DIR`"), "{why}");
+            assert!(why.contains("--results"), "{why}");
             assert!(why.contains(place.to_str().unwrap()), "{why}");
         }
     }

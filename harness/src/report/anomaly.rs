@@ -70,7 +70,8 @@ impl<'a> ExplainedAnomaly<'a> {
     /// there is one, and adds the related fault and leader change.
     fn describe(&mut self, run: &RunView<'a>) {
         let (node, during, fault) = if let Some(claim) = &self.claim {
-            let message = self.anomaly.details.to_string();
+            // The checker may cite other operations than `claim`, so its text is attributed.
+            let message = format!("Checker: {}", self.anomaly.details);
             let lost = lost_write(run, claim);
             let suspect = lost.unwrap_or(claim.observer);
             let paragraphs = election(run, claim, suspect).into_iter();

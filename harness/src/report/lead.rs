@@ -8,6 +8,7 @@ use super::operation::{brief, completion_text, invocation_text, result_text};
 use super::term::{phenomenon, term};
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::render::counted;
+use ordeal_workloads::internal::PROBE_KEY;
 use ordeal_workloads::pairing::Operation;
 
 /// A one-sentence statement of an anomaly, and the operations that it mentions.
@@ -84,7 +85,17 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>) -> Claim<'a>
             };
             let earlier = match written(newer) {
                 Some(value) => {
-                    format!("write {} was acknowledged at {}", brief(value), time(newer))
+                    let is_cas = newer.invocation.f == "cas";
+                    let write = if is_cas {
+                        "a compare-and-set to"
+                    } else {
+                        "write"
+                    };
+                    format!(
+                        "{write} {} was acknowledged at {}",
+                        brief(value),
+                        time(newer)
+                    )
                 }
                 None => response(newer),
             };
@@ -193,11 +204,11 @@ fn node(operation: &Operation) -> &str {
 }
 
 fn key(operation: &Operation) -> String {
-    let key = operation.invocation.key.as_ref();
-    key.map_or_else(
-        || "the object".to_owned(),
-        |key| format!("key {}", brief(key)),
-    )
+    match &operation.invocation.key {
+        None => "the object".to_owned(),
+        Some(key) if key.as_u64() == Some(PROBE_KEY.0) => "the recovery probe's key".to_owned(),
+        Some(key) => format!("key {}", brief(key)),
+    }
 }
 
 /// Formats the completion time of `operation`, or its invocation time if it never completed.
@@ -220,6 +231,7 @@ mod tests {
                 "write 1 ok; write 2 info; read null 2; read null 1",
             ),
             ("nonlinearizable", "write 1 ok; write 2 ok; cas [1,3] true"),
+            ("nonlinearizable", "write 1 ok; cas [1,2] true; read null 1"),
             ("nonlinearizable", r#"write 1 ok; read null "ERR""#),
             ("nonlinearizable", "write 7 fail; read null 7"),
             ("nonlinearizable", "read null 7; write 7 ok"),

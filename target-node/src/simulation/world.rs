@@ -67,10 +67,12 @@ impl World {
         let environment = Environment::sample(&plan, &mut rng);
         let count = environment.size + environment.spares;
         let nodes = (1..=count).map(|_| {
-            let tick = match environment.raft.leases {
-                true if plan.clocks_drift => [4, 24][rng.random_range(0..2)],
-                true => rng.random_range(10..=11),
-                false => rng.random_range(8..=12),
+            let tick = if !environment.raft.leases {
+                rng.random_range(8..=12)
+            } else if plan.clocks_drift {
+                [4, 24][rng.random_range(0..2)]
+            } else {
+                rng.random_range(10..=11)
             };
             Host::new(tick, count)
         });

@@ -70,7 +70,7 @@ impl Auditor for TraceAuditor {
         Some(format!("n{} {}", violation.node, violation.detail))
     }
 
-    #[allow(deprecated, reason = "the released trait requires this method")]
+    #[allow(deprecated, reason = "released programs call this method")]
     fn conclude(self: Box<Self>) -> Option<target::Finding> {
         crate::compat::conclude(self)
     }
