@@ -1,4 +1,4 @@
-//! The former names and result types of [`check`](crate::check).
+//! The former names and result types of [`check`].
 //!
 //! Enums are re-exported, because variants cannot be imported through a type alias.
 

@@ -8,11 +8,11 @@ use ordeal_checker::history::Event;
 use serde_json::Value;
 
 // Enums are re-exported, because a type alias does not support `use Old::*`.
-/// Deprecated: renamed to [`Misbehavior`](crate::catalogue::Misbehavior).
+/// Deprecated: renamed to [`Misbehavior`].
 pub use crate::catalogue::Misbehavior as Mistake;
 /// Deprecated: renamed to [`MixError`](crate::mix::MixError).
 pub use crate::mix::MixError as BadMix;
-/// Deprecated: renamed to [`OperationStatus`](crate::pairing::OperationStatus).
+/// Deprecated: renamed to [`OperationStatus`].
 pub use crate::pairing::OperationStatus as Ending;
 
 /// The former name of [`ParseWorkloadError`].

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! This follows `jepsen.tests.bank`. Every read must have the same total, and no balance may be
-//! negative unless [overdrafts are allowed](Bank::with_debts), as with Jepsen's
+//! negative unless [overdrafts are allowed](Bank::with_overdrafts), as with Jepsen's
 //! `:negative-balances?`. An account that is missing from a read counts as zero, because some
 //! systems store only accounts that hold money. The check ignores the real-time order of reads;
 //! [`crate::transaction`] checks that.
