@@ -66,7 +66,7 @@ pub(crate) fn check() {
         .split_once(END)
         .expect("the README has the table's end marker");
     let table = table();
-    if env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
+    if committed != table && env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         let unverified = unverified(&TestOutcomes::before());
         assert!(
             unverified.is_empty(),
