@@ -29,9 +29,10 @@ fn first_release_target_gets_correct_verdicts() {
     let results = Results::new();
     let memory = ["run", "--target", "memory", "--nodes", "1"];
     let work = ["--workload", "register", "--time", "5s", "--seed", "1"];
-    for (nemesis, code, durability) in [
+    for (nemesis, code, consistency) in [
         ("none", 0, "valid"),
-        // The registers are only in memory, so a kill loses them.
+        // The registers are only in memory, so a kill loses them. Whether the durability check
+        // notices depends on timing, because clients may overwrite them before the final reads.
         ("kill", 1, "invalid"),
     ] {
         let args = [&memory[..], &work, &["--nemesis", nemesis]].concat();
@@ -42,7 +43,7 @@ fn first_release_target_gets_correct_verdicts() {
         assert_eq!(output.status.code(), Some(code), "{nemesis}: {printed}");
         let verdict = fs::read(results.path().join("results/runs/latest/verdict.json"));
         let verdict: Value = serde_json::from_slice(&verdict.unwrap()).unwrap();
-        assert_eq!(verdict["durability"]["validity"], durability, "{printed}");
+        assert_eq!(verdict["consistency"]["validity"], consistency, "{printed}");
     }
     let checked = first_target(&results, &["target", "check", "memory"]).unwrap();
     let printed = stdout(&checked) + &stderr(&checked);
