@@ -1,15 +1,17 @@
-//! A target in Rust as it was written against f1a2ae0, whose public items count as released:
-//! registers in the memory of one node, which speaks HTTP.
+//! A target written against the first release (commit f1a2ae0): a single node that keeps registers
+//! in memory and serves them over HTTP. It uses deprecated APIs, so it is not a template for new
+//! targets.
 //!
-//! **It must never be adapted.** Where it does not compile any more, or does something else, so do
-//! the targets of others: mend what is public, not this file.
+//! **Do not adapt this code to API changes.** It represents third-party targets. If it stops
+//! compiling or behaves differently, fix the public API instead.
 //!
 //! ```text
 //! cargo run -p ordeal --example first_target -- \
 //!     run --target memory --nodes 1 --workload register --nemesis none --time 5s
 //! ```
 
-#![allow(missing_docs, reason = "it is a program")]
+#![allow(missing_docs, reason = "an executable has no public API")]
+#![allow(deprecated, reason = "this tests the API of the first release")]
 
 use ordeal::main_with;
 use ordeal::target::{
@@ -56,7 +58,7 @@ impl Target for Memory {
         let own = node.addresses[usize::from(node.id) - 1];
         let args = vec!["serve".to_owned(), format!("{own}:{PORT}")];
         NodeProgram {
-            program: std::env::current_exe().expect("a program that runs is a file"),
+            program: std::env::current_exe().expect("the path of the running executable is known"),
             args,
         }
     }
@@ -89,7 +91,7 @@ impl Http {
         Ok(Http { http, node })
     }
 
-    async fn ask(&self, path: &str) -> Result<String, reqwest::Error> {
+    async fn get(&self, path: &str) -> Result<String, reqwest::Error> {
         let request = self.http.get(format!("http://{}/{path}", self.node));
         request.send().await?.text().await
     }
@@ -106,8 +108,8 @@ impl Client for Http {
                 Op::Cas { key, expect, new } => format!("{}/{}/{new}", key.0, old(expect)),
                 Op::Add { .. } | Op::ReadSet => return Completion::fail("UNSERVED", "no sets"),
             };
-            let said = match self.ask(&path).await {
-                Ok(said) => said,
+            let body = match self.get(&path).await {
+                Ok(body) => body,
                 Err(error) if error.is_connect() => {
                     return Completion::fail("NOT_CONNECTED", error.to_string());
                 }
@@ -118,8 +120,8 @@ impl Client for Http {
             };
             Completion::ok(match op {
                 Op::Write { .. } => Ret::Written,
-                Op::Cas { .. } => Ret::Swapped(said == "true"),
-                _ => Ret::Value(said.parse().ok()),
+                Op::Cas { .. } => Ret::Swapped(body == "true"),
+                _ => Ret::Value(body.parse().ok()),
             })
         })
     }
@@ -128,7 +130,7 @@ impl Client for Http {
 impl Probe for Http {
     fn look(&mut self) -> Boxed<'_, Option<View>> {
         Box::pin(async move {
-            self.ask("0").await.ok()?;
+            self.get("0").await.ok()?;
             Some(View {
                 role: "leader".to_owned(),
                 leads: true,
@@ -147,19 +149,20 @@ impl Probe for Http {
 
 type Registers = Mutex<BTreeMap<String, String>>;
 
-/// The node.
+/// Runs the node.
 fn serve(address: &str) -> ExitCode {
     let registers: Arc<Registers> = Arc::default();
-    let node = TcpListener::bind(address).expect("its address is its own");
+    let node = TcpListener::bind(address).expect("the node's address is free");
     for connection in node.incoming().flatten() {
         let registers = registers.clone();
-        std::thread::spawn(move || answer(&connection, &registers));
+        std::thread::spawn(move || respond(&connection, &registers));
     }
     ExitCode::SUCCESS
 }
 
-/// Answers `GET /KEY`, `GET /KEY/NEW` and `GET /KEY/OLD/NEW` until the connection ends.
-fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
+/// Serves `GET /KEY` (read), `GET /KEY/NEW` (write) and `GET /KEY/OLD/NEW` (compare-and-set) until
+/// the connection closes.
+fn respond(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
     let mut lines = BufReader::new(connection).lines().map_while(Result::ok);
     loop {
         let first = lines.next()?;
@@ -168,7 +171,7 @@ fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
         let mut registers = registers.lock().ok()?;
         let key = (*path.first()?).to_owned();
         let held = registers.get(&key).cloned().unwrap_or("null".to_owned());
-        let said = match path[1..] {
+        let body = match path[1..] {
             [new] => {
                 registers.insert(key, new.to_owned());
                 "null".to_owned()
@@ -181,8 +184,8 @@ fn answer(mut connection: &TcpStream, registers: &Registers) -> Option<()> {
             _ => held,
         };
         drop(registers);
-        let length = said.len();
-        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{said}");
-        connection.write_all(answer.as_bytes()).ok()?;
+        let length = body.len();
+        let respond = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{body}");
+        connection.write_all(respond.as_bytes()).ok()?;
     }
 }

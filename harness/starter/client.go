@@ -1,7 +1,9 @@
-// Asks one node for ordeal: a line of JSON in, a line of JSON out.
+// ordeal client for one node: reads JSON requests on stdin and writes JSON responses on stdout.
 //
-// ok: it happened, with this result. fail: it surely did not happen, as where no connection came
-// about. info: nobody knows, as where the connection broke after the request. Never ask twice.
+// ok: the operation took effect, with this result.
+// fail: it definitely did not take effect, for example because no connection was established.
+// info: the outcome is unknown, for example because the connection broke after the request was sent.
+// Never retry a request.
 //
 // Build it first: go build -o client client.go
 package main
@@ -24,10 +26,10 @@ type request struct {
 	F      string          `json:"f"`
 	Key    uint64          `json:"key"`
 	Value  json.RawMessage `json:"value"`
-	Within int64           `json:"within_ms"`
+	Within int64           `json:"timeout_ms"`
 }
 
-// Connections are our own affair: net/http asks again by itself on one that it had kept.
+// Keep-alives are disabled, because net/http silently retries a request on a reused connection.
 var transport = &http.Transport{DisableKeepAlives: true}
 
 func answer(node string, asked request) map[string]any {
@@ -75,7 +77,7 @@ func answer(node string, asked request) map[string]any {
 		if number, err := strconv.ParseInt(string(said), 10, 64); err == nil {
 			return map[string]any{"ok": number}
 		}
-		return map[string]any{"ok": string(said)} // nobody wrote such a thing: it is handed on
+		return map[string]any{"ok": string(said)} // report a non-numeric value as is, so that ordeal flags it
 	case asked.F == "read" && status == 404:
 		return map[string]any{"ok": nil}
 	case asked.F == "cas" && (status == 200 || status == 412):

@@ -1,87 +1,72 @@
-//! Consistency by a model of the checker.
+//! Checks consistency with one of the checker crate's built-in models.
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{CheckResult, Checker, HistoryError};
+use crate::placeholder;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{self, CheckOptions, ModelName};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::{self, ModelName, Question};
-use ordeal_checker::verdict::Validity;
 
-/// A workload judged by a model of the checker.
-#[derive(Clone, Copy)]
-pub(crate) struct ModelCheck {
-    /// Which.
-    pub(crate) model: ModelName,
-    /// What all of its objects hold at first, where that has to be said.
-    pub(crate) initial: &'static str,
-}
-
-impl ModelCheck {
-    /// With the first values that the model has itself.
-    pub(crate) const fn of(model: ModelName) -> Self {
-        ModelCheck { model, initial: "" }
+/// Creates a checker for `model` at its strictest level. `initial` overrides the model's initial
+/// value, in the syntax of the `--initial` flag.
+pub(crate) fn model_checker(model: ModelName, initial: Option<&str>) -> Box<dyn Checker> {
+    let mut options = CheckOptions::default();
+    if let Some(initial) = initial {
+        options.initial = initial.parse().expect("built-in initial values are valid");
+    }
+    let inner = check::Checker::with_key_format(model, &options, |key| Some(format!("k{key}")));
+    let checker = Box::new(ModelChecker {
+        inner: inner.expect("every model supports its default options"),
+        model,
+        events: 0,
+    });
+    match model {
+        ModelName::Register
+        | ModelName::ListAppend
+        | ModelName::RwRegister
+        | ModelName::LongFork => placeholder::restored(checker),
+        _ => placeholder::explained(checker),
     }
 }
 
-impl Check for ModelCheck {
-    fn axis(&self) -> Axis {
-        Axis::Consistency
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        let mut question = Question::default();
-        if !self.initial.is_empty() {
-            question.initial = self.initial.parse().expect("a value that a test has tried");
-        }
-        let judge =
-            judge::Judge::asked_in_words(self.model, &question, |key| Some(format!("k{key}")));
-        Box::new(ModelJudge {
-            judge: judge.expect("a model at its strictest level"),
-            check: *self,
-            events: 0,
-        })
-    }
-}
-
-struct ModelJudge {
-    judge: judge::Judge,
-    check: ModelCheck,
+struct ModelChecker {
+    inner: check::Checker,
+    model: ModelName,
     events: u32,
 }
 
-/// An effort is meant for one key, of which nobody asks for more than this.
-const EVENTS_OF_A_KEY: u32 = 100_000;
+/// The number of events that one [`Budget`] is sized for. A model that checks all keys together
+/// gets one more budget of states and time for every this many events.
+const EVENTS_PER_KEY: u32 = 100_000;
 
-impl ModelJudge {
-    /// Transactions are about all keys at once: there is as much to search as there are of them.
-    fn budget(&self, effort: &Effort) -> Budget {
-        let is_of_all = [ModelName::ListAppend, ModelName::RwRegister];
-        let times = match is_of_all.contains(&self.check.model) {
-            true => 1 + self.events / EVENTS_OF_A_KEY,
-            false => 1,
+impl ModelChecker {
+    /// Scales `budget` by the length of the history if the model searches all keys together.
+    fn scale(&self, budget: &Budget) -> Budget {
+        let factor = match self.model {
+            ModelName::ListAppend | ModelName::RwRegister => 1 + self.events / EVENTS_PER_KEY,
+            _ => 1,
         };
         Budget {
-            states_max: effort.states_max.saturating_mul(times.into()),
-            bytes_max: effort.bytes_max,
-            wall_max: effort.wall_max.map(|wall| wall.saturating_mul(times)),
+            states_max: budget.states_max.saturating_mul(factor.into()),
+            bytes_max: budget.bytes_max,
+            wall_max: budget.wall_max.map(|wall| wall.saturating_mul(factor)),
         }
     }
 }
 
-impl Judge for ModelJudge {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+impl Checker for ModelChecker {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         self.events = self.events.saturating_add(1);
-        Ok(self.judge.see(line, event)?)
+        Ok(self.inner.record(line, event)?)
     }
 
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
-        let budget = self.budget(effort);
-        let judged = self.judge.finish(&budget);
-        let finding = judged.finding;
-        Judgement {
-            explanation: judged
-                .explanation
-                .filter(|_| finding.validity == Validity::Invalid),
-            finding,
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
+        let budget = self.scale(budget);
+        let result = self.inner.finish(&budget);
+        let is_invalid = result.finding.validity == Validity::Invalid;
+        CheckResult {
+            finding: result.finding,
+            explanation: result.explanation.filter(|_| is_invalid),
         }
     }
 }

@@ -1,20 +1,20 @@
-//! `ordeal report`: what a run found, told again from what it left.
+//! `ordeal report`: regenerates the reports of stored runs.
 
-use super::run_report::{store, with_view};
+use super::run_report::{store, with_report};
 use crate::args::ReportArgs;
-use crate::console::{end, print};
+use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
 use crate::report;
-use crate::run::open_judged;
+use crate::run::open_with_verdict;
 use crate::verdict::Exit;
 use std::path::Path;
 
-/// Writes the reports of each run into its folder again, and tells it on the terminal.
+/// Rewrites the report files in each run directory and prints each verdict.
 pub(crate) fn report(args: &ReportArgs) -> Exit {
     let mut worst = Exit::Valid;
     for path in &args.runs {
-        let exit = match rendered(path) {
-            Ok(text) => end(print(&text), Exit::Valid),
+        let exit = match regenerate(path) {
+            Ok(text) => exit_after_printing(print(&text), Exit::Valid),
             Err(failure) => failure.report(),
         };
         worst = worst.worse(exit);
@@ -22,12 +22,13 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
     worst
 }
 
-/// The run in words; its verdict stands as it was given, if it was.
-pub(super) fn rendered(path: &Path) -> Result<String, Failure> {
-    let (opened, verdict) = open_judged(path)?;
-    let (folder, evidence) = (&opened.folder, &opened.evidence);
-    let told = with_view(folder, evidence, &verdict, |view| {
-        store(folder, view).map(|()| report::text(view))
+/// Rewrites the report files of the run at `path` and returns its terminal verdict. A stored
+/// verdict is used as it is; the run is checked only if it has none.
+pub(super) fn regenerate(path: &Path) -> Result<String, Failure> {
+    let (opened, verdict) = open_with_verdict(path)?;
+    let (dir, evidence) = (&opened.directory, &opened.evidence);
+    let text = with_report(dir, evidence, &verdict, |report| {
+        store(dir, report).map(|()| report::text(report))
     });
-    told?.map_err(Failure::harness)
+    text?.map_err(Failure::harness)
 }

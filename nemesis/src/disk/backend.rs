@@ -1,4 +1,4 @@
-//! What makes disks ill: what was asked for, what was chosen, and why.
+//! The disk backends, the user's preference among them, and the resulting choice.
 
 use std::{fmt, str::FromStr};
 
@@ -7,60 +7,61 @@ use serde::{Deserialize, Serialize};
 use crate::text::named_enum;
 
 named_enum! {
-    /// What a plan asks for.
+    /// The disk backend that a plan requests.
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
-    pub enum DiskWanted {
-        /// FUSE where it was seen to work, else seccomp where all that is planned can be done with
-        /// it.
+    pub enum DiskBackendPreference {
+        /// Use FUSE if its probes pass, and otherwise seccomp if it supports all planned faults.
         #[default]
         Auto = "auto",
-        /// FUSE, or nothing.
+        /// Use FUSE, with no fallback.
         Fuse = "fuse",
-        /// seccomp, or nothing.
+        /// Use seccomp, with no fallback.
         Seccomp = "seccomp",
     }
 }
 
-/// What makes them ill.
+/// A backend that injects disk faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskBackend {
-    /// [`super::FuseDisks`].
+    /// A simulated disk mounted through FUSE; see [`super::FuseDisks`].
     Fuse,
-    /// [`super::SeccompDisks`].
+    /// System call interception on the real disk; see [`super::SeccompDisks`].
     Seccomp,
 }
 
-/// A backend, and why it is that one.
+/// The selected disk backend and the reason for selecting it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskChoice {
-    /// Which.
+    /// The selected backend.
     pub backend: DiskBackend,
-    /// Why, in a few words.
+    /// The reason, on one short line.
     pub why: String,
 }
 
 impl fmt::Display for DiskChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = match self.backend {
-            DiskBackend::Fuse => DiskWanted::Fuse.name(),
-            DiskBackend::Seccomp => DiskWanted::Seccomp.name(),
+            DiskBackend::Fuse => DiskBackendPreference::Fuse.name(),
+            DiskBackend::Seccomp => DiskBackendPreference::Seccomp.name(),
         };
         write!(f, "{name}: {}", self.why)
     }
 }
 
-/// No name of what makes disks ill.
+/// The error for an unknown disk backend name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` makes no disks ill: use auto, fuse or seccomp")]
+#[error("unknown disk backend `{0}`; expected auto, fuse or seccomp")]
 pub struct DiskNameError(String);
 
-impl FromStr for DiskWanted {
+impl FromStr for DiskBackendPreference {
     type Err = DiskNameError;
 
     fn from_str(text: &str) -> Result<Self, DiskNameError> {
-        let found = Self::ALL.into_iter().find(|wanted| wanted.name() == text);
+        let found = Self::ALL
+            .into_iter()
+            .find(|preference| preference.name() == text);
         found.ok_or_else(|| DiskNameError(text.to_owned()))
     }
 }

@@ -1,33 +1,34 @@
-//! Kills and pauses, as those see it who talk to them, and as `/proc` tells it.
+//! Kills and pauses, as observed by the node's clients and in `/proc`.
 
 use std::{fs, io::ErrorKind, path::Path, time::Duration};
 
 use ordeal_nemesis::sandbox::Sandbox;
 
 use crate::{
-    Measured, measured_here,
+    Measured,
+    fixture::{Fixture, N1, N2},
+    measured_here,
     probe::ProbeConnection,
-    rig::{N1, N2, Rig},
 };
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
-        "`kill n1`": "its connections end, new ones are refused; afterwards another process serves",
+        "`kill n1`": "open connections close and new ones are refused; then a new process serves",
             "signals": signal::kill;
-        "`pause n1`": "every thread in state T, no answer; afterwards the same process answers, \
-                       its clock stood still for as long",
+        "`pause n1`": "every thread is in state T and requests time out; then the same process \
+                       responds, with a matching gap in its execution",
             "signals": signal::pause;
     }
 }
 
 pub(crate) fn kill(sandbox: &Sandbox) {
-    let rig = Rig::plain(sandbox);
-    let (mut client, mut peer) = (rig.dial(N1), rig.dial_from(N2, N1));
+    let fixture = Fixture::plain(sandbox);
+    let (mut client, mut peer) = (fixture.dial(N1), fixture.dial_from(N2, N1));
     let before = client.must("pid");
     assert_eq!(peer.must("pid"), before);
-    let _ = rig.during("kill n1", || {
+    let _ = fixture.during("kill n1", || {
         for connection in [&mut client, &mut peer] {
-            let ended = connection.heard().unwrap_err().kind();
+            let ended = connection.receive().unwrap_err().kind();
             assert_eq!(ended, ErrorKind::UnexpectedEof);
         }
         assert!(!Path::new("/proc").join(&before).exists());
@@ -35,13 +36,13 @@ pub(crate) fn kill(sandbox: &Sandbox) {
             .err()
             .unwrap();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
-        rig.dial(N2).must("pid");
+        fixture.dial(N2).must("pid");
     });
-    assert_ne!(rig.dial(N1).must("pid"), before);
+    assert_ne!(fixture.dial(N1).must("pid"), before);
 }
 
-/// The state letters of a process's threads.
-fn letters(pid: &str) -> Vec<char> {
+/// Returns the state letter of each thread of `pid`.
+fn states(pid: &str) -> Vec<char> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let letter = |task: fs::DirEntry| {
         let stat = fs::read_to_string(task.path().join("stat")).unwrap();
@@ -52,20 +53,23 @@ fn letters(pid: &str) -> Vec<char> {
 
 pub(crate) fn pause(sandbox: &Sandbox) {
     const SILENCE: Duration = Duration::from_millis(300);
-    let rig = Rig::plain(sandbox);
-    let mut client = rig.dial(N1);
+    let fixture = Fixture::plain(sandbox);
+    let mut client = fixture.dial(N1);
     let before = client.must("pid");
     client.must("gap");
-    let _ = rig.during("pause n1", || {
-        let letters = letters(&before);
-        assert!(letters.len() > 1 && letters.iter().all(|letter| *letter == 'T'));
-        // Its kernel accepts, and it does not answer.
+    let _ = fixture.during("pause n1", || {
+        let states = states(&before);
+        assert!(states.len() > 1 && states.iter().all(|letter| *letter == 'T'));
+        // The kernel accepts the connection, but the process does not respond.
         let mut new = ProbeConnection::dial(N1, SILENCE).unwrap();
-        assert_eq!(new.ask("pid").unwrap_err().kind(), ErrorKind::WouldBlock);
-        rig.dial(N2).must("pid");
+        assert_eq!(
+            new.request("pid").unwrap_err().kind(),
+            ErrorKind::WouldBlock
+        );
+        fixture.dial(N2).must("pid");
     });
     assert_eq!(client.must("pid"), before);
     let gap_ms: u128 = client.must("gap").parse().unwrap();
     assert!(gap_ms >= SILENCE.as_millis(), "{gap_ms} ms");
-    assert!(!letters(&before).contains(&'T'));
+    assert!(!states(&before).contains(&'T'));
 }

@@ -1,4 +1,5 @@
-//! How far an order of the facts gets, step by step, and what cannot follow.
+//! Finds the longest legal order of a contradiction's operations, and the operations that cannot
+//! follow it.
 
 use rustc_hash::FxHashSet;
 
@@ -6,55 +7,56 @@ use super::budget::ExplanationBudget;
 use super::core::{Core, is_needed};
 use super::prefix;
 use super::recheck::relevant;
-use crate::history::{OperationId, Recall};
+use crate::finding::Validity;
+use crate::history::{OperationId, Relaxation};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::CompactFrontier;
 use crate::linearizability::object::{Fact, States};
 use crate::linearizability::problem::Problem;
 use crate::linearizability::reachable::reachable;
-use crate::linearizability::search::{Cuts, DepthFirstSearch, SearchOutcome};
-use crate::linearizability::{OrderStep, Prefix, Telling};
-use crate::verdict::Validity;
+use crate::linearizability::search::{DepthFirstSearch, Heuristics, SearchOutcome};
+use crate::linearizability::{OperationSummary, OrderStep, Prefix};
 
-/// Configurations for finding the order.
+/// The maximum number of configurations for finding the order.
 const STATES_MAX: u64 = 20_000;
-/// So many of those that began too late are asked whether they would have explained it.
+/// The maximum number of operations, invoked after the contradiction, to test for whether they
+/// would have resolved it if invoked earlier.
 const LATE_MAX: usize = 4;
 
-/// The longest order of some facts.
+/// The longest legal order of a set of facts.
 pub(super) struct LongestOrder {
     pub(super) steps: Vec<OrderStep>,
     pub(super) prefix: Prefix,
-    /// The object at its end.
+    /// The state after the last step.
     pub(super) state: u32,
 }
 
 impl LongestOrder {
-    /// Of these facts, which are all or some of a contradiction's. States are those of the object,
-    /// the same for all its orders.
+    /// Finds the longest legal order of `facts`, a subset of the facts of `core`. All orders of one
+    /// object must share `states`, so that their end states are comparable.
     pub(super) fn of(core: &Core<'_>, states: &mut dyn States, facts: &[Fact]) -> Self {
         let Core { object, budget, .. } = *core;
         let relevant = relevant(object, facts);
-        let recalled = object.recall(&relevant);
-        let problem = Problem::new(&*recalled);
+        let relaxed = object.relaxation(&relevant);
+        let problem = Problem::new(&*relaxed);
         let longest = longest(&problem, budget);
         let is_helper = |index: &u32| !is_needed(relevant[*index as usize].1);
         let order = needed_only(&problem, is_helper, longest, budget);
         let by = order.iter().map(|index| relevant[*index as usize]);
         let (steps, state) = steps(core, states, by);
         let mut prefix = prefix(&problem, &order);
-        let told = |telling: &mut Telling| {
-            if let Some(fact) = core.find(telling.operation) {
-                *telling = core.tell(fact);
+        let summarize = |summary: &mut OperationSummary| {
+            if let Some(fact) = core.find(summary.operation) {
+                *summary = core.summary(fact);
             }
         };
         for stuck in &mut prefix.stuck {
             let fact = core.find(stuck.telling.operation);
             stuck.instead = fact.and_then(|(index, _)| states.instead(state, index));
-            told(&mut stuck.telling);
+            summarize(&mut stuck.telling);
         }
         prefix.state = states.describe(state);
-        prefix.writer.iter_mut().for_each(told);
+        prefix.writer.iter_mut().for_each(summarize);
         LongestOrder {
             steps,
             prefix,
@@ -62,14 +64,15 @@ impl LongestOrder {
         }
     }
 
-    /// At which operations the order ends.
+    /// Returns the blocked operations: those that real time allows next, but that cannot extend the
+    /// order.
     pub(super) fn stuck(&self) -> Vec<OperationId> {
         let stuck = self.prefix.stuck.iter();
         stuck.map(|stuck| stuck.telling.operation).collect()
     }
 
-    /// The first operation that began too late, and would explain it all, as what it was and with
-    /// what came of it, had it begun at first.
+    /// Returns the first operation invoked after the contradiction that would resolve it if it had
+    /// been invoked at the start. Tests at most [`LATE_MAX`] operations.
     pub(super) fn helpful(&self, core: &Core<'_>, states: &mut dyn States) -> Option<u32> {
         let stuck = self.prefix.stuck.first()?;
         let (stuck, _) = core.find(stuck.telling.operation)?;
@@ -80,16 +83,16 @@ impl LongestOrder {
         };
         let explains = |index: &&u32| {
             let mut facts = core.facts.clone();
-            facts.push((**index, Recall::Early));
-            core.judge(&facts) == Validity::Valid
+            facts.push((**index, Relaxation::Early));
+            core.check_facts(&facts) == Validity::Valid
         };
         let mut late = core.late.iter().filter(leads_on).take(LATE_MAX);
         late.find(explains).copied()
     }
 }
 
-/// Without what is forgotten and makes no difference: all of it, or else each half, the later one
-/// first.
+/// Removes from `order` the optional (forgotten) operations that it is legal without, by bisection,
+/// later halves first.
 fn needed_only(
     problem: &Problem<'_>,
     is_helper: impl Fn(&u32) -> bool,
@@ -116,7 +119,7 @@ fn needed_only(
     order
 }
 
-/// The order step by step, and the state after it.
+/// Returns the steps of `order` and its final state.
 fn steps(
     core: &Core<'_>,
     states: &mut dyn States,
@@ -126,12 +129,12 @@ fn steps(
     let mut steps = Vec::new();
     for by in order {
         let next = states.step_by(state, by);
-        let next = next.expect("the search only takes possible steps");
+        let next = next.expect("the search takes only legal steps");
         let mut facts = core.facts.iter();
         let fact = facts.find(|(index, _)| *index == by.0);
-        let fact = *fact.expect("the order is one of these facts");
+        let fact = *fact.expect("the order contains only these facts");
         steps.push(OrderStep {
-            telling: core.tell(fact),
+            telling: core.summary(fact),
             is_needed: is_needed(fact.1),
             state: (next != state).then(|| states.describe(next)),
         });
@@ -140,8 +143,7 @@ fn steps(
     (steps, state)
 }
 
-/// The longest order that can be had, of few operations: by the compact frontier, or else
-/// depth-first.
+/// Returns the longest legal order that the compact frontier finds, or else a depth-first search.
 fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
     let table = &mut *problem.object.states();
     let mut classes = Classes::new(problem, table);
@@ -153,7 +155,7 @@ fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
             return order;
         }
     }
-    let search = DepthFirstSearch::new(problem, &mut classes, Cuts::default());
+    let search = DepthFirstSearch::new(problem, &mut classes, Heuristics::default());
     let (outcome, _) = budget.search(problem, STATES_MAX, |meter| search.run(meter));
     match outcome {
         SearchOutcome::Order(order) => order,

@@ -1,4 +1,4 @@
-//! The operations of one model as an [`Object`]: the only place where the types of models matter.
+//! The implementation of [`Object`] for any [`Model`].
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -6,55 +6,56 @@ use std::ops::Range;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{ClassNumbers, Fact, Object, Replay, StateTable, States, number};
-use crate::history::{Operation, OperationId, Outcome, Process, Recall, Time};
-use crate::linearizability::Telling;
-use crate::model::{
-    CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep, describe_op,
-};
+use crate::history::{Operation, OperationId, Outcome, Process, Relaxation, Time};
+use crate::linearizability::OperationSummary;
+use crate::model::{CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep};
 
-/// Operations of one model.
+/// A model and the operations on one of its keys.
 pub(crate) struct Modelled<'a, M: Model> {
     pub(super) model: &'a M,
     operations: Cow<'a, [&'a Operation<M::Op, M::Ret>]>,
-    recalled: Option<Recalled<'a, M>>,
-    /// What a search makes of states that nothing in these operations can tell apart.
+    relaxed: Option<Relaxed<'a, M>>,
+    /// A function that merges the states that these operations cannot distinguish.
     folding: Option<Folding<'a, M::State>>,
 }
 
-/// How much of each operation is known, where that is not all.
-struct Recalled<'a, M: Model> {
-    recalls: Vec<Recall>,
-    /// All operations, with the results that are known.
+/// The information that is taken into account for each operation, if some of it is ignored.
+struct Relaxed<'a, M: Model> {
+    relaxations: Vec<Relaxation>,
+    /// Every operation, with its result if that is taken into account.
     all: Vec<(&'a M::Op, Option<&'a M::Ret>)>,
 }
 
-/// Of an operation that happened its result, if that is known; `None` for one that nobody knows of.
+/// What is known about an operation's outcome: `None` if it is indeterminate, `Some(None)` if it
+/// took effect but its result is ignored, and otherwise the result.
 pub(super) type KnownResult<'a, R> = Option<Option<&'a R>>;
 
 pub(super) fn known_result<O, R>(
     operation: &Operation<O, R>,
-    recall: Recall,
+    relaxation: Relaxation,
 ) -> KnownResult<'_, R> {
-    match (operation.outcome(), recall) {
-        (Outcome::Ok(ret), Recall::Known | Recall::Early) => Some(Some(ret)),
-        (Outcome::Ok(_), Recall::Timed) => Some(None),
+    match (operation.outcome(), relaxation) {
+        (Outcome::Ok(ret), Relaxation::Known | Relaxation::Early) => Some(Some(ret)),
+        (Outcome::Ok(_), Relaxation::Timed) => Some(None),
         _ => None,
     }
 }
 
 impl<'a, M: Model> Modelled<'a, M> {
-    /// Operations that [count](crate::linearizability::problem::counts), in order of call. Others
-    /// may follow.
+    /// Creates an object from `operations`, which must be in invocation order and pass
+    /// [`counts`](crate::linearizability::problem::counts). States are not merged, so they remain
+    /// valid for later operations.
     pub(crate) fn new(model: &'a M, operations: &'a [&'a Operation<M::Op, M::Ret>]) -> Self {
         Modelled {
             model,
             operations: Cow::Borrowed(operations),
-            recalled: None,
+            relaxed: None,
             folding: None,
         }
     }
 
-    /// The same, where these are all that there will be.
+    /// Creates an object from the complete history of a key, which allows equivalent states to be
+    /// merged.
     pub(crate) fn whole_of(model: &'a M, operations: &'a [&'a Operation<M::Op, M::Ret>]) -> Self {
         let all = operations.iter();
         let mut all = all.map(|one| (one.op(), one.outcome().ok()));
@@ -64,7 +65,8 @@ impl<'a, M: Model> Modelled<'a, M> {
         }
     }
 
-    /// The state, or one in the place of many that these operations cannot tell apart.
+    /// Returns the representative of the states that these operations cannot distinguish from
+    /// `state`.
     pub(super) fn folded(&self, state: M::State) -> M::State {
         match &self.folding {
             Some(fold) => fold(state),
@@ -76,22 +78,24 @@ impl<'a, M: Model> Modelled<'a, M> {
         self.operations[index as usize]
     }
 
-    fn recall_of(&self, index: u32) -> Recall {
-        let recalled = self.recalled.as_ref();
-        recalled.map_or(Recall::Known, |recalled| recalled.recalls[index as usize])
+    fn relaxation_of(&self, index: u32) -> Relaxation {
+        let relaxed = self.relaxed.as_ref();
+        relaxed.map_or(Relaxation::Known, |relaxed| {
+            relaxed.relaxations[index as usize]
+        })
     }
 
-    /// What was asked, and what is known of its result.
+    /// Returns the operation and the part of its outcome that is taken into account.
     fn op_and_result(&self, index: u32) -> (&'a M::Op, KnownResult<'a, M::Ret>) {
         let operation = self.operation(index);
         (
             operation.op(),
-            known_result(operation, self.recall_of(index)),
+            known_result(operation, self.relaxation_of(index)),
         )
     }
 
-    /// The same; nothing where it happened, and its result is not known.
-    fn whole(&self, index: u32) -> Option<(&'a M::Op, Option<&'a M::Ret>)> {
+    /// Returns the operation and its result, or `None` if it took effect but its result is ignored.
+    fn unless_result_ignored(&self, index: u32) -> Option<(&'a M::Op, Option<&'a M::Ret>)> {
         match self.op_and_result(index) {
             (_, Some(None)) => None,
             (op, known_result) => Some((op, known_result.flatten())),
@@ -101,9 +105,9 @@ impl<'a, M: Model> Modelled<'a, M> {
     pub(super) fn step(&self, state: &M::State, index: u32) -> Option<M::State> {
         let (op, known_result) = self.op_and_result(index);
         let next = self.model.step(state, op, known_result.flatten())?;
-        Some(match &self.recalled {
+        Some(match &self.relaxed {
             Some(_) if self.folding.is_some() => self.folded(next),
-            Some(recalled) => self.model.fold(next, &recalled.all),
+            Some(relaxed) => self.model.fold(next, &relaxed.all),
             None => next,
         })
     }
@@ -123,15 +127,17 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn invoked(&self, index: u32) -> Time {
-        match self.recall_of(index) {
-            Recall::Forgotten | Recall::Early => Time(0),
-            Recall::Known | Recall::Timed | Recall::Begun => self.operation(index).invoked(),
+        match self.relaxation_of(index) {
+            Relaxation::Forgotten | Relaxation::Early => Time(0),
+            Relaxation::Known | Relaxation::Timed | Relaxation::Begun => {
+                self.operation(index).invoked()
+            }
         }
     }
 
     fn returned(&self, index: u32) -> Option<Time> {
         let operation = self.operation(index);
-        known_result(operation, self.recall_of(index)).and(operation.returned())
+        known_result(operation, self.relaxation_of(index)).and(operation.returned())
     }
 
     fn is_read(&self, index: u32) -> bool {
@@ -140,12 +146,12 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn as_register(&self, index: u32) -> Option<RegisterStep> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_register(op, ret)
     }
 
     fn as_queue(&self, index: u32) -> Option<QueueStep> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_queue(op, ret)
     }
 
@@ -154,23 +160,23 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn as_set(&self, index: u32) -> Option<SetStep<'_>> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_set(op, ret)
     }
 
     fn as_counter(&self, index: u32) -> Option<CounterStep> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_counter(op, ret)
     }
 
-    fn marks(&self, index: u32, say: &mut dyn FnMut(Mark)) {
+    fn marks(&self, index: u32, emit: &mut dyn FnMut(Mark)) {
         let (op, known_result) = self.op_and_result(index);
         if !matches!(known_result, Some(None)) {
-            return self.model.marks(op, known_result.flatten(), say);
+            return self.model.marks(op, known_result.flatten(), emit);
         }
-        // Nobody knows whether it did what that is needed for.
+        // Without the result, it is unknown whether the operation observed any value.
         self.model.marks(op, None, &mut |mark| match mark {
-            Mark::Left(..) => say(mark),
+            Mark::Left(..) => emit(mark),
             Mark::Seen(..) | Mark::Needed(..) => {}
         });
     }
@@ -180,13 +186,13 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn kinds(&self, indices: Range<u32>) -> ClassNumbers {
-        let room = indices.len().min(50);
-        let mut ops = FxHashMap::with_capacity_and_hasher(room, FxBuildHasher);
-        let mut classes = FxHashMap::with_capacity_and_hasher(room, FxBuildHasher);
+        let capacity = indices.len().min(50);
+        let mut ops = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
+        let mut classes = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
         let mut kinds = ClassNumbers {
             class: Vec::with_capacity(indices.len()),
             op_number: Vec::with_capacity(indices.len()),
-            is_read: Vec::with_capacity(room),
+            is_read: Vec::with_capacity(capacity),
         };
         for index in indices {
             let (op, known_result) = self.op_and_result(index);
@@ -236,9 +242,9 @@ impl<M: Model> Object for Modelled<'_, M> {
         }
     }
 
-    fn tell(&self, index: u32) -> Telling {
+    fn summary(&self, index: u32) -> OperationSummary {
         let operation = self.operation(index);
-        Telling {
+        OperationSummary {
             operation: operation.id(),
             process: operation.process(),
             what: self.describe(index, true),
@@ -254,30 +260,37 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn describe_op(&self, index: u32) -> String {
-        describe_op(self.model, self.operation(index).op())
+        self.model.describe_invocation(self.operation(index).op())
     }
 
-    fn recall(&self, facts: &[Fact]) -> Box<dyn Object + '_> {
+    fn describe_element(&self, element: i64) -> String {
+        self.model.describe_element(element)
+    }
+
+    fn relaxation(&self, facts: &[Fact]) -> Box<dyn Object + '_> {
         let operations = facts.iter().map(|(index, _)| self.operation(*index));
-        let all = facts.iter().map(|(index, recall)| {
+        let all = facts.iter().map(|(index, relaxation)| {
             let operation = self.operation(*index);
-            (operation.op(), known_result(operation, *recall).flatten())
+            (
+                operation.op(),
+                known_result(operation, *relaxation).flatten(),
+            )
         });
         let all: Vec<_> = all.collect();
         Box::new(Modelled {
             model: self.model,
             operations: operations.collect(),
             folding: self.model.folding(&mut all.iter().copied()),
-            recalled: Some(Recalled {
+            relaxed: Some(Relaxed {
                 all,
-                recalls: facts.iter().map(|(_, recall)| *recall).collect(),
+                relaxations: facts.iter().map(|(_, relaxation)| *relaxation).collect(),
             }),
         })
     }
 
-    fn counts(&self, (index, recall): Fact) -> bool {
+    fn counts(&self, (index, relaxation): Fact) -> bool {
         let operation = self.operation(index);
-        known_result(operation, recall).is_some() || !self.model.is_read(operation.op(), None)
+        known_result(operation, relaxation).is_some() || !self.model.is_read(operation.op(), None)
     }
 
     fn helps(&self, known: &[u32]) -> Box<dyn Fn(u32) -> bool + '_> {

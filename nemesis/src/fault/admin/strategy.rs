@@ -1,54 +1,56 @@
-//! Which order comes next in a change of the members.
+//! Chooses the next admin command in a membership change.
 
 use std::collections::BTreeSet;
 
 use crate::{
-    lever::{Admin, Order, OrderError, Standing},
+    backend::{Admin, AdminCommand, AdminError, NodeStatus},
     node::Node,
 };
 
-/// How to get from the members that there are to those that are wanted.
+/// A strategy for moving from the current membership to the desired one.
 #[derive(Default)]
 pub(super) struct ChangeStrategy {
-    /// Whether a change of several at once was refused: some targets change one at a time.
+    /// Whether the target rejected a change of several voters. Some targets support only
+    /// single-node changes.
     is_one_by_one: bool,
 }
 
 impl ChangeStrategy {
-    /// The next order; `None` where nothing is left to do.
+    /// Returns the next command, or `None` if the membership already matches `wanted`.
     pub(super) fn next(
         &self,
-        standing: &Standing,
+        status: &NodeStatus,
         wanted: &BTreeSet<Node>,
         admin: &dyn Admin,
-    ) -> Option<Order> {
-        let Standing {
+    ) -> Option<AdminCommand> {
+        let NodeStatus {
             voters, learners, ..
-        } = standing;
+        } = status;
         let (joining, leaving) = (wanted - voters, voters - wanted);
         if let Some(node) = joining.difference(learners).next() {
-            return Some(Order::AddLearner(*node));
+            return Some(AdminCommand::AddLearner(*node));
         }
-        let turned = joining.len() + leaving.len();
-        let has_log = |node: &Node| {
+        let change_count = joining.len() + leaving.len();
+        let is_caught_up = |node: &Node| {
             let last = admin.standing(*node).map_or(0, |learner| learner.last);
-            last.saturating_mul(10) >= standing.last.saturating_mul(9)
+            last.saturating_mul(10) >= status.last.saturating_mul(9)
         };
-        if turned > 1 && !self.is_one_by_one && joining.iter().all(has_log) {
-            return Some(Order::Change(wanted.clone()));
+        if change_count > 1 && !self.is_one_by_one && joining.iter().all(is_caught_up) {
+            return Some(AdminCommand::Change(wanted.clone()));
         }
-        // A learner that lags is refused: it is promoted as soon as it has caught up.
-        let next = joining.first().map(|node| Order::Promote(*node));
-        let next = next.or_else(|| leaving.first().map(|node| Order::Remove(*node)));
+        // The leader rejects the promotion of a lagging learner, so it is retried until the learner
+        // has caught up.
+        let next = joining.first().map(|node| AdminCommand::Promote(*node));
+        let next = next.or_else(|| leaving.first().map(|node| AdminCommand::Remove(*node)));
         next.or_else(|| {
             learners
                 .difference(wanted)
                 .next()
-                .map(|node| Order::Remove(*node))
+                .map(|node| AdminCommand::Remove(*node))
         })
     }
 
-    pub(super) fn refused(&mut self, order: &Order, error: &OrderError) {
-        self.is_one_by_one |= matches!(order, Order::Change(_)) && error.is_refusal();
+    pub(super) fn refused(&mut self, command: &AdminCommand, error: &AdminError) {
+        self.is_one_by_one |= matches!(command, AdminCommand::Change(_)) && error.is_refusal();
     }
 }

@@ -1,0 +1,148 @@
+//! Detects the model of a history from its function names and values.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashSet;
+use serde_json::Value;
+
+use super::keys::{KeyDetection, under_key};
+use super::model_name::ModelName;
+use super::reading::token_of;
+use crate::format::steps::{is_keyed_steps, is_steps};
+use crate::history::{Event, EventKind};
+
+/// The function names of all models.
+const KNOWN: [&str; 20] = [
+    "acquire", "add", "append", "cas", "contains", "dequeue", "drain", "enqueue", "generate",
+    "get", "pop", "push", "put", "read", "read-set", "release", "remove", "transfer", "txn",
+    "write",
+];
+
+/// Groups of models that share function names.
+const SIMILAR: [&[ModelName]; 6] = [
+    &[ModelName::Register, ModelName::VersionedRegister],
+    &[ModelName::Set, ModelName::Counter],
+    &[ModelName::Queue, ModelName::TotalQueue],
+    &[ModelName::Bank, ModelName::OverdraftBank],
+    &[
+        ModelName::Mutex,
+        ModelName::OwnerAwareMutex,
+        ModelName::ReentrantLock,
+        ModelName::FencedLock,
+    ],
+    &[
+        ModelName::ListAppend,
+        ModelName::RwRegister,
+        ModelName::Registers,
+        ModelName::LongFork,
+    ],
+];
+
+/// Returns the group of models that share function names with `model`, including `model`, or an
+/// empty slice if there is none.
+pub(super) fn similar_models(model: ModelName) -> &'static [ModelName] {
+    let mut all = SIMILAR.into_iter();
+    all.find(|models| models.contains(&model)).unwrap_or(&[])
+}
+
+/// Returns the model that `events` fit, or `None` if they fit none or are ambiguous.
+pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<ModelName> {
+    let mut names = FxHashSet::default();
+    let (mut reads, mut keys) = (Vec::new(), KeyDetection::default());
+    let (mut steps, mut acquired, mut has_versions) = (BTreeSet::new(), Vec::new(), false);
+    for event in events {
+        let is_under_key = is_keyed_steps(&event.value);
+        if event.f == "txn" || is_under_key || is_steps(&event.value) {
+            let all = if is_under_key {
+                &event.value[1]
+            } else {
+                &event.value
+            };
+            let micro = all.as_array().into_iter().flatten();
+            steps.extend(micro.filter_map(|step| step.get(0)?.as_str()));
+            names.insert("txn");
+            continue;
+        }
+        names.insert(event.f.as_str());
+        if event.f == "read" && event.kind == EventKind::Ok {
+            reads.push(event);
+        }
+        keys.record(event);
+        has_versions |= event.f == "write" && is_versioned(&event.value);
+        if event.f == "acquire" && event.kind == EventKind::Ok {
+            acquired.push(event);
+        }
+    }
+    let is_transaction = names.remove("txn");
+    let has_keys = keys.has_keys().unwrap_or(true);
+    let value_of = |event: &&'e Event| under_key(event, has_keys);
+    let gives_tokens = acquired
+        .iter()
+        .any(|event| token_of(value_of(event)).is_some());
+    let reads_list = reads.iter().map(value_of).any(Value::is_array);
+    let reads_integer = reads.iter().map(value_of).any(Value::is_i64);
+    let reads_accounts = !reads.is_empty() && reads.iter().map(value_of).all(are_accounts);
+    let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
+    let has = |name: &str| names.contains(name);
+    Some(match () {
+        // An event without a result may have no steps, and then appears as a plain read or write.
+        () if is_transaction && !only(&["read", "write"]) => return None,
+        () if is_transaction && steps.contains("append") => ModelName::ListAppend,
+        () if is_transaction && (steps.contains("w") || steps.contains("write")) => {
+            ModelName::RwRegister
+        }
+        () if is_transaction => return None,
+        () if only(&["add", "read", "read-set", "remove", "contains"])
+            && ["read-set", "remove", "contains"].into_iter().any(has) =>
+        {
+            ModelName::Set
+        }
+        () if only(&["add", "read"]) && has("add") && reads_list => ModelName::Set,
+        () if only(&["add", "read"]) && has("add") && reads_integer => ModelName::Counter,
+        () if only(&["get", "put", "append"]) && !names.is_empty() => ModelName::Kv,
+        () if only(&["enqueue", "dequeue", "drain"]) && has("drain") => ModelName::TotalQueue,
+        () if only(&["transfer", "read"]) && has("transfer") => ModelName::Bank,
+        () if only(&["read"]) && reads_accounts => ModelName::Bank,
+        () if only(&["generate"]) && !names.is_empty() => ModelName::UniqueIds,
+        () if only(&["enqueue", "dequeue"]) && !names.is_empty() => ModelName::Queue,
+        () if only(&["push", "pop"]) && !names.is_empty() => ModelName::Stack,
+        () if only(&["acquire", "release"]) && gives_tokens => ModelName::FencedLock,
+        () if only(&["acquire", "release"]) && !names.is_empty() => ModelName::Mutex,
+        () if only(&["read", "write", "cas"]) && has_versions => ModelName::VersionedRegister,
+        () if only(&["read", "write", "cas"]) && !names.is_empty() => ModelName::Register,
+        () => return None,
+    })
+}
+
+/// Returns true if `value` maps accounts to balances, like `{1 10, 2 0}`.
+fn are_accounts(value: &Value) -> bool {
+    let accounts = value.as_object().filter(|accounts| !accounts.is_empty());
+    accounts.is_some_and(|accounts| accounts.values().all(Value::is_i64))
+}
+
+/// Returns true if `value` is a versioned write such as `[nil 3]`, with or without a key.
+fn is_versioned(value: &Value) -> bool {
+    let lacks_version = |value: &Value| match value.as_array().map(Vec::as_slice) {
+        Some([version, value]) => version.is_null() && !value.is_null(),
+        _ => false,
+    };
+    lacks_version(value) || value.get(1).is_some_and(lacks_version)
+}
+
+/// Returns a message that explains why [`guess`] found no model for the function names `names`.
+pub(super) fn failure_reason(names: &BTreeSet<&str>) -> String {
+    let mut unknown = Vec::from_iter(names.iter().copied());
+    unknown.retain(|name| !KNOWN.contains(name));
+    let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
+    match unknown.as_slice() {
+        _ if names.is_empty() => "the history has no operations".to_owned(),
+        [] if only(&["add", "read"]) => {
+            "they fit both a set and a counter, and no read result distinguishes the two".to_owned()
+        }
+        [] if only(&["txn", "read", "write"]) => {
+            "read-only transactions fit both list-append and rw-register".to_owned()
+        }
+        [] => "no single model supports all of them".to_owned(),
+        unknown => format!("no model supports {}", unknown.join(" or ")),
+    }
+}

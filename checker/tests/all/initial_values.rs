@@ -1,0 +1,428 @@
+//! Tests declared initial values, and the hints that suggest one if it would explain a violation.
+
+use ordeal_checker::check::{
+    CheckError, CheckOptions, FileResult, Initial, Level, ModelName, Note, UnsupportedOptions,
+};
+use ordeal_checker::finding::Validity::{Invalid, Unknown, Valid};
+use ordeal_checker::transaction;
+use serde_json::{Value, json};
+
+use crate::history_file::{check_bytes, check_with, edn};
+
+/// A model, an initial value, and a history that is valid only with that value.
+const CASES: [(ModelName, &str, &str); 10] = [
+    (
+        ModelName::Register,
+        "0",
+        "0 invoke read nil; 0 ok read 0; 0 invoke cas [0 3]; 0 ok cas [0 3]; \
+         1 invoke read nil; 1 ok read 3",
+    ),
+    (
+        ModelName::Kv,
+        "abc",
+        "0 invoke append \"d\"; 0 ok append \"d\"; 0 invoke get nil; 0 ok get \"abcd\"",
+    ),
+    (
+        ModelName::Set,
+        "[7 8]",
+        "0 invoke add 1; 0 ok add 1; 1 invoke read nil; 1 ok read [1 7 8]",
+    ),
+    (
+        ModelName::Queue,
+        "[7 8]",
+        "0 invoke enqueue 1; 0 ok enqueue 1; 0 invoke dequeue nil; 0 ok dequeue 7; \
+         0 invoke dequeue nil; 0 ok dequeue 8; 0 invoke dequeue nil; 0 ok dequeue 1",
+    ),
+    (
+        ModelName::Stack,
+        "[8 7]",
+        "0 invoke pop nil; 0 ok pop 7; 0 invoke push 1; 0 ok push 1; 0 invoke pop nil; \
+         0 ok pop 1; 0 invoke pop nil; 0 ok pop 8",
+    ),
+    (
+        ModelName::Counter,
+        "-5",
+        "0 invoke add 1; 0 ok add 1; 1 invoke read nil; 1 ok read -4",
+    ),
+    (
+        ModelName::Mutex,
+        "true",
+        "4 invoke release nil; 4 ok release nil; 1 invoke acquire nil; 1 ok acquire nil",
+    ),
+    (
+        ModelName::OwnerAwareMutex,
+        "4",
+        "4 invoke release nil; 4 ok release nil; 1 invoke acquire nil; 1 ok acquire nil",
+    ),
+    (
+        ModelName::FencedLock,
+        "[4 32]",
+        "4 invoke release nil; 4 ok release nil; 1 invoke acquire nil; 1 ok acquire 33",
+    ),
+    (
+        ModelName::Registers,
+        "{1 0, 2 9}",
+        "0 invoke txn [[:r 1 nil] [:r 2 nil]]; 0 ok txn [[:r 1 0] [:r 2 9]]; \
+         0 invoke txn [[:w 1 5]]; 0 ok txn [[:w 1 5]]; 0 invoke txn [[:r 1 nil]]; \
+         0 ok txn [[:r 1 5]]",
+    ),
+];
+
+/// Returns the initial value that `result` suggests, or null.
+fn hint(result: &FileResult) -> &Value {
+    &result.finding.details["initial_hint"]["value"]
+}
+
+/// Returns the keys that `--initial` named but no operation used.
+fn unused_keys(result: &FileResult) -> &[String] {
+    match &result.notes[..] {
+        [Note::UnusedInitialKeys(keys)] => keys,
+        notes => panic!("{notes:?}"),
+    }
+}
+
+/// Returns the reason that `error` gives for rejecting `--initial`.
+fn initial_error(error: CheckError) -> String {
+    match error {
+        CheckError::Unsupported {
+            source: UnsupportedOptions::FirstValue { why, .. },
+            ..
+        } => why,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn every_model_accepts_and_suggests_initial_values() {
+    for (model, initial, history) in CASES {
+        let events: Vec<&str> = history.split("; ").map(str::trim).collect();
+        let text = edn(&events);
+        let check = |initial| check_bytes(text.as_bytes(), Some(model), initial).unwrap();
+        let without = check("");
+        assert_eq!(without.finding.validity, Invalid, "{model}");
+        let suggested = hint(&without).to_string().parse::<Initial>();
+        assert_eq!(suggested, initial.parse(), "{model}");
+        let given = check(initial).finding;
+        assert_eq!(given.validity, Valid, "{model}: {given:?}");
+        assert_eq!(
+            given.counts.operations,
+            Some(events.len() as u64 / 2),
+            "{model}"
+        );
+        // Any value is a valid initial value for a register.
+        if model != ModelName::Register {
+            let wrong = if model == ModelName::Mutex {
+                "[4]"
+            } else {
+                "true"
+            };
+            initial_error(check_bytes(text.as_bytes(), Some(model), wrong).unwrap_err());
+        }
+    }
+}
+
+#[test]
+fn initial_values_can_be_declared_by_key() {
+    let text = edn(&[
+        "0 invoke read [:x nil]",
+        "0 ok read [:x 0]",
+        "0 invoke read [12 nil]",
+        "0 ok read [12 1]",
+        "0 invoke read [:y nil]",
+        "0 ok read [:y nil]",
+    ]);
+    let check = |initial| check_bytes(text.as_bytes(), None, initial).unwrap();
+    assert_eq!(hint(&check("")), &json!({"12": 1, "x": 0}));
+    assert_eq!(check("{12 1, x 0}").finding.validity, Valid);
+    assert_eq!(check("{\"12\": 1, \"x\": 0}").finding.validity, Valid);
+    assert_eq!(check("{12 1}").finding.validity, Invalid);
+    assert_eq!(check("0").finding.validity, Invalid);
+    assert_eq!(unused_keys(&check("{12 1, x 0, z 4}")), ["z"]);
+}
+
+#[test]
+fn declared_initial_value_is_not_an_operation() {
+    let check = |result: &str| {
+        let text = edn(&["0 invoke read nil", &format!("0 ok read {result}")]);
+        check_bytes(text.as_bytes(), None, "0").unwrap()
+    };
+    let unwritten = check("3");
+    assert_eq!(unwritten.finding.validity, Invalid);
+    assert_eq!(unwritten.finding.counts.operations, Some(1));
+    assert_eq!(hint(&unwritten), &Value::Null);
+    let stale = &check("nil").finding.anomalies[0];
+    assert_eq!(stale.lines, [1]);
+    let last_write = &stale.details["last_write"];
+    assert!(
+        last_write.is_object() && last_write["event"].is_null(),
+        "{stale:?}"
+    );
+}
+
+/// Checks the transactions in `text` at `level`. An empty `initial` declares no initial value.
+fn check_at(level: Level, text: &str, initial: &str) -> FileResult {
+    let mut options = CheckOptions::default();
+    options.level = Some(level);
+    if !initial.is_empty() {
+        options.initial = initial.parse().unwrap();
+    }
+    check_with(text.as_bytes(), &options).unwrap()
+}
+
+/// Returns true if the result assumes initial values that were inferred from reads.
+fn is_conditional(result: &FileResult) -> bool {
+    result.finding.details["inferred_initial_values"]
+        .as_u64()
+        .unwrap()
+        > 0
+}
+
+#[test]
+fn transactions_use_declared_or_inferred_initial_values() {
+    let register = [
+        "0 invoke txn [[:r x nil]]",
+        "0 ok txn [[:r x 7]]",
+        "0 invoke txn [[:w x 8]]",
+        "0 ok txn [[:w x 8]]",
+    ];
+    let list = [
+        "0 invoke txn [[:r x nil]]",
+        "0 ok txn [[:r x [7]]]",
+        "0 invoke txn [[:append x 8]]",
+        "0 ok txn [[:append x 8]]",
+    ];
+    let isolation = Level::ALL.iter().map(|(_, level)| *level);
+    let isolation = isolation.filter(|level| matches!(level, Level::Isolation(_)));
+    for level in isolation {
+        let undeclared = check_at(level, &edn(&register), "");
+        assert_eq!(undeclared.finding.validity, Valid, "{level}");
+        assert!(is_conditional(&undeclared), "{level}");
+        for (text, right, wrong) in [
+            (edn(&register), ["7", "{x 7}"], ["nil", "0", "{x 0}"]),
+            (edn(&list), ["[7]", "{x [7]}"], ["", "nil", "[7 9]"]),
+        ] {
+            for initial in right {
+                let given = check_at(level, &text, initial);
+                assert_eq!(given.finding.validity, Valid, "{level} {initial}");
+                assert!(!is_conditional(&given), "{level} {initial}");
+            }
+            for initial in wrong {
+                let given = check_at(level, &text, initial);
+                assert_eq!(given.finding.validity, Invalid, "{level} {initial}");
+                assert_eq!(given.finding.anomalies[0].kind, "garbage-read");
+            }
+        }
+    }
+    let [given, with_unused_key] = ["8", "{x 7, y 1}"]
+        .map(|initial| check_bytes(edn(&register).as_bytes(), None, initial).unwrap());
+    // A later write of 8 does not explain the read of 7, but it does not invalidate a read of the
+    // initial 8.
+    assert_eq!(given.finding.validity, Invalid);
+    assert_eq!(given.finding.anomalies[0].kind, "garbage-read");
+    let read_again = register.map(|line| line.replace("r x 7", "r x 8"));
+    let read_again = read_again.each_ref().map(String::as_str);
+    let given = check_bytes(edn(&read_again).as_bytes(), None, "8").unwrap();
+    assert_eq!(given.finding.validity, Valid, "{:?}", given.finding);
+    assert_eq!(unused_keys(&with_unused_key), ["y"]);
+}
+
+#[test]
+fn excerpt_infers_contents_of_read_only_list() {
+    let complete = |steps: &str| {
+        edn(&[
+            &format!("0 invoke txn {steps}"),
+            &format!("0 ok txn {steps}"),
+        ])
+    };
+    let excerpt = |steps: &str| complete(steps).replace(":process 0, ", "");
+    let steps = "[[:append x 8] [:r y [2 5]]]";
+    for (_, level) in transaction::Level::ALL {
+        let level = Level::Isolation(level);
+        let result = check_at(level, &excerpt(steps), "");
+        assert_eq!(result.finding.validity, Valid, "{:?}", result.finding);
+        assert!(is_conditional(&result), "{level}");
+        for (text, initial) in [
+            (complete(steps), ""),
+            (excerpt(steps), "nil"),
+            (excerpt(steps) + &excerpt("[[:r y [2]]]"), ""),
+            (excerpt(steps) + &excerpt("[[:append y 6]]"), ""),
+        ] {
+            let finding = check_at(level, &text, initial).finding;
+            assert_eq!(finding.validity, Invalid, "{level}: {text}");
+            assert_eq!(finding.anomalies[0].kind, "garbage-read");
+        }
+    }
+}
+
+/// At read committed, a transaction's second read may be the only evidence of an initial value.
+#[test]
+fn second_read_can_imply_an_initial_value() {
+    let text = edn(&[
+        "0 invoke txn [[:w x 1]]",
+        "0 ok txn [[:w x 1]]",
+        "1 invoke txn [[:r x nil] [:r x nil]]",
+        "1 ok txn [[:r x 1] [:r x 7]]",
+    ]);
+    let committed = Level::Isolation(transaction::Level::ReadCommitted);
+    let result = check_at(committed, &text, "");
+    assert_eq!(result.finding.validity, Valid, "{:?}", result.finding);
+    assert!(is_conditional(&result));
+    assert_eq!(check_at(committed, &text, "nil").finding.validity, Invalid);
+}
+
+#[test]
+fn overwritten_initial_value_must_not_reappear() {
+    let text = edn(&[
+        "0 invoke txn [[:r 1 nil]]",
+        "0 ok txn [[:r 1 0]]",
+        "1 invoke txn [[:w 1 2]]",
+        "1 ok txn [[:w 1 2]]",
+        "1 invoke txn [[:r 1 nil]]",
+        "1 ok txn [[:r 1 0]]",
+    ]);
+    let result = check_bytes(text.as_bytes(), None, "").unwrap();
+    assert_eq!(result.finding.validity, Invalid);
+    let edge = &result.finding.anomalies[0].details["edges"][0];
+    assert_eq!(
+        [&edge["reason"], &edge["initial"]],
+        [&json!("read_initial"), &json!(0)]
+    );
+}
+
+#[test]
+fn checks_without_search_handle_initial_values() {
+    let check =
+        |model, initial, events: &[&str]| check_bytes(edn(events).as_bytes(), Some(model), initial);
+    let queue = |initial| {
+        let events = [
+            "0 invoke enqueue 1",
+            "0 ok enqueue 1",
+            "0 invoke drain nil",
+            "0 ok drain [1 7]",
+        ];
+        check(ModelName::TotalQueue, initial, &events).unwrap()
+    };
+    assert_eq!(queue("").finding.validity, Invalid);
+    assert_eq!(queue("[7]").finding.validity, Valid);
+    let lost = queue("[7 \"b\"]");
+    assert_eq!(lost.finding.validity, Invalid);
+    let details = &lost.finding.anomalies[0].details;
+    assert_eq!(
+        [&details["element"], &details["acknowledgement"]],
+        [&json!("b"), &Value::Null]
+    );
+    let fork = |initial| {
+        let events = [
+            "0 invoke txn [[:w 1 1]]",
+            "0 ok txn [[:w 1 1]]",
+            "0 invoke txn [[:r 1 nil] [:r 2 nil]]",
+            "0 ok txn [[:r 1 1] [:r 2 0]]",
+            "1 invoke txn [[:r 1 nil] [:r 2 nil]]",
+            "1 ok txn [[:r 1 0] [:r 2 0]]",
+        ];
+        check(ModelName::LongFork, initial, &events)
+            .unwrap()
+            .finding
+    };
+    assert_eq!(fork("").validity, Unknown, "{:?}", fork(""));
+    assert_eq!(fork("0").validity, Valid, "{:?}", fork("0"));
+    let ids = check(
+        ModelName::UniqueIds,
+        "5",
+        &["0 invoke generate nil", "0 ok generate 5"],
+    );
+    let [bank, queue] = [ModelName::Bank, ModelName::TotalQueue]
+        .map(|model| check(model, "true", &["0 invoke read nil", "0 ok read nil"]));
+    let errors = [ids, bank, queue].map(|result| initial_error(result.unwrap_err()));
+    insta::assert_snapshot!(errors.join("\n"));
+}
+
+/// Declaring an empty initial value, in any spelling, must not change the result.
+#[test]
+fn every_model_accepts_an_empty_initial_value() {
+    for (name, model) in ModelName::ALL {
+        let events = match model {
+            ModelName::Register => ["0 invoke read nil", "0 ok read nil"],
+            ModelName::VersionedRegister => ["0 invoke read nil", "0 ok read [nil nil]"],
+            ModelName::Kv => ["0 invoke get nil", "0 ok get nil"],
+            ModelName::Set => ["0 invoke read nil", "0 ok read #{}"],
+            ModelName::Counter => ["0 invoke read nil", "0 ok read 0"],
+            ModelName::Queue => ["0 invoke dequeue nil", "0 ok dequeue nil"],
+            ModelName::Stack => ["0 invoke pop nil", "0 ok pop nil"],
+            ModelName::TotalQueue => ["0 invoke drain nil", "0 ok drain []"],
+            ModelName::Bank | ModelName::OverdraftBank => {
+                ["0 invoke read nil", "0 ok read {0 10, 1 10}"]
+            }
+            ModelName::UniqueIds => ["0 invoke generate nil", "0 ok generate 5"],
+            ModelName::FencedLock => ["0 invoke acquire nil", "0 ok acquire 5"],
+            ModelName::Mutex | ModelName::OwnerAwareMutex | ModelName::ReentrantLock => {
+                ["0 invoke acquire nil", "0 ok acquire nil"]
+            }
+            ModelName::ListAppend => ["0 invoke txn [[:r 1 nil]]", "0 ok txn [[:r 1 []]]"],
+            _ => [
+                "0 invoke txn [[:r 1 nil] [:r 2 nil]]",
+                "0 ok txn [[:r 1 nil] [:r 2 nil]]",
+            ],
+        };
+        let text = edn(&events);
+        let check = |initial| {
+            let result = check_bytes(text.as_bytes(), Some(*model), initial);
+            let result = result.unwrap_or_else(|error| panic!("{name} {initial}: {error}"));
+            (result.finding.validity, result.finding.details.to_string())
+        };
+        let undeclared = check("");
+        assert_ne!(undeclared.0, Invalid, "{name}: {}", undeclared.1);
+        let empty = match model {
+            ModelName::Kv => "\"\"",
+            ModelName::Counter => "0",
+            ModelName::Mutex => "false",
+            ModelName::Set
+            | ModelName::Queue
+            | ModelName::Stack
+            | ModelName::TotalQueue
+            | ModelName::UniqueIds
+            | ModelName::ListAppend => "[]",
+            _ => "nil",
+        };
+        for initial in ["nil", "{}", empty] {
+            assert_eq!(check(initial), undeclared, "{name} {initial}");
+        }
+    }
+}
+
+#[test]
+fn each_queue_has_its_own_initial_value() {
+    let event = |kind: &str, key: &str, f: &str, value: &str| {
+        format!("{{:process 0, :type :{kind}, :f :{f}, :key {key}, :value {value}}}\n")
+    };
+    let drained = |key: &str, seen: &str| {
+        event("invoke", key, "drain", "nil") + &event("ok", key, "drain", seen)
+    };
+    let text = drained(":a", "[1]") + &drained(":b", "[2]");
+    let check =
+        |initial| check_bytes(text.as_bytes(), Some(ModelName::TotalQueue), initial).unwrap();
+    assert_eq!(check("{a [1], b [2]}").finding.validity, Valid);
+    assert_eq!(check("{a [1]}").finding.validity, Invalid);
+    assert_eq!(unused_keys(&check("{a [1], c [2]}")), ["c"]);
+    initial_error(check_bytes(text.as_bytes(), Some(ModelName::TotalQueue), "{a 1}").unwrap_err());
+}
+
+/// A map in `--initial` assigns values to keys, so a value that is itself a map must be nested.
+#[test]
+fn suggested_map_value_is_a_valid_argument() {
+    for (key, suggestion) in [
+        ("", r#"{"":{"name":"x"}}"#),
+        (", :key 7", r#"{"7":{"name":"x"}}"#),
+    ] {
+        let text = format!(
+            "{{:process 0, :type :invoke, :f :read, :value nil{key}}}\n\
+             {{:process 0, :type :ok, :f :read, :value {{:name \"x\"}}{key}}}\n"
+        );
+        let check = check_bytes(text.as_bytes(), None, "").unwrap();
+        assert_eq!(check.finding.validity, Invalid);
+        assert_eq!(hint(&check).to_string(), suggestion);
+        let again = check_bytes(text.as_bytes(), None, suggestion).unwrap();
+        assert_eq!(again.finding.validity, Valid, "{:?}", again.finding);
+        assert!(again.notes.is_empty(), "{:?}", again.notes);
+    }
+}

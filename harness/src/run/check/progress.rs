@@ -1,0 +1,171 @@
+//! The progress checks: every node must recover within the bound after the last heal, no node may
+//! exit unexpectedly, and a scenario's expectations must hold.
+
+use crate::clock::nanos;
+use crate::evidence::{Evidence, NodeDeath};
+use crate::facts::{Crashes, NodeCrash};
+use crate::run::page_cache;
+use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
+use crate::run::steps;
+use crate::verdict::AxisVerdict;
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_nemesis::injector::FaultRecord;
+use ordeal_workloads::Request;
+use ordeal_workloads::pairing::Operation;
+use std::time::Duration;
+
+/// The state of the progress checks during one pass over a run's history.
+pub(super) struct ProgressChecker<'a> {
+    evidence: &'a Evidence,
+    recovery: RecoveryTracker<'a>,
+    diagnosis: Diagnosis<'a>,
+}
+
+impl<'a> ProgressChecker<'a> {
+    /// Creates the checks. `probe` holds the write and the read that a node must serve to count as
+    /// recovered.
+    pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
+        let plan = &evidence.plan;
+        let kinds = probe
+            .each_ref()
+            .map(|request| ProbedKind::of(request, plan));
+        let last_heal = evidence.record.phases.last_heal;
+        ProgressChecker {
+            evidence,
+            recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0),
+            diagnosis: Diagnosis::new(&evidence.record),
+        }
+    }
+
+    pub(super) fn record(&mut self, operation: &Operation) {
+        self.recovery.record(operation);
+        self.diagnosis.record(operation);
+    }
+
+    /// Returns the progress verdict and, if all nodes recovered, the time that the slowest one
+    /// took.
+    pub(super) fn finish(self) -> (AxisVerdict, Option<Duration>) {
+        let record = &self.evidence.record;
+        let at = &record.phases;
+        let probed_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
+        let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
+        let recovery = Recovery {
+            diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
+            backoff_ms: record.faults.iter().filter_map(recovery::backoff_ms).max(),
+            unhealed: record.unhealed(),
+            ..self.recovery.finish(&record.served).probed_for(probed_for)
+        };
+        (axis(self.evidence, &recovery), recovery.all_after())
+    }
+}
+
+fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
+    let (record, at) = (&evidence.record, &evidence.record.phases);
+    let overload = record.machine_load.overload(at.last_heal, at.recovered);
+    let mut findings = vec![recovery.finding(overload)];
+    findings.extend(deaths(&unplanned_deaths(evidence)));
+    findings.extend(steps::check_expectations(evidence));
+    findings.extend(page_cache::finding(&findings, &record.faults));
+    AxisVerdict::of(findings)
+}
+
+/// The time after a disk, damage or memory fault is healed during which a node may still exit
+/// because of it.
+const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
+
+/// Returns the node exits that no fault explains. A node may legitimately exit because its disk
+/// fails or it runs out of memory, but only if it was affected by that fault; see
+/// `FaultRecord::explains`.
+pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
+    let grace = nanos(EXCUSED_WITHIN);
+    let excuses = |record: &FaultRecord, node_death: &NodeDeath| {
+        let during = record.window_ns.is_some_and(|(from, to)| {
+            // A fault that could not be healed stays active.
+            let until = if record.healed {
+                to.saturating_add(grace)
+            } else {
+                u64::MAX
+            };
+            (from..=until).contains(&node_death.time.0)
+        });
+        during && record.explains(&node_death.death)
+    };
+    let is_excused = |node_death: &&NodeDeath| {
+        let mut faults = evidence.record.faults.iter();
+        faults.any(|record| excuses(record, node_death))
+    };
+    let deaths = evidence.record.deaths.iter();
+    deaths
+        .filter(|node_death| !is_excused(node_death))
+        .collect()
+}
+
+/// Returns an invalid finding if any node exited unexpectedly, even if the cluster stayed
+/// available.
+fn deaths(deaths: &[&NodeDeath]) -> Option<Finding> {
+    if deaths.is_empty() {
+        return None;
+    }
+    let anomaly = |node_death: &&NodeDeath| {
+        let NodeDeath { time, death } = node_death;
+        let facts = NodeCrash {
+            node: death.node,
+            time: *time,
+            status: death.status.clone(),
+            output: death.into(),
+        };
+        let mut anomaly = Anomaly::new("unplanned_death", &facts);
+        anomaly.nodes = vec![death.node.to_string()];
+        anomaly
+    };
+    let nodes = deaths.iter().map(|crash| crash.death.node).collect();
+    let mut finding = Finding::new("unplanned_deaths", Validity::Invalid, &Crashes { nodes });
+    finding.anomalies = deaths.iter().map(anomaly).collect();
+    Some(finding)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ordeal_checker::history::Time;
+    use ordeal_workloads::WorkloadName;
+    use serde_json::json;
+    use std::path::Path;
+
+    /// Returns the progress verdict of a run in which no node recovered, and in which the harness
+    /// was stalled for `late_ms` of the 15 s after the last heal.
+    fn unserved(late_ms: u64) -> AxisVerdict {
+        let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
+        let mut evidence = Evidence::open(&earlier).unwrap().evidence;
+        let second = |count: u64| Time(count * 1_000_000_000);
+        let at = &mut evidence.record.phases;
+        (at.last_heal, at.recovered) = (second(10), second(25));
+        let late = json!({ "time": second(11), "late_ns": late_ms * 1_000_000 });
+        let machine_load = json!({ "late": [late], "accounts": [] });
+        evidence.record.machine_load = serde_json::from_value(machine_load).unwrap();
+        let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
+        evidence.record.statuses = serde_json::from_value(statuses).unwrap();
+        let probe = WorkloadName::REGISTER.build(1).probes(0);
+        ProgressChecker::new(&evidence, &probe).finish().0
+    }
+
+    #[test]
+    fn anomaly_has_the_diagnosis_of_its_node() {
+        let axis = unserved(0);
+        let details = |index: usize| &axis.findings[0].anomalies[index].details;
+        assert!(details(0)["output"].is_null());
+        assert_eq!(details(1)["node"], "n2");
+        assert_eq!(details(1)["output"]["lines"], json!(["out of files"]));
+    }
+
+    #[test]
+    fn overload_makes_a_missed_bound_unknown() {
+        let slow = unserved(2_000);
+        assert_eq!(slow.validity, Validity::Invalid, "{}", slow.summary);
+        let starved = unserved(4_000);
+        assert_eq!(starved.validity, Validity::Unknown, "{}", starved.summary);
+        assert!(slow.findings[0].details["overload"].is_null());
+        let overload = json!({ "type": "timer_delay", "late_ms": 4000, "period_ms": 15_000 });
+        assert_eq!(starved.findings[0].details["overload"], overload);
+    }
+}

@@ -1,0 +1,293 @@
+//! The cluster under test: its network, processes, disks and clocks.
+
+use super::RunSetting;
+use super::administration::Administration;
+use super::backoff;
+use super::error::RunError;
+use super::guard::disk_full_error;
+use super::live::Live;
+use crate::evidence::NodeDeath;
+use crate::facts::ActiveFaults;
+use crate::plan::Plan;
+use crate::target::NodeSpec;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::{Admin, FaultBackends};
+use ordeal_nemesis::clock::{Clocks, VdsoClocks};
+use ordeal_nemesis::disk::{DiskBackend, Disks, FuseDisks, SeccompDisks};
+use ordeal_nemesis::network::Network;
+use ordeal_nemesis::process::{
+    Lifecycle, NodeCommand, Prepare, Processes, SpawnOptions, State, UnexpectedExit,
+};
+use ordeal_workloads::seed;
+use parking_lot::Mutex;
+use rand::Rng;
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time that a node has to stop gracefully before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The unexpected node exits so far, shared with the threads that wait for the processes.
+type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
+
+/// A running cluster and the fault backends that act on it.
+pub(super) struct Deployment {
+    pub(super) network: Arc<dyn Network>,
+    pub(super) processes: Arc<Processes>,
+    /// The backend for disk faults, if the plan has any.
+    disks: Option<Arc<dyn Disks>>,
+    /// The backend for clock faults, if the plan has any.
+    pub(super) clocks: Option<Arc<VdsoClocks>>,
+    /// The backend for admin commands, if the target supports any.
+    admin: Option<Arc<dyn Admin>>,
+    deaths: Deaths,
+    /// The client address of each node, starting with n1.
+    pub(super) client_addresses: Vec<SocketAddr>,
+}
+
+impl Deployment {
+    /// Creates the network and starts every node. Unexpected exits are printed to `live` as they
+    /// occur.
+    pub(super) fn start(
+        plan: &Plan,
+        setting: &RunSetting,
+        live: Arc<Live>,
+    ) -> Result<Self, RunError> {
+        let network: Arc<dyn Network> = setting
+            .backend
+            .create(&setting.sandbox, plan.processes(), plan.tcp_backoff)?
+            .into();
+        let addresses: Vec<Ipv4Addr> = Node::first(plan.processes())
+            .map(|node| network.address(node))
+            .collect();
+        let prepared = setting.target.begin(setting.directory.path(), &addresses);
+        prepared.map_err(RunError::Unfit)?;
+        let commands = commands(plan, setting, &addresses)?;
+        let clocks = clocks(plan);
+        let (disks, prepare) = disks(plan, setting, clocks.as_ref())?;
+        let deaths = Deaths::default();
+        let (clock, died) = (setting.clock, deaths.clone());
+        let (directory, disk_backend) = (setting.directory.clone(), setting.disks);
+        let on_exit = move |death: UnexpectedExit| {
+            if let Some(full) = disk_full_error(&death, disk_backend, &directory) {
+                directory.alarm().raise(full);
+            }
+            live.print_death(&death);
+            let time = clock.now();
+            died.lock().push(NodeDeath { time, death });
+        };
+        let options = SpawnOptions {
+            prepare: backoff::with_backoff_hook(plan, &network, prepare),
+            clocks: clocks.clone(),
+        };
+        let processes = Processes::with_options(&*network, commands, on_exit, &options);
+        let processes = Arc::new(processes);
+        for node in Node::first(plan.processes()) {
+            processes.start(node)?;
+        }
+        let has_admin_commands = !setting.target.orders(&plan.node_flags).is_empty();
+        let admin = has_admin_commands
+            .then(|| Administration {
+                target: setting.target.clone(),
+                network: network.clone(),
+            })
+            .map(|admin| Arc::new(admin) as Arc<dyn Admin>);
+        let client_addresses = addresses
+            .iter()
+            .map(|address| setting.target.client_address(*address))
+            .collect();
+        Ok(Deployment {
+            network,
+            processes,
+            disks,
+            clocks,
+            admin,
+            deaths,
+            client_addresses,
+        })
+    }
+
+    /// Returns names and values that describe the machine, the target and the fault backends in
+    /// reports.
+    pub(super) fn facts(&self, plan: &Plan, setting: &RunSetting) -> Vec<(String, String)> {
+        let target = &setting.target;
+        let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
+        let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
+        let backoff = if self.network.bounds_tcp_backoff() {
+            format!(
+                "at most {} s on every node",
+                backoff::bound_for(plan).as_secs()
+            )
+        } else {
+            "unbounded; the delay after each partition is measured".to_owned()
+        };
+        let disks = match setting.disks {
+            Some(DiskBackend::Fuse) => "simulated with FUSE",
+            Some(DiskBackend::Seccomp) => "real, with a seccomp filter",
+            None => "real",
+        };
+        let clocks = match self.clocks {
+            Some(_) => "simulated in the vDSO of each process",
+            None => "real",
+        };
+        let flags = &plan.node_flags;
+        let all = [
+            ("ordeal", Some(env!("CARGO_PKG_VERSION").to_owned())),
+            ("kernel", Some(kernel)),
+            ("version", target.version()),
+            ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
+            ("network", Some(self.network.mechanism())),
+            ("TCP back-off", Some(backoff)),
+            ("processes", Some("signals, sent through pidfds".to_owned())),
+            ("disks", Some(disks.to_owned())),
+            ("clocks", Some(clocks.to_owned())),
+            (
+                "leader",
+                plan.describe_substitute_leader(target.tells_leader()),
+            ),
+        ];
+        let known = |(name, value): (&str, Option<String>)| Some((name.to_owned(), value?));
+        all.into_iter().filter_map(known).collect()
+    }
+
+    /// Returns the fault backends.
+    pub(super) fn fault_backends(&self) -> FaultBackends {
+        FaultBackends {
+            processes: Some(self.processes.clone()),
+            network: Some(self.network.clone()),
+            disks: self.disks.clone(),
+            clocks: self.clocks.clone().map(|clocks| clocks as Arc<dyn Clocks>),
+            admin: self.admin.clone(),
+        }
+    }
+
+    /// Returns a report entry if the network dropped packets that no fault was meant to drop.
+    /// Neither the target nor the plan is responsible for them.
+    pub(super) fn unplanned_packet_loss(&self) -> Option<(String, String)> {
+        let lost = self.network.lost_unasked().filter(|lost| *lost > 0)?;
+        let value = format!("{lost} packets dropped because the machine was overloaded");
+        Some(("unplanned packet loss".to_owned(), value))
+    }
+
+    /// Returns the unexpected node exits so far.
+    pub(super) fn deaths(&self) -> Vec<NodeDeath> {
+        self.deaths.lock().clone()
+    }
+
+    /// Returns the faults that the backends currently report as active.
+    pub(super) fn active_faults(&self) -> ActiveFaults {
+        let nodes_with = |predicate: fn(&State) -> bool| {
+            let nodes = Node::first(self.network.nodes());
+            nodes
+                .filter(|node| predicate(&self.processes.state(*node)))
+                .collect()
+        };
+        ActiveFaults {
+            partitions: self.network.cuts().len(),
+            packet_faults: self.network.shapings().len(),
+            disk_faults: self
+                .disks
+                .as_ref()
+                .map_or(0, |disks| disks.ailments().len()),
+            skewed: self
+                .clocks
+                .as_ref()
+                .map_or(Vec::new(), |clocks| clocks.wrong()),
+            paused: nodes_with(|state| matches!(state, State::Paused { .. })),
+            down: nodes_with(|state| matches!(state, State::Absent | State::Ended { .. })),
+        }
+    }
+
+    /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the
+    /// simulated disks and leaves their contents in the nodes' data directories.
+    pub(super) fn stop(&self) -> Result<(), RunError> {
+        std::thread::scope(|scope| {
+            for node in Node::first(self.network.nodes()) {
+                // Stopping fails if the node has already exited, and that exit is recorded.
+                scope.spawn(move || drop(self.processes.stop(node, STOP_TIMEOUT)));
+            }
+        });
+        if let Some(disks) = &self.disks {
+            disks.unload()?;
+        }
+        Ok(())
+    }
+}
+
+/// The disk fault backend, and the hook that attaches it to a node's command.
+type FaultyDisks = (Option<Arc<dyn Disks>>, Option<Prepare>);
+
+/// Creates the disk fault backend, if the plan has disk faults.
+fn disks(
+    plan: &Plan,
+    setting: &RunSetting,
+    clocks: Option<&Arc<VdsoClocks>>,
+) -> Result<FaultyDisks, RunError> {
+    let Some(disk_backend) = setting.disks else {
+        return Ok((None, None));
+    };
+    let mut paths = BTreeMap::new();
+    for node in Node::first(plan.processes()) {
+        paths.insert(node, setting.directory.node_data(node)?);
+    }
+    Ok(match disk_backend {
+        DiskBackend::Fuse => {
+            let disks = FuseDisks::mount(&setting.sandbox, paths, plan.directories)?;
+            (Some(Arc::new(disks)), None)
+        }
+        DiskBackend::Seccomp => {
+            let disks = SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?;
+            let disks = Arc::new(match clocks {
+                Some(clocks) => disks.with_clocks(clocks.clone()),
+                None => disks,
+            });
+            let filter = disks.clone();
+            let prepare = move |node, command: &mut Command| filter.filter(node, command);
+            (Some(disks), Some(Arc::new(prepare)))
+        }
+    })
+}
+
+/// Creates the clock fault backend, if the plan has clock faults. Otherwise, no code is injected
+/// into the nodes.
+fn clocks(plan: &Plan) -> Option<Arc<VdsoClocks>> {
+    plan.sets_clocks()
+        .then(|| Arc::new(VdsoClocks::new(Node::first(plan.processes()))))
+}
+
+fn commands(
+    plan: &Plan,
+    setting: &RunSetting,
+    addresses: &[Ipv4Addr],
+) -> Result<BTreeMap<Node, NodeCommand>, RunError> {
+    let cluster = setting.directory.name();
+    let mut commands = BTreeMap::new();
+    for node in Node::first(plan.processes()) {
+        let directory = setting.directory.node(node)?;
+        let data_dir = directory.join("data");
+        let program = setting.target.command(&NodeSpec {
+            id: node.0,
+            addresses,
+            members: plan.nodes,
+            cluster: &cluster,
+            data_dir: &data_dir,
+            seed: seed::derive(plan.seed, "node", u64::from(node.0)).next_u64(),
+            defects: &plan.defects,
+            binary: plan.node_binary.as_deref(),
+            flags: &plan.node_flags,
+        });
+        let command = NodeCommand {
+            program: program.program,
+            args: program.args.into_iter().map(Into::into).collect(),
+            env: Vec::new(),
+            cwd: directory,
+            log: setting.directory.node_log(node),
+        };
+        commands.insert(node, command);
+    }
+    Ok(commands)
+}

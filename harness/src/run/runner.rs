@@ -1,0 +1,184 @@
+//! The state of a run from the start of its first process to the exit of its last.
+//!
+//! This file starts and stops the cluster. The phases in between are in `first_write.rs`,
+//! `main_phase.rs` (including the warm-up) and `after_heal.rs` (recovery and final reads).
+
+mod after_heal;
+mod first_write;
+mod main_phase;
+
+use super::RunSetting;
+use super::audit::Audit;
+use super::deployment::Deployment;
+use super::error::RunError;
+use super::live::Live;
+use super::load_monitor::LoadMonitor;
+use super::observer::{ClusterObservers, ClusterView};
+use super::recorder::{HistoryRecorder, Recorder};
+use super::recording::Recordings;
+use super::watch::watch;
+use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
+use crate::evidence::{FaultLine, RunRecord};
+use crate::plan::Plan;
+use crate::target::ClientError;
+use ordeal_checker::history::Process;
+use ordeal_workloads::{Key, Request};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use tokio::task::JoinSet;
+
+/// A run in progress.
+pub(super) struct Runner<'a> {
+    plan: Plan,
+    setting: &'a RunSetting,
+    deployment: Deployment,
+    observers: ClusterObservers,
+    /// The latest node statuses from `observers`.
+    cluster: Arc<ClusterView>,
+    audit: Audit,
+    load_monitor: LoadMonitor,
+    live: Arc<Live>,
+    context: WorkerContext,
+    faults: Recorder<FaultLine>,
+    control: WorkerControl,
+    workers: JoinSet<Result<FinishedWorker, ClientError>>,
+    used_keys: BTreeSet<Key>,
+    /// The cleanup requests of each finished worker.
+    cleanup: VecDeque<Vec<Request>>,
+    /// The harness's own client sessions, one per node. Their process ids differ from the workers'.
+    probers: Vec<ClientSession>,
+    probes: Arc<AtomicU64>,
+    /// The record of the run so far.
+    record: RunRecord,
+}
+
+impl<'a> Runner<'a> {
+    /// Starts the nodes and the tasks that monitor them.
+    ///
+    /// # Errors
+    /// If any of them cannot be started.
+    pub(super) fn start(
+        plan: Plan,
+        setting: &'a RunSetting,
+        recordings: &Recordings,
+    ) -> Result<Self, RunError> {
+        let load_monitor = LoadMonitor::start(setting.clock);
+        let mut history = HistoryRecorder::new(recordings.history.recorder());
+        let cluster = Arc::new(ClusterView::of(&plan, &*setting.target));
+        let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+        let live = Arc::new(live);
+        let deployment = Deployment::start(&plan, setting, live.clone())?;
+        let audit = Audit::start(setting, &plan);
+        let record = RunRecord {
+            facts: deployment.facts(&plan, setting),
+            rerun: setting.rerun.clone(),
+            ..RunRecord::new()
+        };
+        let observers = ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings)?;
+        if plan.stop_on_violation
+            && let Some(watched) = setting.workload.monitor()
+        {
+            let events = watch(watched, live.clone(), setting.violation.clone());
+            history.watch = Some(events.map_err(RunError::Watch)?);
+        }
+        let context = context(&plan, setting, &deployment, history);
+        let first = u64::from(plan.workers());
+        let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
+        Ok(Runner {
+            probers: (0..usize::from(plan.nodes)).map(prober).collect(),
+            plan,
+            setting,
+            deployment,
+            observers,
+            cluster,
+            audit,
+            load_monitor,
+            live,
+            context,
+            faults: recordings.faults.recorder(),
+            control: WorkerControl::default(),
+            workers: JoinSet::new(),
+            used_keys: BTreeSet::new(),
+            cleanup: VecDeque::new(),
+            probes: Arc::default(),
+            record,
+        })
+    }
+
+    /// Returns the cluster under test.
+    pub(super) fn deployment(&self) -> &Deployment {
+        &self.deployment
+    }
+
+    /// Stops every process and returns the plan and the run record. Waits for outstanding responses
+    /// from client programs.
+    ///
+    /// # Errors
+    /// If a process cannot be stopped, or a client violated the protocol.
+    pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
+        let setting = self.setting;
+        let (plan, mut record, audit) = self.end_processes().await?;
+        setting.target.finish().await?;
+        record.signal = setting.interrupt.signal();
+        record.trace = audit.end(&plan).await?;
+        Ok((plan, record))
+    }
+
+    /// Cleans up after `error` and returns it, or an error of the cleanup. An interrupted run stops
+    /// its cluster gracefully. After any other error, the processes exit with the sandbox.
+    pub(super) async fn abandon(self, error: RunError) -> RunError {
+        let directory = &self.setting.directory;
+        if !matches!(error, RunError::InterruptedEarly) {
+            return error;
+        }
+        if let Err(error) = self.end_processes().await {
+            return error;
+        }
+        if directory.alarm().is_raised() {
+            // The disk is full, and punching holes in the nodes' data may free most of it.
+            directory.sparsify_node_data();
+        }
+        error
+    }
+
+    /// Stops the nodes and all clients.
+    async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
+        self.live.end();
+        let (mut record, deployment, observers) = (self.record, self.deployment, self.observers);
+        record.machine_load = self.load_monitor.stop().await?;
+        record.facts.extend(deployment.unplanned_packet_loss());
+        let deaths = tokio::task::spawn_blocking(move || {
+            observers.stop();
+            deployment.stop().map(|()| deployment.deaths())
+        });
+        // This includes nodes that crashed during shutdown.
+        record.deaths = deaths.await??;
+        Ok((self.plan, record, self.audit))
+    }
+}
+
+/// Creates the context that all client sessions of a run share.
+fn context(
+    plan: &Plan,
+    setting: &RunSetting,
+    deployment: &Deployment,
+    recorder: HistoryRecorder,
+) -> WorkerContext {
+    WorkerContext {
+        target: setting.target.clone(),
+        nodes: deployment.client_addresses.clone(),
+        clock: setting.clock,
+        recorder,
+        deadlines: Deadlines {
+            default: plan.op_timeout.0,
+            full_read: plan.full_read_timeout.0,
+        },
+        stride: plan.process_stride(),
+    }
+}
+
+/// Returns the sequence number of the next probe.
+fn next_probe(probes: &AtomicU64) -> u64 {
+    probes.fetch_add(1, Relaxed) + 1
+}

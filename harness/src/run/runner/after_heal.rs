@@ -1,0 +1,229 @@
+//! The phases after the last heal: the recovery probe and the final reads.
+
+use super::{Runner, next_probe};
+use crate::clock::{RunClock, nanos};
+use crate::evidence::NodeStatus;
+use crate::run::error::RunError;
+use crate::run::worker::{ClientSession, RunPhase};
+use crate::target::ClientError;
+use ordeal_checker::history::{Outcome, Time};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::process::internal::log_excerpt;
+use ordeal_nemesis::process::{Lifecycle as _, State};
+use ordeal_workloads::Request;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The delay before a failed request of the recovery probe is retried.
+const PROBE_RETRY_DELAY: Duration = Duration::from_millis(25);
+
+/// The delay before a failed final read is retried.
+const FINAL_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The number of log lines stored with a node's status.
+const LOG_LINES: usize = 3;
+
+impl Runner<'_> {
+    /// Probes all nodes concurrently until each serves requests. Skips the probe if a fault is
+    /// still active.
+    pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
+        if self.record.probe_skip_reason.is_none() {
+            self.live.phase("recovery");
+            self.record.served = self.served().await?;
+            let nodes = Node::first(self.plan.nodes);
+            self.record.statuses = nodes.map(|node| self.status(node)).collect();
+        }
+        self.record.phases.recovered = self.setting.clock.now();
+        Ok(())
+    }
+
+    /// Returns the current status of `node`. It is captured before shutdown messages reach the log.
+    fn status(&self, node: Node) -> NodeStatus {
+        let view = self.cluster.view(node);
+        let view = view.as_ref();
+        let log = self.setting.directory.node_log(node);
+        let panic = match self.deployment.processes.state(node) {
+            State::Died(death) => death.panic,
+            _ => None,
+        };
+        NodeStatus {
+            node: node.to_string(),
+            role: view.map(|view| view.role.clone()),
+            term: view.map(|view| view.term).filter(|term| *term > 0),
+            applied: view.and_then(|view| view.applied),
+            last: view.and_then(|view| view.applied.and(Some(view.last))),
+            log_tail: log_excerpt(&log, LOG_LINES),
+            panic,
+        }
+    }
+
+    /// Probes every node, and returns the time at which each served the probe.
+    async fn served(&mut self) -> Result<Vec<Option<Time>>, RunError> {
+        let clock = self.setting.clock;
+        // The probe gets the full bound even if the last heal was long ago.
+        let start = clock.now().max(self.record.phases.last_heal);
+        let until = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
+        self.on_every_node(move |mut session, has_died| {
+            let (workload, probes) = (workload.clone(), probes.clone());
+            async move {
+                let probe = || workload.probes(next_probe(&probes));
+                let should_give_up = || has_died() || clock.now() >= until;
+                let served = probe_until_served(&mut session, probe, clock, should_give_up).await;
+                (session, served)
+            }
+        })
+        .await
+    }
+
+    /// Sends the workload's final reads to every node, then the cleanup requests that the workers
+    /// left, such as lock releases.
+    pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
+        sleep(self.setting.target.times().settle).await;
+        self.live.phase("final reads");
+        let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
+        // The nodes share one cleanup queue, so that an unreachable node does not block it.
+        let cleanup = Arc::new(Mutex::new(std::mem::take(&mut self.cleanup)));
+        // An unavailable cluster must not delay the verdict indefinitely.
+        let silence_max = self.plan.recovery_bound.0;
+        let end = Instant::now() + silence_max + self.plan.time.0;
+        let is_done = self.on_every_node(move |mut session, has_died| {
+            let (reads, cleanup) = (reads.clone(), cleanup.clone());
+            async move {
+                let should_give_up = |served: Instant| {
+                    has_died() || served.elapsed() >= silence_max || Instant::now() >= end
+                };
+                let next_cleanup = || cleanup.lock().pop_front();
+                let mut done = read_all(&mut session, &reads, should_give_up).await;
+                while let Ok(true) = done
+                    && let Some(requests) = next_cleanup()
+                {
+                    done = settle(&mut session, &requests, should_give_up).await;
+                }
+                (session, done)
+            }
+        });
+        for (number, is_done) in (1..).zip(is_done.await?) {
+            if !is_done {
+                let warning =
+                    format!("n{number} did not complete the final reads; skipping the rest");
+                self.live.log("warning", warning);
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs `work` concurrently on the probe session of every node, and returns the results in node
+    /// order. The second argument of `work` reports whether the node has exited; nodes are not
+    /// restarted after the last heal.
+    async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
+    where
+        T: Send + 'static,
+        F: Future<Output = (ClientSession, Result<T, ClientError>)> + Send + 'static,
+        W: Fn(ClientSession, Box<dyn Fn() -> bool + Send + Sync>) -> F,
+    {
+        let processes = &self.deployment.processes;
+        let nodes = Node::first(self.plan.nodes);
+        let tasks: Vec<_> = nodes
+            .zip(self.probers.drain(..))
+            .map(|(node, session)| {
+                let processes = processes.clone();
+                let has_died = move || matches!(processes.state(node), State::Died(_));
+                tokio::spawn(work(session, Box::new(has_died)))
+            })
+            .collect();
+        let mut results = Vec::new();
+        for task in tasks {
+            let (session, result) = task.await?;
+            self.probers.push(session);
+            results.push(result?);
+        }
+        Ok(results)
+    }
+}
+
+/// Sends a write and then a read until both succeed or `should_give_up` returns true. Returns the
+/// time at which the read succeeded.
+///
+/// # Errors
+/// If a client cannot be created.
+async fn probe_until_served(
+    session: &mut ClientSession,
+    mut probe: impl FnMut() -> [Request; 2],
+    clock: RunClock,
+    should_give_up: impl Fn() -> bool,
+) -> Result<Option<Time>, ClientError> {
+    let mut written = false;
+    while !should_give_up() {
+        let [write, read] = probe();
+        let op = if written { read } else { write };
+        match session.invoke(&op, RunPhase::Recovery).await? {
+            Outcome::Ok(_) if written => return Ok(Some(clock.now())),
+            Outcome::Ok(_) => written = true,
+            Outcome::Fail(_) | Outcome::Info(_) => sleep(PROBE_RETRY_DELAY).await,
+        }
+    }
+    Ok(None)
+}
+
+/// Performs all `reads`. A failed read is retried as a new operation after the others, until
+/// `should_give_up` returns true for the time of the last success. Returns true if all reads
+/// succeeded.
+async fn read_all(
+    session: &mut ClientSession,
+    reads: &[Request],
+    should_give_up: impl Fn(Instant) -> bool,
+) -> Result<bool, ClientError> {
+    let mut served = Instant::now();
+    let mut pending: VecDeque<&Request> = reads.iter().collect();
+    while let Some(read) = pending.pop_front() {
+        if session.invoke(read, RunPhase::Final).await?.ok().is_some() {
+            served = Instant::now();
+            continue;
+        }
+        pending.push_back(read);
+        sleep(FINAL_READ_RETRY_DELAY).await;
+        if should_give_up(served) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// The maximum number of attempts to release a lock. Only definite failures are retried.
+const RELEASES_MAX: usize = 20;
+
+/// Sends a worker's cleanup `requests` until `should_give_up` returns true for the time of the last
+/// response. Returns true if all were sent. Each is sent once, because a rejection is a valid
+/// result, except that a failed lock release is retried.
+async fn settle(
+    session: &mut ClientSession,
+    requests: &[Request],
+    should_give_up: impl Fn(Instant) -> bool,
+) -> Result<bool, ClientError> {
+    let mut last_response = Instant::now();
+    for request in requests {
+        let attempts = if request.f == "release" {
+            RELEASES_MAX
+        } else {
+            1
+        };
+        for _ in 0..attempts {
+            if should_give_up(last_response) {
+                return Ok(false);
+            }
+            let outcome = session.invoke(request, RunPhase::Final).await?;
+            if !outcome.is_info() {
+                last_response = Instant::now();
+            }
+            if attempts == 1 || !matches!(outcome, Outcome::Fail(_)) {
+                break;
+            }
+            sleep(FINAL_READ_RETRY_DELAY).await;
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,132 @@
+//! The phases in which the workers run: the warm-up without faults, then the main phase with them.
+
+use super::Runner;
+use crate::facts::Unhealed;
+use crate::run::error::RunError;
+use crate::run::injection::{Injection, InjectionContext};
+use crate::run::recovery::backoff_ms;
+use crate::run::unhealed::has_remaining_fault;
+use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
+use crate::target::ClientError;
+use ordeal_checker::history::{Process, Time};
+use ordeal_nemesis::injector::FaultRecord;
+use tokio::time::{Instant, sleep, sleep_until};
+
+impl Runner<'_> {
+    /// Starts the workers and runs them without faults for the warm-up time.
+    pub(in crate::run) async fn warm_up(&mut self) -> Result<(), RunError> {
+        let (seed, sessions) = (self.plan.seed, self.connect_workers().await?);
+        for (worker, session) in self.plan.each_worker().zip(sessions) {
+            let generator = worker.requests(&*self.setting.workload, seed);
+            let pace = WorkerPace::new(&self.plan, worker);
+            let control = self.control.clone();
+            self.workers.spawn(work(session, generator, pace, control));
+        }
+        self.live.begin(self.plan.time.0 + self.plan.warm_up.0);
+        tokio::select! {
+            () = sleep(self.plan.warm_up.0) => {}
+            () = self.setting.interrupt.requested() => {}
+        }
+        self.control.main_begun.cancel();
+        self.record.phases.main = self.setting.clock.now();
+        Ok(())
+    }
+
+    /// Creates a connected session for each worker. This precedes the timed phases, because
+    /// starting many client processes can take several seconds on a busy machine.
+    async fn connect_workers(&self) -> Result<Vec<ClientSession>, RunError> {
+        let connecting = self.plan.each_worker().map(|worker| {
+            let mut context = self.context.clone();
+            context.deadlines.default = worker.deadline;
+            let process = Process(u64::from(worker.number));
+            let mut session = ClientSession::new(context, process, worker.node);
+            let interrupt = self.setting.interrupt.clone();
+            tokio::spawn(async move {
+                tokio::select! {
+                    result = session.connect() => result?,
+                    () = interrupt.requested() => {}
+                }
+                Ok::<_, ClientError>(session)
+            })
+        });
+        let (connecting, mut sessions): (Vec<_>, _) = (connecting.collect(), Vec::new());
+        for session in connecting {
+            sessions.push(session.await??);
+        }
+        Ok(sessions)
+    }
+
+    /// Injects faults until the main phase ends, then heals them and stops the workers.
+    pub(in crate::run) async fn main_phase(&mut self) -> Result<(), RunError> {
+        let end = Instant::now() + self.plan.time.0;
+        let injection = self.inject()?;
+        self.record.interrupted = tokio::select! {
+            () = sleep_until(end) => None,
+            // Before the stop signal, a worker exits only if it cannot create a client.
+            Some(ended) = self.workers.join_next() => {
+                self.collect(ended??);
+                None
+            }
+            () = injection.ended() => None,
+            () = self.setting.interrupt.requested() => Some("interrupted by a signal".to_owned()),
+            violation = self.setting.violation.wait() => {
+                self.live.log("VIOLATION", violation);
+                Some(format!("stopped at the first violation: {violation}"))
+            }
+        };
+        let records = injection.heal().await?;
+        let active = self.deployment.active_faults();
+        if has_remaining_fault(&records, &active) {
+            let unhealed = Unhealed::new(&records, active);
+            let warning = format!("{unhealed}; skipping the recovery check");
+            self.live.log("warning", warning);
+            self.record.probe_skip_reason = Some(unhealed.to_string());
+            self.record.still_active = unhealed.active;
+        }
+        self.record.phases.stopped = self.setting.clock.now();
+        self.control.stop.cancel();
+        while let Some(worker) = self.workers.join_next().await {
+            self.collect(worker??);
+        }
+        let healed = self.setting.clock.now();
+        self.record.phases.healed = healed;
+        self.record.phases.last_heal = last_heal(&records).unwrap_or(healed);
+        self.record.faults = records;
+        if self.setting.directory.alarm().is_raised() {
+            Err(RunError::InterruptedEarly)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn inject(&self) -> Result<Injection, RunError> {
+        Injection::start(InjectionContext {
+            plan: self.plan.clone(),
+            backends: self.deployment.fault_backends(),
+            cluster: self.cluster.clone(),
+            clock: self.setting.clock,
+            lines: self.faults.clone(),
+            live: self.live.clone(),
+            counters: self.context.recorder.counters.clone(),
+            gate: self.control.gate.clone(),
+            times: self.setting.target.times(),
+        })
+    }
+
+    fn collect(&mut self, worker: FinishedWorker) {
+        self.used_keys.extend(worker.used_keys);
+        self.cleanup.push_back(worker.cleanup);
+    }
+}
+
+/// Returns the time at which the last fault stopped having an effect. For a partition, this
+/// includes the TCP backoff that delayed existing connections, which is not the target's
+/// responsibility.
+fn last_heal(records: &[FaultRecord]) -> Option<Time> {
+    let ends = records.iter().filter_map(|record| {
+        let (_, to) = record.window_ns?;
+        let backoff_ns = backoff_ms(record).unwrap_or(0) * 1_000_000;
+        Some(Time(to.saturating_add(backoff_ns)))
+    });
+    ends.max()
+}

@@ -1,0 +1,223 @@
+//! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
+
+use crate::leaks::{Machine, processes_of};
+use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use nix::unistd::geteuid;
+use serde_json::Value;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+/// A small tmpfs in a private mount namespace. It disappears when the `keeper` process exits.
+struct SmallDisk {
+    keeper: Child,
+    mount_point: Results,
+}
+
+impl SmallDisk {
+    fn new(size: &str) -> Self {
+        let mount_point = Results::new();
+        let mount =
+            "mount -t tmpfs -o mode=0755,size=\"$1\" none \"$2\" && echo there && exec sleep 600";
+        let mut command = Command::new("unshare");
+        command.args(unprivileged(&["--user", "--map-root-user"]));
+        command.args(["--mount", "sh", "-c", mount, "sh", size]);
+        let mut keeper = command
+            .arg(mount_point.path())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut printed = String::new();
+        let output = BufReader::new(keeper.stdout.take().unwrap()).read_line(&mut printed);
+        assert!(
+            output.is_ok() && printed == "there\n",
+            "no disk: {printed:?}"
+        );
+        SmallDisk {
+            keeper,
+            mount_point,
+        }
+    }
+
+    /// Returns the path through which the test can access `file` on the disk.
+    fn outside_path(&self, file: &str) -> PathBuf {
+        let inside = self.mount_point.path().strip_prefix("/").unwrap();
+        let root = PathBuf::from(format!("/proc/{}/root", self.keeper.id()));
+        root.join(inside).join(file)
+    }
+
+    /// Returns an `ordeal` command that runs in the disk's mount namespace.
+    fn ordeal(&self, args: &[&str]) -> Command {
+        let mut command = Command::new("nsenter");
+        command.args(unprivileged(&["--user", "--preserve-credentials"]));
+        command.arg(format!("--target={}", self.keeper.id()));
+        command.args(["--mount", env!("CARGO_BIN_EXE_ordeal")]);
+        command.args(args).env("NO_COLOR", "1");
+        command
+    }
+
+    fn run(&self, flags: &[&str]) -> Command {
+        let mount_point = self.mount_point.path().to_str().unwrap();
+        self.ordeal(&[&["run", "--results", mount_point], flags].concat())
+    }
+
+    fn fill(&self) {
+        let mut file = File::create(self.outside_path("filler")).unwrap();
+        let zeros = vec![0; 1 << 16];
+        while file.write_all(&zeros).is_ok() {}
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        drop(self.keeper.kill());
+        drop(self.keeper.wait());
+    }
+}
+
+/// Returns `flags`, or nothing if the test runs as root.
+fn unprivileged<'a>(flags: &'a [&'a str]) -> &'a [&'a str] {
+    if geteuid().is_root() { &[] } else { flags }
+}
+
+/// Waits until `file` contains `text`.
+fn wait_for(file: &Path, text: &str, child: &mut Child) {
+    let start = Instant::now();
+    while !fs::read_to_string(file).is_ok_and(|contents| contents.contains(text)) {
+        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
+        let waited = start.elapsed();
+        assert!(waited < Duration::from_secs(60), "no {text} in {file:?}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Asserts that the run failed because the disk was full, and returns its stderr.
+fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
+    let printed = stderr(output);
+    assert_eq!(
+        output.status.code(),
+        Some(70),
+        "{printed}{}",
+        stdout(output)
+    );
+    for text in ["No space left on device", "/runs/2", "--results"] {
+        assert!(printed.contains(text), "{text:?}: {printed}");
+    }
+    assert!(!disk.outside_path("runs/latest/verdict.json").exists());
+    assert!(!disk.outside_path("runs/latest/report.html").exists());
+    printed
+}
+
+#[test]
+fn full_disk_aborts_the_run_and_keeps_evidence() {
+    let _guard = cluster_slot();
+    let (disk, before) = (SmallDisk::new("160m"), Machine::snapshot());
+    let flags = ["--time", "120s", "--nemesis", "pause", "--seed", "4"];
+    let mut command = disk.run(&flags);
+    let mut child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let faults = disk.outside_path("runs/latest/faults.jsonl");
+    wait_for(&faults, "\"installed\"", &mut child);
+    let processes = processes_of(disk.mount_point.path());
+    disk.fill();
+    let full = Instant::now();
+    let output = child.wait_with_output().unwrap();
+    let took = full.elapsed();
+    let printed = assert_ended_by_a_full_disk(&output, &disk);
+    assert!(took < Duration::from_secs(20), "{took:?}: {printed}");
+    before.assert_clean(disk.mount_point.path(), &processes, Duration::from_secs(1));
+    // With space available again, the history can be checked up to its last complete line.
+    fs::remove_file(disk.outside_path("filler")).unwrap();
+    let mount_point = disk.mount_point.path().join("runs/latest");
+    let check = disk
+        .ordeal(&["check", "--json", mount_point.to_str().unwrap()])
+        .output();
+    let check = check.unwrap();
+    let report = stdout(&check);
+    assert!(
+        matches!(check.status.code(), Some(0 | 2)),
+        "{report}{}",
+        stderr(&check)
+    );
+    let result: Value = serde_json::from_str(&report).unwrap();
+    let has_note = result[0]["note"].is_string() || result[0]["notes"][0].is_string();
+    assert!(has_note && result[0]["verdict"].is_null(), "{report}");
+}
+
+/// Creates a node executable that redirects the output of the shell `command` to its log, and then
+/// runs the bundled node.
+fn noisy_node(mount_point: &Path, command: &str) -> PathBuf {
+    let program = mount_point.join("talker");
+    let node = env!("CARGO_BIN_EXE_ordeal");
+    let script = format!("#!/bin/sh\n{command} >&2\nexec {node} \"$@\"\n");
+    fs::write(&program, script).unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    program
+}
+
+#[test]
+fn full_disk_error_names_the_largest_file() {
+    let _guard = cluster_slot();
+    let disk = SmallDisk::new("100m");
+    let directory = tempfile::tempdir().unwrap();
+    let program = noisy_node(directory.path(), "yes more | head -c 200000000");
+    let flags = ["--nodes", "1", "--nemesis", "none", "--node-binary"];
+    let mut command = disk.run(&flags);
+    let output = command.arg(&program).output().unwrap();
+    let printed = assert_ended_by_a_full_disk(&output, &disk);
+    assert!(printed.contains("nodes/n1/log.txt"), "{printed}");
+}
+
+#[test]
+fn huge_log_line_is_truncated_in_the_report() {
+    let _guard = cluster_slot();
+    let (results, directory) = (Results::new(), tempfile::tempdir().unwrap());
+    let long = "head -c 100000000 /dev/zero | tr '\\0' x; printf '\\033[31m\\n'";
+    let program = noisy_node(directory.path(), long);
+    let flags = ["--nodes", "1", "--nemesis", "none", "--time", "2s"];
+    let mut command = results.command(&flags);
+    let output = command.arg("--node-binary").arg(program).output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    assert!(page.len() < 1_000_000, "{} bytes", page.len());
+    assert!(page.contains("…xxxx"), "the truncated line is missing");
+    assert!(page.contains("\\u001b[31m") && !page.contains('\u{1b}'));
+}
+
+#[test]
+fn retained_data_is_sparse_and_readable() {
+    let _guard = cluster_slot();
+    let results = Results::new();
+    let flags = ["--nodes", "3", "--nemesis", "none", "--time", "2s"];
+    let output = results.run(
+        &[
+            &flags[..],
+            &["--keep-data", "--node-flag=--log-file-bytes=16777216"],
+        ]
+        .concat(),
+    );
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    for node in ["n1", "n2", "n3"] {
+        let data = results.latest("nodes").join(node).join("data");
+        let logs = fs::read_dir(data.join("wal")).unwrap();
+        let logs: Vec<_> = logs.map(|log| log.unwrap().metadata().unwrap()).collect();
+        let sum = |of: fn(&fs::Metadata) -> u64| logs.iter().map(of).sum::<u64>();
+        assert!(sum(MetadataExt::size) >= 16 << 20, "{logs:?}");
+        assert!(sum(|log| log.blocks() * 512) < 1 << 20, "{logs:?}");
+        let data = data.to_str().unwrap();
+        let report = ordeal(&["node", "inspect", data]).output().unwrap();
+        let report: Value = serde_json::from_str(&stdout(&report)).unwrap();
+        assert_eq!(report["condition"], "sound", "{report:#}");
+        assert!(report["entry_count"].as_u64().unwrap() > 10, "{report:#}");
+    }
+    for entry in fs::read_dir(results.latest("")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert!(!name.starts_with('.'), "leftover temporary file {name}");
+    }
+}

@@ -1,0 +1,135 @@
+//! The record of an unexpected process exit, and heuristics for its cause.
+
+use serde::{Deserialize, Serialize};
+
+use super::{crash_message, stack_trace};
+use crate::node::Node;
+
+/// An unexpected exit of a node's process, reported as a finding about the target.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnexpectedExit {
+    /// The node that exited.
+    pub node: Node,
+    /// The pid of the node's root process.
+    pub pid: u32,
+    /// The exit status as formatted by [`std::process::ExitStatus`], such as `exit status: 101` or
+    /// `signal: 6 (SIGABRT)`. A comma and a remark may follow.
+    pub status: String,
+    /// The panic, exception or fatal error message from the log, if any, on one line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub panic: Option<String>,
+    /// The last lines that this process wrote to its log.
+    pub log_tail: Vec<String>,
+}
+
+/// Returns the line of a process's output that best explains why it exited.
+///
+/// Prefers the last line that mentions an error, because some programs print their version after
+/// the error. Otherwise returns the last line that is not blank, a `--help` hint or part of a stack
+/// trace.
+pub fn most_relevant_line<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    const ERROR_KEYWORDS: [&str; 8] = [
+        "error",
+        "exception",
+        "panic",
+        "fatal",
+        "cannot",
+        "failed",
+        "unknown",
+        "invalid",
+    ];
+    let is_error = |line: &&str| {
+        let line = line.to_ascii_lowercase();
+        ERROR_KEYWORDS.iter().any(|word| line.contains(word))
+    };
+    let lines = stack_trace::classify(lines);
+    let mut messages = (lines.iter().rev())
+        .filter(|line| line.is_message() && !line.text.to_ascii_lowercase().contains("--help"))
+        .map(|line| line.text);
+    let last = messages
+        .clone()
+        .next()
+        .or(lines.last().map(|line| line.text));
+    messages.find(is_error).or(last)
+}
+
+impl UnexpectedExit {
+    /// Returns the crash message or, if there is none, the line of the log tail that best explains
+    /// the exit.
+    pub fn exit_message(&self) -> Option<&str> {
+        let tail = self.log_tail.iter().map(String::as_str);
+        self.panic.as_deref().or_else(|| most_relevant_line(tail))
+    }
+
+    /// Returns true if the process terminated itself: it exited, or raised one of the signals that
+    /// programs use to abort. Other signals come from outside or indicate a bug.
+    pub fn is_self_terminated(&self) -> bool {
+        const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
+        self.signal()
+            .is_none_or(|signal| ABORT_SIGNALS.contains(&signal))
+    }
+
+    /// Returns the signal that terminated the process, if any. Shell wrappers report the signal of
+    /// their child as exit code 128 + signal.
+    fn signal(&self) -> Option<i32> {
+        if let Some(signal) = self.status.strip_prefix("signal: ") {
+            return Some(leading_number(signal).unwrap_or_default());
+        }
+        let code = self.exit_code()?;
+        (129..=128 + 64).contains(&code).then_some(code - 128)
+    }
+
+    /// Returns the exit code, or `None` if a signal terminated the process.
+    pub(crate) fn exit_code(&self) -> Option<i32> {
+        leading_number(self.status.strip_prefix("exit status: ")?)
+    }
+
+    /// Returns true if the crash message or the log tail reports a failed memory allocation.
+    pub fn mentions_out_of_memory(&self) -> bool {
+        let lines = self.log_tail.iter().map(String::as_str);
+        let mut lines = self.panic.as_deref().into_iter().chain(lines);
+        lines.any(crash_message::is_out_of_memory)
+    }
+}
+
+fn leading_number(text: &str) -> Option<i32> {
+    text.split([' ', ',']).next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn most_relevant_line_is_not_a_stack_frame() {
+        let output = "disk is broken\n\tat Node.onError(Node.java:8)\ntry --help\n";
+        assert_eq!(most_relevant_line(output.lines()), Some("disk is broken"));
+    }
+
+    #[test]
+    fn wrapper_exit_code_identifies_the_signal() {
+        let exit = |status: &str| UnexpectedExit {
+            node: Node(1),
+            pid: 7,
+            status: status.to_owned(),
+            panic: None,
+            log_tail: Vec::new(),
+        };
+        for status in [
+            "exit status: 1",
+            "exit status: 101",
+            "exit status: 134",
+            "signal: 6 (SIGABRT)",
+        ] {
+            assert!(exit(status).is_self_terminated(), "{status}");
+        }
+        for status in [
+            "exit status: 137",
+            "exit status: 139",
+            "signal: 9 (SIGKILL)",
+            "signal: ?",
+        ] {
+            assert!(!exit(status).is_self_terminated(), "{status}");
+        }
+    }
+}

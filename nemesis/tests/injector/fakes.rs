@@ -1,0 +1,382 @@
+//! Fake backends whose behavior each test configures.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        mpsc,
+    },
+    time::Duration,
+};
+
+use ordeal_nemesis::{
+    Edge, Grudge, Node, Shaping,
+    backend::Observer,
+    fault::PacketEffect,
+    network::{Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId},
+    process::{Lifecycle, ProcessError, State, UnexpectedExit},
+    proof::{Dropped, Killed, PacketCounts, Paused, Shaped, Slowed, Starved, Stopped},
+};
+
+pub(crate) const NODES: u16 = 3;
+
+/// A fake network. By default, a partition immediately drops one packet on each edge.
+#[derive(Default)]
+pub(crate) struct FakeNetwork {
+    pub(crate) installed: Mutex<BTreeMap<PartitionId, Grudge>>,
+    pub(crate) next: AtomicU64,
+    /// If true, no packets are sent, so partitions drop nothing.
+    pub(crate) quiet: AtomicBool,
+    pub(crate) install_fails: bool,
+    pub(crate) healing_fails: bool,
+    pub(crate) shapings: Mutex<BTreeMap<PacketFaultId, (BTreeSet<Edge>, Shaping)>>,
+    /// The seeds passed to `shape`.
+    pub(crate) seeds: Mutex<Vec<PacketSeed>>,
+    /// An effect that hits no packet until the connections are reset.
+    pub(crate) unhit: Mutex<Option<PacketEffect>>,
+}
+
+impl FakeNetwork {
+    fn dropped_by(&self, grudge: &Grudge) -> Dropped {
+        Dropped {
+            packets: grudge
+                .edges()
+                .map(|edge| (edge, u64::from(!self.quiet.load(Relaxed))))
+                .collect(),
+            resumed_after_ms: None,
+        }
+    }
+}
+
+impl FakeNetwork {
+    fn counts(&self, (edges, shaping): &(BTreeSet<Edge>, Shaping)) -> Shaped {
+        let unhit = *self.unhit.lock().unwrap();
+        let met = |effect| (effect, u64::from(Some(effect) != unhit));
+        let counts = PacketCounts {
+            packets: 2,
+            effects: shaping.effects().map(met).collect(),
+        };
+        Shaped {
+            edges: edges.iter().map(|edge| (*edge, counts.clone())).collect(),
+        }
+    }
+}
+
+pub(crate) fn broken() -> NetworkError {
+    let source = io::Error::other("broken");
+    NetworkError::Call {
+        of: "n1".to_owned(),
+        call: "cut",
+        source,
+    }
+}
+
+/// Returns the error of a pause that timed out.
+pub(crate) fn late_pause(node: Node, pid: u32) -> ProcessError {
+    ProcessError::Deadline {
+        verb: "stop",
+        node,
+        pid,
+        deadline: Duration::from_millis(1),
+    }
+}
+
+impl Network for FakeNetwork {
+    fn nodes(&self) -> u16 {
+        NODES
+    }
+
+    fn namespace(&self, _: Node) -> &Namespace {
+        unreachable!("no process is started on this network")
+    }
+
+    fn mechanism(&self) -> String {
+        "fake network".to_owned()
+    }
+
+    fn bounds_tcp_backoff(&self) -> bool {
+        true
+    }
+
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
+        if self.install_fails {
+            return Err(broken());
+        }
+        let id = PartitionId(self.next.fetch_add(1, Relaxed));
+        self.installed.lock().unwrap().insert(id, grudge.clone());
+        Ok(id)
+    }
+
+    fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
+        if self.healing_fails {
+            return Err(broken());
+        }
+        let healed = self.installed.lock().unwrap().remove(&cut).unwrap();
+        Ok(self.dropped_by(&healed))
+    }
+
+    fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
+        Ok(self.dropped_by(&self.installed.lock().unwrap()[&cut]))
+    }
+
+    fn cuts(&self) -> Vec<PartitionId> {
+        self.installed.lock().unwrap().keys().copied().collect()
+    }
+
+    fn shape(
+        &self,
+        edges: &BTreeSet<Edge>,
+        shaping: &Shaping,
+        seed: PacketSeed,
+    ) -> Result<PacketFaultId, NetworkError> {
+        if self.install_fails {
+            return Err(broken());
+        }
+        self.seeds.lock().unwrap().push(seed);
+        let id = PacketFaultId(self.next.fetch_add(1, Relaxed));
+        if shaping.to_string() == "reset 100%" {
+            *self.unhit.lock().unwrap() = None;
+        }
+        let installed = (edges.clone(), shaping.clone());
+        self.shapings.lock().unwrap().insert(id, installed);
+        Ok(id)
+    }
+
+    fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
+        if self.healing_fails {
+            return Err(broken());
+        }
+        let healed = self.shapings.lock().unwrap().remove(&shaping).unwrap();
+        Ok(self.counts(&healed))
+    }
+
+    fn shaped(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
+        Ok(self.counts(&self.shapings.lock().unwrap()[&shaping]))
+    }
+
+    fn shapings(&self) -> Vec<PacketFaultId> {
+        self.shapings.lock().unwrap().keys().copied().collect()
+    }
+}
+
+/// A fake process backend for three nodes. By default, every call succeeds.
+pub(crate) struct FakeProcesses {
+    pub(crate) states: Mutex<BTreeMap<Node, State>>,
+    pub(crate) next_pid: AtomicU64,
+    /// A node whose pause times out, although the process does stop.
+    pub(crate) unpausable: Option<Node>,
+    /// If set, `kill` blocks until it receives a message on this channel.
+    pub(crate) kill_waits: Option<Mutex<mpsc::Receiver<()>>>,
+    /// If set, restarted processes exit with this as their last line of output.
+    pub(crate) dies_after_start: Option<&'static str>,
+    /// If true, no process exits gracefully on SIGTERM.
+    pub(crate) ignores_sigterm: bool,
+    /// If true, every process listens as soon as it starts.
+    pub(crate) listens_immediately: bool,
+    /// Whether a throttled process is ever observed to stop.
+    pub(crate) stops_and_goes: bool,
+    /// If true, lifting a memory limit fails.
+    pub(crate) stays_limited: bool,
+    /// If set, a process exits when its memory is limited, with this status and last line of
+    /// output.
+    pub(crate) exits_when_limited: Option<(&'static str, &'static str)>,
+}
+
+impl Default for FakeProcesses {
+    fn default() -> Self {
+        let running = |node: Node| (node, State::Running { pid: node.0.into() });
+        Self {
+            states: Mutex::new(Node::first(NODES).map(running).collect()),
+            next_pid: AtomicU64::new(100),
+            unpausable: None,
+            kill_waits: None,
+            dies_after_start: None,
+            ignores_sigterm: false,
+            listens_immediately: false,
+            stops_and_goes: true,
+            stays_limited: false,
+            exits_when_limited: None,
+        }
+    }
+}
+
+impl FakeProcesses {
+    fn expect_running(&self, verb: &'static str, node: Node) -> Result<u32, ProcessError> {
+        match self.state(node) {
+            State::Running { pid } => Ok(pid),
+            other => Err(ProcessError::State {
+                verb,
+                node,
+                is: format!("is {other:?}"),
+            }),
+        }
+    }
+
+    fn die(&self, node: Node, pid: u32, status: &str, last_line: &str) {
+        let exit = UnexpectedExit {
+            node,
+            pid,
+            status: status.to_owned(),
+            panic: None,
+            log_tail: vec![last_line.to_owned()],
+        };
+        self.set(node, State::Died(exit));
+    }
+
+    pub(crate) fn set(&self, node: Node, state: State) {
+        self.states.lock().unwrap().insert(node, state);
+    }
+}
+
+impl Lifecycle for FakeProcesses {
+    fn start(&self, node: Node) -> Result<u32, ProcessError> {
+        let pid = u32::try_from(self.next_pid.fetch_add(1, Relaxed)).unwrap();
+        let (State::Ended { .. } | State::Died(_)) = self.state(node) else {
+            panic!("{node} was not killed")
+        };
+        self.set(node, State::Running { pid });
+        if let Some(last_line) = self.dies_after_start {
+            self.die(node, pid, "exit status: 101", last_line);
+        }
+        Ok(pid)
+    }
+
+    fn kill(&self, node: Node) -> Result<Killed, ProcessError> {
+        if let Some(wait) = &self.kill_waits {
+            wait.lock().unwrap().recv().unwrap();
+        }
+        let pid = match self.state(node) {
+            State::Paused { pid } => pid,
+            _ => self.expect_running("kill", node)?,
+        };
+        self.set(node, State::Ended { pid });
+        Ok(Killed {
+            node,
+            pid,
+            gone_after_us: 1,
+            successor: None,
+        })
+    }
+
+    fn pause(&self, node: Node) -> Result<Paused, ProcessError> {
+        let pid = self.expect_running("pause", node)?;
+        self.set(node, State::Paused { pid });
+        if self.unpausable == Some(node) {
+            return Err(late_pause(node, pid));
+        }
+        Ok(Paused {
+            node,
+            pid,
+            processes: 1,
+            threads: 1,
+            stopped_after_us: 1,
+        })
+    }
+
+    fn resume(&self, node: Node) -> Result<u32, ProcessError> {
+        let State::Paused { pid } = self.state(node) else {
+            panic!("{node} was not paused")
+        };
+        self.set(node, State::Running { pid });
+        Ok(pid)
+    }
+
+    fn terminate(&self, node: Node, _: Duration) -> Result<Stopped, ProcessError> {
+        let pid = self.expect_running("stop", node)?;
+        self.set(node, State::Ended { pid });
+        Ok(Stopped {
+            node,
+            pid,
+            status: "signal: 9 (SIGKILL)".to_owned(),
+            in_order: !self.ignores_sigterm,
+            gone_after_us: 1,
+            successor: None,
+        })
+    }
+
+    fn listens(&self, _: Node) -> Result<bool, ProcessError> {
+        Ok(self.listens_immediately)
+    }
+
+    fn slow(&self, node: Node, _: u8) -> Result<u32, ProcessError> {
+        self.expect_running("slow down", node)
+    }
+
+    fn slowed(&self, node: Node) -> Option<Slowed> {
+        Some(Slowed {
+            node,
+            pid: 1,
+            stops: u64::from(self.stops_and_goes),
+            stopped_us: 1,
+            lasted_us: 2,
+            cpu_us: 1,
+        })
+    }
+
+    fn hasten(&self, node: Node) -> Result<Slowed, ProcessError> {
+        Ok(self.slowed(node).unwrap())
+    }
+
+    fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError> {
+        let pid = self.expect_running("limit the memory of", node)?;
+        if let Some((status, last_line)) = self.exits_when_limited {
+            self.die(node, pid, status, last_line);
+        }
+        Ok(Starved {
+            node,
+            pid,
+            limit: (4 << 20) + headroom,
+            had: 4 << 20,
+            most: 4 << 20,
+            ended: None,
+            successor: None,
+        })
+    }
+
+    fn memory(&self, _: Node) -> Result<u64, ProcessError> {
+        Ok(5 << 20)
+    }
+
+    fn allow_memory(&self, node: Node) -> Result<(), ProcessError> {
+        if self.stays_limited {
+            Err(ProcessError::Call {
+                node,
+                call: "prlimit",
+                source: io::Error::other("the limit is still there"),
+            })
+        } else {
+            Ok(())
+        }
+    }
+
+    fn state(&self, node: Node) -> State {
+        self.states.lock().unwrap()[&node].clone()
+    }
+}
+
+pub(crate) struct FakeObserver {
+    pub(crate) leader: Mutex<Option<Node>>,
+    pub(crate) serving: AtomicBool,
+}
+
+impl Default for FakeObserver {
+    fn default() -> Self {
+        Self {
+            leader: Mutex::new(Some(Node(2))),
+            serving: AtomicBool::new(true),
+        }
+    }
+}
+
+impl Observer for FakeObserver {
+    fn leader(&self) -> Option<Node> {
+        *self.leader.lock().unwrap()
+    }
+
+    fn serving(&self, _: Node, pid: u32) -> bool {
+        assert!(pid >= 100, "queried a process that was killed");
+        self.serving.load(Relaxed)
+    }
+}

@@ -1,0 +1,304 @@
+//! Tests iptables faults that can be only partially installed.
+//!
+//! On one node, the base chains are deleted, so that `iptables-restore` really fails. On another, a
+//! wrapper script fails to remove rules for as long as a marker file exists.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::Write as _,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::{Arc, Mutex},
+    time::Instant,
+};
+
+use ordeal_nemesis::{
+    Edge, Effect, Grudge, Node, Schedule,
+    backend::{FaultBackends, Observer},
+    doctor::choose,
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
+    network::{BackendPreference, Iptables, IptablesOptions, Network, NetworkError, PacketSeed},
+    sandbox::{self, Sandbox},
+    schedule::PlannedFault,
+};
+
+use crate::support::{self, probes::Probes};
+
+const RESTORE: &str = "iptables-restore";
+
+/// Finds the real `iptables-restore`, also in the sbin directories that a user's `PATH` may omit.
+fn real() -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let more = ["/usr/local/sbin", "/usr/sbin", "/sbin"].map(PathBuf::from);
+    let directories = std::env::split_paths(&path).chain(more);
+    directories
+        .map(|directory| directory.join(RESTORE))
+        .find(|file| file.is_file())
+}
+
+/// Runs [`run_partial_installs`] in a child process that has the wrapper script first on its
+/// `PATH`.
+pub(crate) fn partially_installed_fault_is_tracked_until_healed() {
+    let Some(real) = real() else {
+        return support::lacks("iptables", "no iptables-restore (`apt install iptables`)");
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let (script, stuck) = (
+        directory.path().join(RESTORE),
+        directory.path().join("stuck"),
+    );
+    let text = format!(
+        "#!/bin/sh\nrules=$(cat)\n\
+         case $rules in *'-X ORDEAL-'*)\n\
+         here=$(readlink /proc/self/ns/net)\n\
+         if [ \"$(cat {stuck} 2>/dev/null)\" = \"$here\" ]; then\n\
+         echo stuck >&2; exit 4; fi;; esac\n\
+         printf '%s\\n' \"$rules\" | {real} \"$@\"\n",
+        stuck = stuck.display(),
+        real = real.display(),
+    );
+    fs::write(&script, text).unwrap();
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    let path = std::env::var("PATH").unwrap_or_default();
+    let path = format!("{}:{path}", directory.path().display());
+    let mut command = support::case("run_partial_installs");
+    let output = command.arg(&stuck).env("PATH", path).output().unwrap();
+    let printed = [output.stdout, output.stderr].concat();
+    let printed = String::from_utf8_lossy(&printed);
+    match support::lacking(&printed) {
+        Some(why) => support::lacks("iptables", why),
+        None => assert!(output.status.success(), "{printed}"),
+    }
+}
+
+/// Returns the reason why this machine cannot run the test, if any.
+fn missing(sandbox: &Sandbox) -> Option<String> {
+    let planned = |id, fault: &str| PlannedFault {
+        id,
+        at_ms: 0,
+        for_ms: 1,
+        fault: fault.parse().unwrap(),
+    };
+    let faults = [planned(1, "isolate n1"), planned(2, "packets all: loss 5%")];
+    let schedule = Schedule {
+        faults: faults.into(),
+    };
+    let (_, rows) = choose(sandbox, BackendPreference::Iptables, &schedule);
+    let row = rows.into_iter().find(|row| !row.is_available())?;
+    Some(format!("{}: {}", row.mechanism, row.result.unwrap_err()))
+}
+
+/// An iptables network of three nodes, in which no fault can be installed on n2.
+struct PartialInstall {
+    network: Arc<Iptables>,
+    /// The marker file, which names the namespace in which removals fail.
+    stuck: PathBuf,
+}
+
+pub(crate) fn run_partial_installs(args: &[String]) {
+    let sandbox = sandbox::enter().unwrap();
+    if let Some(why) = missing(&sandbox) {
+        return support::lacks("iptables", why);
+    }
+    let network = Iptables::create(&sandbox, 3, &IptablesOptions::default()).unwrap();
+    let fixture = PartialInstall {
+        network: Arc::new(network),
+        stuck: Path::new(&args[0]).to_owned(),
+    };
+    fixture.break_n2();
+    let mut probes = Probes::new(&*fixture.network);
+    fixture.failed_partition_is_rolled_back(&mut probes);
+    fixture.partition_stays_listed_if_rollback_fails(&mut probes);
+    fixture.packet_fault_stays_listed_if_rollback_fails(&mut probes);
+    fixture.injector_retries_the_heal(&mut probes);
+    fixture.end_of_run_retries_the_heal(&mut probes);
+    fixture.unhealed_fault_is_reported();
+}
+
+impl PartialInstall {
+    /// Deletes the base chains for partitions and packet faults on n2.
+    fn break_n2(&self) {
+        let mut command = Command::new(real().unwrap());
+        command.arg("--noflush").stdin(Stdio::piped());
+        self.network.namespace(Node(2)).contain(&mut command);
+        let mut child = command.spawn().unwrap();
+        let rules = "*filter\n-F ORDEAL-IN\n-X ORDEAL-CUT\n-X ORDEAL-SHAPE\nCOMMIT\n";
+        child
+            .stdin
+            .take()
+            .unwrap()
+            .write_all(rules.as_bytes())
+            .unwrap();
+        assert!(child.wait().unwrap().success());
+    }
+
+    fn break_removal(&self) {
+        let read = || fs::read_link("/proc/thread-self/ns/net").unwrap();
+        let reading = self.network.namespace(Node(1)).spawn("read", read);
+        let here = reading.unwrap().join().unwrap();
+        fs::write(&self.stuck, here.to_str().unwrap()).unwrap();
+    }
+
+    fn repair_removal(&self) {
+        fs::remove_file(&self.stuck).unwrap();
+    }
+
+    fn grudge() -> Grudge {
+        Grudge::isolate(Node(1), 3)
+    }
+
+    /// Returns the edges of the partition that are enforced on n1.
+    fn at_n1() -> Grudge {
+        let edges = Self::grudge();
+        edges
+            .edges()
+            .filter(|edge| edge.to == Node(1).into())
+            .collect()
+    }
+
+    fn failed_partition_is_rolled_back(&self, probes: &mut Probes) {
+        let error = self.network.cut(&Self::grudge()).unwrap_err();
+        assert!(matches!(error, NetworkError::Tool { .. }), "{error}");
+        assert_eq!(self.network.cuts(), []);
+        probes.assert_blocked(&Grudge::default(), "after a failed installation");
+    }
+
+    fn partition_stays_listed_if_rollback_fails(&self, probes: &mut Probes) {
+        self.break_removal();
+        let error = self.network.cut(&Self::grudge()).unwrap_err();
+        assert!(
+            matches!(&error, NetworkError::Half { at, .. } if at == "n1"),
+            "{error}"
+        );
+        let [cut] = self.network.cuts()[..] else {
+            panic!("{:?}", self.network.cuts())
+        };
+        probes.assert_blocked(&Self::at_n1(), "after a failed rollback");
+        self.network.heal(cut).unwrap_err();
+        assert_eq!(self.network.cuts(), [cut]);
+        self.repair_removal();
+        self.network.heal(cut).unwrap();
+        assert_eq!(self.network.cuts(), []);
+        probes.assert_blocked(&Grudge::default(), "after the heal");
+    }
+
+    fn packet_fault_stays_listed_if_rollback_fails(&self, probes: &mut Probes) {
+        let edges: BTreeSet<Edge> = Self::grudge().edges().collect();
+        let shape = || {
+            let seed = PacketSeed { seed: 1, fault: 1 };
+            let shaping = "loss 100%".parse().unwrap();
+            self.network.shape(&edges, &shaping, seed).unwrap_err()
+        };
+        let error = shape();
+        assert!(!matches!(error, NetworkError::Half { .. }), "{error}");
+        assert_eq!(self.network.shapings(), []);
+        probes.assert_blocked(&Grudge::default(), "after a failed installation");
+        self.break_removal();
+        let error = shape();
+        assert!(matches!(error, NetworkError::Half { .. }), "{error}");
+        probes.assert_blocked(&Self::at_n1(), "after a failed rollback");
+        let [shaping] = self.network.shapings()[..] else {
+            panic!("{:?}", self.network.shapings())
+        };
+        self.network.unshape(shaping).unwrap_err();
+        self.repair_removal();
+        self.network.unshape(shaping).unwrap();
+        assert_eq!(self.network.shapings(), []);
+        probes.assert_blocked(&Grudge::default(), "after the heal");
+    }
+
+    /// Injects `fault` with removals failing, until `repair_removal` returns true for an event.
+    fn run(&self, fault: &str, repair_removal: impl Fn(&FaultEvent) -> bool + Sync) -> FaultReport {
+        let planned = PlannedFault {
+            id: 1,
+            at_ms: 0,
+            for_ms: 300,
+            fault: fault.parse().unwrap(),
+        };
+        let backends = FaultBackends {
+            network: Some(self.network.clone()),
+            ..FaultBackends::default()
+        };
+        let (began, events) = (Instant::now(), Mutex::new(Vec::new()));
+        let sink = |event: FaultEvent| {
+            if repair_removal(&event) && self.stuck.exists() {
+                self.repair_removal();
+            }
+            events.lock().unwrap().push(event.what);
+        };
+        self.break_removal();
+        let records = Injector {
+            nodes: 3,
+            spares: 0,
+            levers: &backends,
+            observer: &NoObserver,
+            clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
+            sink: &sink,
+            stop: &Stop::new(),
+            seed: 1,
+            patience: Timeouts::default(),
+        }
+        .run(&Schedule {
+            faults: vec![planned],
+        });
+        let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();
+        assert!(
+            matches!(record.effect, Effect::Indeterminate(_)),
+            "{record:?}"
+        );
+        FaultReport {
+            record,
+            events: events.into_inner().unwrap(),
+        }
+    }
+
+    fn injector_retries_the_heal(&self, probes: &mut Probes) {
+        let report = self.run("isolate n1", |event| event.what == FaultPhase::Healing);
+        assert!(report.record.healed, "{report:?}");
+        let expected = [
+            FaultPhase::Injecting,
+            FaultPhase::Healing,
+            FaultPhase::Indeterminate,
+        ];
+        assert_eq!(report.events, expected);
+        probes.assert_blocked(&Grudge::default(), "after the heal");
+    }
+
+    fn end_of_run_retries_the_heal(&self, probes: &mut Probes) {
+        for fault in ["isolate n1", "packets n1: loss 100%"] {
+            let report = self.run(fault, |event| event.what == FaultPhase::Indeterminate);
+            assert!(report.record.healed, "{report:?}");
+            let last = [FaultPhase::Indeterminate, FaultPhase::Indeterminate];
+            assert!(report.events.ends_with(&last), "{report:?}");
+            probes.assert_blocked(&Grudge::default(), "after the run");
+        }
+    }
+
+    fn unhealed_fault_is_reported(&self) {
+        let report = self.run("isolate n1", |_| false);
+        assert!(!report.record.healed, "{report:?}");
+        let last = [FaultPhase::Indeterminate, FaultPhase::Indeterminate];
+        assert!(report.events.ends_with(&last), "{report:?}");
+        assert_eq!(self.network.cuts().len(), 1);
+    }
+}
+
+#[derive(Debug)]
+struct FaultReport {
+    record: FaultRecord,
+    events: Vec<FaultPhase>,
+}
+
+pub(crate) struct NoObserver;
+
+impl Observer for NoObserver {
+    fn leader(&self) -> Option<Node> {
+        None
+    }
+
+    fn serving(&self, _: Node, _: u32) -> bool {
+        false
+    }
+}
