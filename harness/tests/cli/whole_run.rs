@@ -233,10 +233,12 @@ fn run_without_writes_under_faults_is_undecided() {
         .find(|one| one["check"] == "operations")
         .unwrap();
     assert_eq!(operations["validity"], "unknown");
-    assert_eq!(operations["statistics"]["writes"]["ok"], 0, "{operations}");
-    assert_ne!(operations["statistics"]["reads"]["ok"], 0, "{operations}");
-    let summary = operations["summary"].as_str().unwrap();
-    assert!(summary.contains("disk all: slow-fsync 1500ms"), "{summary}");
+    // A write may still succeed as the fault starts or ends, so the count is not always 0.
+    let details = &operations["details"];
+    let shortfalls = details["shortfalls"].as_array().unwrap();
+    let starved: Vec<_> = shortfalls.iter().map(|one| &one["kind"]).collect();
+    assert_eq!(starved, ["write"], "{details}");
+    assert_eq!(details["period"]["faults"][0]["id"], 1, "{details}");
 }
 
 #[test]
