@@ -168,9 +168,9 @@ class Etcd:
             if not self.connection or self.connection.ended():
                 self.connection = Connection(self.address, deadline)
             self.connection.deadline, sent = deadline, True
-            return {"ok": request(asked.get("key"), asked.get("value"))}
+            return {"ok": request(asked.get("key"), asked.get("value")), "node": self.address[0]}
         except Declined as error:
-            return {"fail": str(error)}
+            return {"fail": str(error), "declined": True, "node": self.address[0]}
         except Refused as error:
             answer = {"fail": str(error)}
         except (OSError, ValueError, LookupError, TypeError) as error:

@@ -154,7 +154,7 @@ class JetStream:
     def __init__(self, address, name, nodes, reads):
         self.address, self.name, self.nodes = address.rsplit(":", 1), name, nodes
         self.is_confirmed = reads == "confirmed"
-        self.nats, self.missing_since = None, None
+        self.nats, self.missing_since, self.missing_until = None, None, 0.0
 
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
@@ -173,10 +173,12 @@ class JetStream:
             sent = True
             return {"ok": request(asked.get("key"), asked.get("value"))}
         except Declined as error:
-            return {"fail": str(error)}
+            return {"fail": str(error), "declined": True}
         except Refused as error:
             answer = {"fail": str(error)}
         except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
+            if not isinstance(error, TimeoutError):
+                self.missing_since = None
             if asked["f"] in ("dequeue", "drain"):
                 sent = self.taken is not None  # before that it only looked
             answer = {"info" if sent else "fail": f"{type(error).__name__}: {error}"}
@@ -201,6 +203,7 @@ class JetStream:
             return None
         if "error" in answer or answer["stream"] != STREAM or not answer["seq"]:
             raise ValueError(answer)
+        self.missing_since = None
         return answer["seq"]
 
     def get(self, **which):
@@ -208,7 +211,7 @@ class JetStream:
         while True:
             [answer] = self.nats.ask(f"$JS.API.STREAM.MSG.GET.{STREAM}", json.dumps(which))
             if "message" in answer:
-                message = answer["message"]
+                message, self.missing_since = answer["message"], None
                 return message["seq"], number(base64.b64decode(message.get("data", "")))
             if code(answer) == NO_MESSAGE or code(answer) == NO_STREAM and self.state() is None:
                 return 0, None
@@ -319,15 +322,18 @@ class JetStream:
         """The stream's state; None where it is gone.
 
         A leader of the cluster that has just started says "not found" until it has read its own
-        log, so that counts only when it has been said for 3 s.
+        log, so that counts only when it has been said for 3 s, with no gap of more than 1 s.
         """
         while True:
             [answer] = self.nats.ask(f"$JS.API.STREAM.INFO.{STREAM}", "")
             if code(answer) != NO_STREAM:
                 self.missing_since = None
                 return answer["state"]
-            self.missing_since = self.missing_since or time.monotonic()
-            if time.monotonic() - self.missing_since > 3:
+            now = time.monotonic()
+            if self.missing_since is None or now - self.missing_until > 1:
+                self.missing_since = now
+            self.missing_until = now
+            if now - self.missing_since > 3:
                 return None
             time.sleep(0.05)
 

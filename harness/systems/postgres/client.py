@@ -46,9 +46,16 @@ STEPS = {
     " ON CONFLICT (key) DO UPDATE SET value = objects.value || excluded.value",
 }
 
+# The SQLSTATEs of a working server: check_violation, serialization_failure, deadlock_detected.
+DECLINED = ("23514", "40001", "40P01")
+
 
 class Refused(Exception):
     """The statement was rolled back."""
+
+    def __init__(self, text, state):
+        super().__init__(text)
+        self.state = state
 
 
 class Declined(Exception):
@@ -116,13 +123,13 @@ class Connection:
                 text = f"{told[b'S']} {told[b'C']}: {told[b'M']}"
                 if told[b"S"] in ("FATAL", "PANIC"):
                     raise ConnectionError(text)
-                error = text if kind == b"E" else error
+                error = Refused(text, told[b"C"]) if kind == b"E" else error
                 warning = text if told[b"S"] == "WARNING" else warning
             elif kind == b"R" and body != bytes(4):
                 raise ConnectionError("the server requires a password")
             elif kind == b"Z":
                 if error:
-                    raise Refused(error)
+                    raise error
                 if warning:
                     raise ValueError(warning)
                 return rows, done
@@ -166,11 +173,12 @@ class Postgres:
                 self.connections[whom].start(user="postgres", database="postgres")
                 self.connections[whom].ask(f"SET synchronous_commit = {self.commit}")
             self.connections[whom].deadline, sent = deadline, True
-            return {"ok": request(self.connections[whom].ask, asked.get("key"), asked.get("value"))}
+            result = request(self.connections[whom].ask, asked.get("key"), asked.get("value"))
+            return {"ok": result, "node": whom[0]}
         except Declined as error:
-            return {"fail": str(error)}
+            return {"fail": str(error), "declined": True, "node": whom[0]}
         except Refused as error:
-            answer = {"fail": str(error)}
+            answer = {"fail": str(error), "declined": error.state in DECLINED, "node": whom[0]}
         except (OSError, ValueError, LookupError, TypeError, struct.error) as error:
             if asked["f"] in ("dequeue", "drain"):
                 sent = self.taken is not None  # before that it only looked

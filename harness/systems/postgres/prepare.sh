@@ -25,8 +25,12 @@ END
   fi
   sync "$folder/pg_hba.conf" "$folder/postgresql.conf"
 else
+  # The standby inherits these settings. wal_receiver_timeout does not cover connection setup, so
+  # without them it waits for hours if the primary loses power at that moment.
+  timeouts="keepalives_idle=1 keepalives_interval=1 keepalives_count=3"
+  timeouts="$timeouts tcp_user_timeout=4000 connect_timeout=4"
   tries=0
-  until run pg_basebackup -D "$folder" -h "$first" -p "$port" -U postgres \
+  until run pg_basebackup -D "$folder" -h "$first" -p "$port" -U postgres -d "$timeouts" \
     --write-recovery-conf --checkpoint=fast --wal-method=fetch; do
     tries=$((tries + 1))
     if [ "$tries" = 100 ]; then

@@ -82,7 +82,7 @@ class Connection:
     """A connection on which all waiting together ends at one deadline."""
 
     def __init__(self, address, deadline):
-        self.deadline, self.rest = deadline, b""
+        self.host, self.deadline, self.rest = address[0], deadline, b""
         self.socket = socket.create_connection(address, self.left())
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
@@ -169,9 +169,9 @@ class Redis:
             if not self.primary or self.primary.ended():
                 self.primary = self.find_primary(deadline)
             self.primary.deadline, sent = deadline, True
-            return {"ok": request(asked.get("key"), asked.get("value"))}
+            return {"ok": request(asked.get("key"), asked.get("value")), "node": self.primary.host}
         except Declined as error:
-            return {"fail": str(error)}
+            return {"fail": str(error), "declined": True, "node": self.primary.host}
         except Refused as error:
             answer = {"fail": str(error)}
         except (OSError, ValueError, LookupError, TypeError) as error:

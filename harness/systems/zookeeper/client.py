@@ -1,6 +1,6 @@
 """A client of ZooKeeper: one JSON object a line in, one a line out.
 
-    client.py IP:PORT [--reads=sync|local]
+    client.py IP:PORT [--reads=quorum|sync|local]
 
 ok    it happened, and this is the answer. What is gone is null or an empty set, and no failure.
 fail  it surely did not happen and never will: no session came about, so nothing was sent; or
@@ -197,8 +197,16 @@ def held(data):
 
 class ZooKeeper:
     def __init__(self, address, reads):
-        self.address, self.sync = address.rsplit(":", 1), reads == "sync"
+        self.address, self.reads = address.rsplit(":", 1), reads
         self.session = None
+
+    def catch_up(self, session):
+        """Brings the node up to date before a read. A deposed leader can answer `sync`, but only
+        a quorum can commit a write (ZooKeeper Internals, "Consistency Guarantees")."""
+        if self.reads == "quorum":
+            session.set("/", "")
+        else:
+            session.ask(SYNC, "/")
 
     def do(self, asked):
         request = getattr(self, "do_" + asked["f"].replace("-", "_"), None)
@@ -213,9 +221,10 @@ class ZooKeeper:
             if not self.session or self.session.ended():
                 self.session = Session(self.address, deadline)
             self.session.deadline, sent = deadline, True
-            return {"ok": request(self.session, asked.get("key"), asked.get("value"))}
+            result = request(self.session, asked.get("key"), asked.get("value"))
+            return {"ok": result, "node": self.address[0]}
         except Declined as error:
-            return {"fail": str(error)}
+            return {"fail": str(error), "declined": True, "node": self.address[0]}
         except Refused as error:
             answer = {"fail": f"{type(error).__name__}: {error}"}
         except (OSError, ValueError, LookupError, TypeError, struct.error) as error:
@@ -231,8 +240,8 @@ class ZooKeeper:
         if key is None:
             return self.balances(session)
         try:
-            if self.sync:
-                session.ask(SYNC, "/")
+            if self.reads != "local":
+                self.catch_up(session)
             data, _ = session.get(f"/r{key}")
             return number(data) if data else None
         except NoNode:
@@ -256,7 +265,7 @@ class ZooKeeper:
                 session.create(path, str(new))
                 return True
             while True:
-                session.ask(SYNC, "/")
+                self.catch_up(session)
                 held, version = session.get(path)
                 if held != str(old).encode():
                     return False
@@ -341,7 +350,7 @@ class ZooKeeper:
         session.create("/q/", str(value), SEQUENTIAL)
 
     def waiting(self, session):
-        session.ask(SYNC, "/")
+        self.catch_up(session)
         return [f"/q/{name.decode()}" for name in sorted(session.children("/q"))]
 
     def do_dequeue(self, session, _, __):
@@ -378,7 +387,7 @@ class ZooKeeper:
 
     def do_release(self, session, key, holder):
         try:
-            session.ask(SYNC, "/")
+            self.catch_up(session)
             held, version = session.get(f"/l{key}")
             if held != str(holder).encode():
                 return False
@@ -391,8 +400,8 @@ class ZooKeeper:
 
     def do_read_set(self, session, _, __):
         try:
-            if self.sync:
-                session.ask(SYNC, "/")
+            if self.reads != "local":
+                self.catch_up(session)
             return [number(name) for name in session.children("/s")]
         except NoNode:
             return []
@@ -422,7 +431,7 @@ class ZooKeeper:
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("node")
-    parser.add_argument("--reads", choices=["sync", "local"], default="sync")
+    parser.add_argument("--reads", choices=["quorum", "sync", "local"], default="quorum")
     args = parser.parse_args()
     zookeeper = ZooKeeper(args.node, args.reads)
     print("ready", flush=True)
