@@ -15,6 +15,7 @@ pub(crate) mod campaign;
 mod cause;
 mod clients;
 mod clock;
+mod context;
 mod diagnosis;
 mod fault;
 mod figure;

@@ -28,7 +28,7 @@ use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind, NodeStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::future::Future;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -313,6 +313,14 @@ pub trait Client: Send {
     // an existing implementation of `invoke`.
     fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
         compat::invoke_request(self, request)
+    }
+
+    /// Returns the IP address of the node that answered the most recent request, if the client
+    /// knows it. That may be another node than its own, for example if a driver routes requests to
+    /// the primary. Unless it is known for every ok reply, reports name only the node that a
+    /// request was sent to.
+    fn answered_by(&self) -> Option<IpAddr> {
+        None
     }
 }
 

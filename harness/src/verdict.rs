@@ -5,6 +5,7 @@
 
 use ordeal_checker::finding::Finding;
 use ordeal_checker::verdict::Validity;
+use ordeal_nemesis::FaultClass;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -50,6 +51,22 @@ pub(crate) struct Verdict {
     pub(crate) signal: Option<u8>,
     /// The durations of the run's phases.
     pub(crate) timing: Timing,
+    /// Whether the `node` of each successful operation is the node that answered, and not only the
+    /// one that the request was sent to. Use [`Verdict::knows_responders`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) responders_known: Option<bool>,
+    /// What the verdict says nothing about. Older versions did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) not_exercised: Option<NotExercised>,
+}
+
+/// The fault classes and workloads that a run did not exercise.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NotExercised {
+    /// The classes without a confirmed fault.
+    pub(crate) fault_classes: Vec<FaultClass>,
+    /// The workloads that the target supports, but of which no operation succeeded.
+    pub(crate) workloads: Vec<String>,
 }
 
 /// The name of the check that every node serves requests again after the last heal.
@@ -123,6 +140,12 @@ pub(crate) struct Timing {
 }
 
 impl Verdict {
+    /// Returns true if the history names the node that answered each operation. In older runs, that
+    /// holds only for the bundled node.
+    pub(crate) fn knows_responders(&self) -> bool {
+        self.responders_known.unwrap_or(self.target == "raft")
+    }
+
     /// Returns the four axes that every run has, with their names, in display order.
     pub(crate) fn axes(&self) -> [(&'static str, &AxisVerdict); 4] {
         [
@@ -322,6 +345,8 @@ mod tests {
             interrupted: None,
             signal,
             timing: Timing::default(),
+            responders_known: None,
+            not_exercised: None,
         }
     }
 

@@ -38,6 +38,7 @@ mod adapter;
 pub mod catalogue;
 pub mod check;
 mod compat;
+mod declined;
 mod durability;
 mod facts;
 mod finding;
@@ -72,6 +73,7 @@ pub use request::Request;
 /// Items that only the other ordeal crates use. They are not part of the stable API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::declined::{DECLINED, is_declined};
     pub use crate::placeholder::{Placeholders, placeholder_note};
     pub use crate::window::PROBE_KEY;
 }

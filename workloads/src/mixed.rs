@@ -386,7 +386,7 @@ struct RequestCount {
 impl RequestCount {
     fn see(&mut self, event: &Event) {
         self.invoked += u64::from(event.kind == EventKind::Invoke);
-        let is_declined = event.kind == EventKind::Fail && Request::may_be_declined(&event.f);
+        let is_declined = crate::declined::is_declined(event);
         self.ok += u64::from(event.kind == EventKind::Ok || is_declined);
     }
 }

@@ -24,12 +24,14 @@ fn optional(prefix: &str, value: Option<impl Display>) -> String {
 impl Display for Acknowledged {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (node, term) = (
-            optional(" by ", self.node.as_ref()),
+            self.node
+                .as_ref()
+                .map_or(String::new(), |node| format!(" (sent to {node})")),
             optional(" in term ", self.term),
         );
         write!(
             f,
-            "acknowledged to {} at {}{node}{term}",
+            "acknowledged to {} at {}{term}{node}",
             self.process, self.at
         )
     }
@@ -40,7 +42,7 @@ impl Display for ReadAt {
         write!(
             f,
             "the final read{} at {}",
-            optional(" on ", self.node.as_ref()),
+            optional(" sent to ", self.node.as_ref()),
             self.at
         )
     }

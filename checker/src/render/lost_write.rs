@@ -14,11 +14,12 @@ use crate::finding::Validity;
 /// The maximum number of groups of lost elements that a summary lists.
 const GROUPS_MAX: usize = 3;
 
-/// Formats the known parts of an acknowledgement's origin: ` by n2 in term 4`.
+/// Formats the known parts of an acknowledgement's origin: ` in term 4 (sent to n2)`. A history
+/// does not say whether that node answered, or whether a driver routed the request elsewhere.
 pub(super) fn acknowledger(node: Option<&str>, term: Option<u64>) -> String {
-    let node = node.map_or(String::new(), |node| format!(" by {node}"));
+    let node = node.map_or(String::new(), |node| format!(" (sent to {node})"));
     let term = term.map_or(String::new(), |term| format!(" in term {term}"));
-    node + &term
+    term + &node
 }
 
 impl Display for SetSummary {
@@ -71,7 +72,8 @@ impl Display for LossGroup {
         let count = grouped(self.count);
         match (self.node.as_deref(), self.term) {
             (None, None) => write!(f, "{count} from an unknown node")?,
-            (node, term) => write!(f, "{count} acknowledged{}", acknowledger(node, term))?,
+            (Some(node), term) => write!(f, "{count} sent to {node}{}", acknowledger(None, term))?,
+            (None, term) => write!(f, "{count} acknowledged{}", acknowledger(None, term))?,
         }
         write!(f, ": {}", self.lowest)?;
         if self.lowest < self.highest {
@@ -85,7 +87,7 @@ impl Display for ReadFacts {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let read = if self.is_final { "final read" } else { "read" };
         match &self.node {
-            Some(node) => write!(f, "the {read} from {node} at {}", self.invoked),
+            Some(node) => write!(f, "the {read} sent to {node} at {}", self.invoked),
             None => write!(f, "the {read} by {} at {}", self.process, self.invoked),
         }
     }

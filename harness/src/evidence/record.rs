@@ -7,6 +7,7 @@ use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::process::UnexpectedExit;
+use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -66,6 +67,13 @@ pub(crate) struct RunRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
     pub(crate) rerun: Rerun,
+    /// The workloads that the target supports. Older runs did not record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) declared_workloads: Vec<WorkloadName>,
+    /// Whether clients named the answering node of every successful operation. Older runs did not
+    /// record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) responders_known: Option<bool>,
 }
 
 /// The times at which the phases of a run started and ended.

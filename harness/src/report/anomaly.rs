@@ -1,8 +1,9 @@
 //! Explains the anomalies of a run, and renders each with a diagram of its operations.
 
 use super::cause::{Leader, NodeFault, next_leader};
+use super::context::Context;
 use super::figure::{at, millis};
-use super::lead::{Claim, claim};
+use super::lead::{Claim, Voice, claim};
 use super::linearizable_prefix::LinearizablePrefix;
 use super::loss::losses_table;
 use super::operation::{completion_text, invocation_text, key_text};
@@ -49,7 +50,11 @@ impl<'a> ExplainedAnomaly<'a> {
         let find = |index: &u64| history.iter().find(|one| one.invocation.index == *index);
         let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
         witnesses.sort_by_key(|one| Some(*one) != blocked);
-        let claim = claim(anomaly, &witnesses, history);
+        let claim = claim(anomaly, &witnesses, history, Voice::of(run.verdict));
+        let blamed = claim
+            .as_ref()
+            .map(|claim| claim.observer)
+            .or(witnesses.first().copied());
         witnesses.extend(claim.as_ref().and_then(|claim| claim.contradicted));
         witnesses.sort_by_key(|one| (one.invoked(), one.invocation.index));
         witnesses.dedup();
@@ -63,7 +68,33 @@ impl<'a> ExplainedAnomaly<'a> {
             has_fault: false,
         };
         explained.describe(run);
+        explained.text.context = explained
+            .contexts(run, blamed)
+            .iter()
+            .map(Context::sentence)
+            .collect();
         explained
+    }
+
+    /// Returns the state of the cluster at each moment that matters: when a lost write was
+    /// acknowledged, and when the `blamed` operation ran, unless that is a final read of the write.
+    fn contexts(&self, run: &RunView<'a>, blamed: Option<&'a Operation>) -> Vec<Context<'a>> {
+        let lost = self.claim.as_ref().and_then(|claim| lost_write(run, claim));
+        let blamed = blamed.filter(|one| lost.is_none() || !one.is_final());
+        if lost.or(blamed).is_some() {
+            return lost
+                .into_iter()
+                .chain(blamed)
+                .map(|one| Context::of(run, one))
+                .collect();
+        }
+        let (details, node) = (&self.anomaly.details, self.anomaly.nodes.first());
+        let time = details["time"]
+            .as_u64()
+            .or(details["last_failure"]["time"].as_u64());
+        let instant =
+            |time| Context::during(run, node.map(String::as_str), (Time(time), Time(time)));
+        time.map(instant).into_iter().collect()
     }
 
     /// Replaces the checker's sentence by the report's own one-sentence statement (`claim`), if
@@ -86,7 +117,10 @@ impl<'a> ExplainedAnomaly<'a> {
                 suspect.completed().unwrap_or(suspect.invoked()),
             );
             let fault = match lost {
-                Some(write) => NodeFault::of(run, node, during, write.term()),
+                Some(write) => {
+                    let noticed = claim.observer.completed().unwrap_or(run.clients.end);
+                    NodeFault::of(run, node, during, write.term(), noticed)
+                }
                 None => NodeFault::active(run, node, during),
             };
             (node, during, fault)
@@ -138,7 +172,12 @@ fn election(run: &RunView<'_>, claim: &Claim<'_>, suspect: &Operation) -> Option
             "{node} had been elected leader of term {term} by {}",
             at(by)
         );
-        format!("{old_node} responded in term {old_term}; {elected}.")
+        match Voice::of(run.verdict) {
+            Voice::Responder => format!("{old_node} responded in term {old_term}; {elected}."),
+            Voice::Addressee => {
+                format!("The request sent to {old_node} was served in term {old_term}; {elected}.")
+            }
+        }
     })
 }
 
@@ -226,6 +265,7 @@ fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<
                 " " span class={ "badge " (validity) } { (text.axis) }
             }
             @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
+            @for state in &text.context { p.note { (state) } }
             @if !witnesses.is_empty() { (diagram(&report.run, &shown)) (timeline_buttons(&shown)) }
             @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
             @if let Some(prefix) = &explained.prefix {

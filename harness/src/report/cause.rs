@@ -8,9 +8,6 @@ use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::{Fault, Shape};
 
-/// The number of faults on other nodes that are listed.
-const OTHER_FAULTS_MAX: usize = 3;
-
 /// A leader, its term, and the time at which it was first observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Leader<'a> {
@@ -54,18 +51,20 @@ impl<'a> NodeFault<'a> {
     }
 
     /// Returns the fault that may have cost `node` a write that it acknowledged in `during` and in
-    /// `term`: an active fault, or else the first one before the next leader.
+    /// `term`: an active fault, or else the first one before the next leader and before the loss was
+    /// `noticed`.
     pub(super) fn of(
         run: &RunView<'a>,
         node: &str,
         during: TimeInterval,
         term: Option<u64>,
+        noticed: Time,
     ) -> Self {
         let active = NodeFault::active(run, node, during);
         if active != NodeFault::None {
             return active;
         }
-        let until = next_leader(run, term).map_or(run.clients.end, |next| next.by);
+        let until = next_leader(run, term).map_or(noticed, |next| next.by.min(noticed));
         let later = faults_on(run, node).filter(|(_, (from, _))| (during.1..=until).contains(from));
         let first = later.min_by_key(|(_, (from, _))| *from);
         first.map_or(NodeFault::None, |(fault, _)| NodeFault::Afterwards(fault))
@@ -86,20 +85,12 @@ impl<'a> NodeFault<'a> {
         format!("{prefix}{node} {effect} ({}{window})", fault.what)
     }
 
-    /// Returns [`describe`](Self::describe) as a sentence. If no fault targeted `node`, it also
-    /// lists the faults that were active elsewhere in `during`, or else the last one on `node`.
+    /// Returns [`describe`](Self::describe) as a sentence. If no fault was active on any node in
+    /// `during`, it names the last one on `node` instead.
     pub(super) fn sentence(self, run: &RunView<'_>, node: &str, during: TimeInterval) -> String {
-        let description = self.describe(run, node);
-        if self != NodeFault::None {
-            return format!("{description}.");
-        }
-        let active =
-            windows(run).filter(|(_, (start, end))| *start <= during.1 && *end >= during.0);
-        let labels = active
-            .take(OTHER_FAULTS_MAX)
-            .map(|(fault, _)| fault.label());
-        if let Some(labels) = labels.reduce(|all, label| format!("{all}; {label}")) {
-            return format!("{description} (active faults: {labels}).");
+        let is_active = |(_, (start, end))| start <= during.1 && end >= during.0;
+        if self != NodeFault::None || windows(run).any(is_active) {
+            return format!("{}.", self.describe(run, node));
         }
         let healed = faults_on(run, node).filter(|(_, (_, end))| *end < during.0);
         match healed.max_by_key(|(_, (_, end))| *end) {
@@ -114,7 +105,9 @@ impl<'a> NodeFault<'a> {
 }
 
 /// Returns each fault that may have had an effect, with the interval in which it was active.
-fn windows<'a>(run: &RunView<'a>) -> impl Iterator<Item = (&'a FaultView, TimeInterval)> + use<'a> {
+pub(super) fn windows<'a>(
+    run: &RunView<'a>,
+) -> impl Iterator<Item = (&'a FaultView, TimeInterval)> + use<'a> {
     let end = run.clients.end;
     let faults = run
         .faults
@@ -200,14 +193,22 @@ mod tests {
         let sample = Sample::small();
         let (kill, before) = (&sample.faults[0], (Time(0), Time(1)));
         sample.render(|report| {
-            let run = &report.run;
+            let (run, end) = (&report.run, report.run.clients.end);
             assert_eq!(NodeFault::active(run, "n1", before), NodeFault::None);
             assert_eq!(
-                NodeFault::of(run, "n1", before, Some(1)),
+                NodeFault::of(run, "n1", before, Some(1), end),
                 NodeFault::Afterwards(kill)
             );
+            // The write was already missing when n1 was killed.
+            assert_eq!(
+                NodeFault::of(run, "n1", before, None, Time(2)),
+                NodeFault::None
+            );
             // The fault on n3 begins only after the next leader was elected.
-            assert_eq!(NodeFault::of(run, "n3", before, Some(1)), NodeFault::None);
+            assert_eq!(
+                NodeFault::of(run, "n3", before, Some(1), end),
+                NodeFault::None
+            );
         });
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct FaultView {
     /// The affected nodes, with roles such as `leader` resolved. Empty if they are unknown or the
     /// fault is not specific to any node.
     pub(crate) nodes: Vec<String>,
+    /// The nodes that the fault terminated, and that were restarted by the time it was healed.
+    pub(crate) restarted: Vec<String>,
     /// The planned start time.
     pub(crate) planned: Time,
     /// The time of injection, if the fault was injected.
@@ -63,8 +65,13 @@ impl FaultView {
             Effect::Indeterminate(why) => (FaultStatus::Indeterminate, why.clone()),
             Effect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
         };
+        let restarted = match &record.effect {
+            Effect::Installed(proof) => proof.restarted(),
+            _ => Vec::new(),
+        };
         FaultView {
             what: planned.fault.clone(),
+            restarted: restarted.iter().map(ToString::to_string).collect(),
             nodes: affected_nodes(record)
                 .iter()
                 .map(ToString::to_string)
@@ -215,6 +222,7 @@ mod tests {
 
     fn fault(what: &str, nodes: &[&str]) -> FaultView {
         FaultView {
+            restarted: Vec::new(),
             what: what.parse().unwrap(),
             nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
             planned: Time(1),

@@ -61,7 +61,7 @@ fn details(report: &Report<'_>, axis: &str) -> String {
     let all = explained.iter().cloned().chain(others);
     let mut text = String::from("\n");
     for anomaly in all.filter(|anomaly| anomaly.axis == axis) {
-        let lines = [vec![anomaly.sentence], anomaly.details].concat();
+        let lines = [vec![anomaly.sentence], anomaly.context, anomaly.details].concat();
         let _ = write!(text, "{}\n\n", lines.join("\n"));
     }
     let _ = writeln!(text, "reproduce: {}", report.run.reproduce);

@@ -6,6 +6,7 @@ use super::diagnosis::{Diagnosis, diagnose, written};
 use super::figure::at;
 use super::operation::{brief, completion_text, invocation_text, result_text};
 use super::term::{phenomenon, term};
+use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::render::counted;
 use ordeal_workloads::internal::PROBE_KEY;
@@ -23,6 +24,25 @@ pub(super) struct Claim<'a> {
     pub(super) is_loss: bool,
 }
 
+/// What the `node` of an operation is known to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Voice {
+    /// The node that answered.
+    Responder,
+    /// Only the node that the request was sent to. A driver may have routed it to another one.
+    Addressee,
+}
+
+impl Voice {
+    pub(super) fn of(verdict: &Verdict) -> Self {
+        if verdict.knows_responders() {
+            Voice::Responder
+        } else {
+            Voice::Addressee
+        }
+    }
+}
+
 /// States `anomaly`, or returns `None` if its operations do not support a sentence.
 ///
 /// `witnesses` are the anomaly's operations, starting with the one that the checker blames.
@@ -31,14 +51,16 @@ pub(super) fn claim<'a>(
     anomaly: &Anomaly,
     witnesses: &[&'a Operation],
     history: &'a [Operation],
+    voice: Voice,
 ) -> Option<Claim<'a>> {
     let (kind, observer) = (anomaly.kind.as_str(), *witnesses.first()?);
     let name = term("", kind);
-    let (statement, count) = (response(observer), witnesses.len());
+    let (statement, count) = (response(observer, voice), witnesses.len());
     let clause = match (kind, phenomenon(kind)) {
         ("nonlinearizable", _) => {
-            let diagnosed =
-                |one: &&'a Operation| Some(diagnosed(one, diagnose(one, witnesses, history)?));
+            let diagnosed = |one: &&'a Operation| {
+                Some(diagnosed(one, diagnose(one, witnesses, history)?, voice))
+            };
             if let Some(claim) = witnesses.iter().find_map(diagnosed) {
                 return Some(claim);
             }
@@ -48,7 +70,7 @@ pub(super) fn claim<'a>(
             )
         }
         ("lost_write" | "lost_lock" | "lost_release" | "forgotten_id" | "stale_read", _) => {
-            return missing_write(&name, witnesses, kind != "stale_read");
+            return missing_write(&name, witnesses, kind != "stale_read", voice);
         }
         ("undecided", _) => return None,
         // Older verdicts list the operations of the other kinds in no particular order.
@@ -73,8 +95,8 @@ pub(super) fn claim<'a>(
     })
 }
 
-fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>) -> Claim<'a> {
-    let statement = response(observer);
+fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice) -> Claim<'a> {
+    let statement = response(observer, voice);
     let (sentence, contradicted) = match diagnosis {
         Diagnosis::Stale(newer) => {
             let is_read = observer.invocation.f == "read";
@@ -97,7 +119,7 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>) -> Claim<'a>
                         time(newer)
                     )
                 }
-                None => response(newer),
+                None => response(newer, voice),
             };
             (
                 format!("{name}: {statement}, after {earlier}."),
@@ -141,7 +163,12 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>) -> Claim<'a>
 }
 
 /// States that a later operation does not reflect a write, which is the earliest of `witnesses`.
-fn missing_write<'a>(name: &str, witnesses: &[&'a Operation], is_loss: bool) -> Option<Claim<'a>> {
+fn missing_write<'a>(
+    name: &str,
+    witnesses: &[&'a Operation],
+    is_loss: bool,
+    voice: Voice,
+) -> Option<Claim<'a>> {
     let all = || witnesses.iter().copied();
     let write = all().min_by_key(|one| one.invocation.index)?;
     let observer = all().find(|one| one.invocation.index != write.invocation.index)?;
@@ -160,8 +187,12 @@ fn missing_write<'a>(name: &str, witnesses: &[&'a Operation], is_loss: bool) -> 
                 time(write)
             )
         }
-        (true, _) => format!("{}, but {omission}", response(write)),
-        (false, _) => format!("{}, but {}", response(write), response(observer)),
+        (true, _) => format!("{}, but {omission}", response(write, voice)),
+        (false, _) => format!(
+            "{}, but {}",
+            response(write, voice),
+            response(observer, voice)
+        ),
     };
     Some(Claim {
         sentence: format!("{name}: {text}."),
@@ -171,17 +202,30 @@ fn missing_write<'a>(name: &str, witnesses: &[&'a Operation], is_loss: bool) -> 
     })
 }
 
-/// Describes how a node responded to `operation`: `n3 returned 3032 for key 2 at 6.020 s`.
-fn response(operation: &Operation) -> String {
+/// Describes the response to `operation`: `n3 returned 3032 for key 2 at 6.020 s`, or `read k2 (sent
+/// to n3) returned 3032 at 6.020 s`.
+fn response(operation: &Operation, voice: Voice) -> String {
     let (node, time) = (node(operation), time(operation));
     let (invocation, request) = (&operation.invocation, invocation_text(operation));
     if operation.success().is_none() {
         let outcome = completion_text(operation);
-        return format!("{request} on {node} ended at {time} ({outcome})");
+        return format!("{request} (sent to {node}) ended at {time} ({outcome})");
     }
     let is_rejected = operation
         .success()
         .is_some_and(|event| event.value == false);
+    if voice == Voice::Addressee {
+        let sent = format!("(sent to {node})");
+        return match (invocation.f.as_str(), result_text(operation)) {
+            ("txn", _) => format!("the transaction [{request}] {sent} committed at {time}"),
+            ("cas" | "release", _) if is_rejected => {
+                format!("{request} {sent} was rejected at {time}")
+            }
+            ("acquire", _) => format!("{request} {sent} was granted at {time}"),
+            (_, Some(value)) => format!("{request} {sent} returned {value} at {time}"),
+            (_, None) => format!("{request} {sent} was acknowledged at {time}"),
+        };
+    }
     match (invocation.f.as_str(), result_text(operation)) {
         ("txn", _) => format!("{node} committed the transaction [{request}] at {time}"),
         ("cas" | "release", Some(_)) if is_rejected => {
@@ -254,8 +298,11 @@ mod tests {
         let lines = cases.map(|(kind, script)| {
             let history = operations(script);
             let witnesses: Vec<&Operation> = history.iter().rev().collect();
-            let claim = claim(&Anomaly::new(kind, &""), &witnesses, &history).unwrap();
-            format!("{kind}: {script}\n  => {}", claim.sentence)
+            let [known, unknown] = [Voice::Responder, Voice::Addressee].map(|voice| {
+                let claim = claim(&Anomaly::new(kind, &""), &witnesses, &history, voice);
+                claim.unwrap().sentence
+            });
+            format!("{kind}: {script}\n  => {known}\n  => {unknown}")
         });
         insta::assert_snapshot!(lines.join("\n"));
     }
@@ -265,7 +312,8 @@ mod tests {
         let history = operations("write 2 ok; read null 1");
         let (write, read) = (&history[0], &history[1]);
         for witnesses in [[write, read], [read, write]] {
-            let claim = claim(&Anomaly::new("lost_write", &""), &witnesses, &history).unwrap();
+            let anomaly = Anomaly::new("lost_write", &"");
+            let claim = claim(&anomaly, &witnesses, &history, Voice::Responder).unwrap();
             assert_eq!((claim.observer, claim.contradicted), (read, Some(write)));
         }
     }

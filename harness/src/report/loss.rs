@@ -65,7 +65,7 @@ struct LostWriteGroup<'a> {
 fn lost_write_groups<'a>(run: &RunView<'a>) -> Vec<LostWriteGroup<'a>> {
     let mut groups: Vec<LostWriteGroup<'a>> = Vec::new();
     for lost in &run.clients.lost_writes {
-        let node_fault = NodeFault::of(run, &lost.node, lost.during, lost.term);
+        let node_fault = NodeFault::of(run, &lost.node, lost.during, lost.term, run.clients.end);
         let mut known = groups.iter_mut();
         let same = known.find(|group| {
             (group.node, group.term, group.node_fault)
@@ -125,7 +125,11 @@ pub(super) fn losses_table(run: &RunView<'_>) -> Markup {
     let groups = lost_write_groups(run);
     let heads = [
         "lost writes",
-        "acknowledged by",
+        if run.verdict.knows_responders() {
+            "acknowledged by"
+        } else {
+            "sent to"
+        },
         "term",
         "time",
         "fault",

@@ -1,9 +1,10 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
-use crate::verdict::{AxisVerdict, Exit, RECOVERY, Verdict};
+use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
+use ordeal_nemesis::FaultClass;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -147,6 +148,29 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
     let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(grouped);
     let under_faults = grouped(counts.ok_during_faults);
     format!("{ok} ok ({under_faults} under faults), {fail} failed, {info} indeterminate")
+}
+
+/// Lists what a run did not exercise: `faults: all except kill; workloads: lock, queue`. Returns
+/// `None` if it exercised everything.
+pub(super) fn not_exercised(missing: &NotExercised) -> Option<String> {
+    let classes = FaultClass::ALL.iter();
+    let (absent, present): (Vec<&FaultClass>, Vec<_>) =
+        classes.partition(|class| missing.fault_classes.contains(class));
+    let names = |classes: &[&FaultClass]| {
+        Vec::from_iter(classes.iter().map(ToString::to_string)).join(", ")
+    };
+    let faults = match (absent.len(), present.len()) {
+        (0, _) => None,
+        (_, 0) => Some("faults: all".to_owned()),
+        (more, fewer) if more > fewer => Some(format!("faults: all except {}", names(&present))),
+        _ => Some(format!("faults: {}", names(&absent))),
+    };
+    let workloads = &missing.workloads;
+    let workloads = (!workloads.is_empty()).then(|| format!("workloads: {}", workloads.join(", ")));
+    faults
+        .into_iter()
+        .chain(workloads)
+        .reduce(|all, part| format!("{all}; {part}"))
 }
 
 #[cfg(test)]

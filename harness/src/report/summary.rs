@@ -3,7 +3,7 @@
 //! It is built from the typed fields of the findings. If a finding has none, because an older
 //! version stored it, its stored summary is shown instead.
 
-use super::sentence::{anomalies, headline, history_headline, rank};
+use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
@@ -57,6 +57,8 @@ pub(super) struct AnomalyText {
     pub(super) axis: &'static str,
     /// A statement of the anomaly that stands alone.
     pub(super) sentence: String,
+    /// The state of the cluster at the time, one sentence per moment.
+    pub(super) context: Vec<String>,
     /// Further explanation, one paragraph per element.
     pub(super) details: Vec<String>,
     /// True if `sentence` restates the checker's message, so that short formats can omit `details`.
@@ -71,6 +73,7 @@ impl AnomalyText {
         AnomalyText {
             axis,
             sentence: lines.next().unwrap_or_default(),
+            context: Vec::new(),
             details: lines.collect(),
             is_complete: false,
         }
@@ -113,11 +116,13 @@ impl Summary {
                 .find(|found| is_hint(found))
                 .map(|hint| ("hint", hint.details.to_string())),
         );
+        let missing = verdict.not_exercised.as_ref().and_then(not_exercised);
+        notes.extend(missing.map(|text| ("not tested", text)));
         let mut lines = Vec::new();
         if consistency.findings.is_empty() {
             lines.push(axis_line("consistency", consistency));
         }
-        lines.push(durability_line(durability));
+        lines.push(durability_line(durability, consistency));
         lines.push(axis_line("progress", &verdict.progress));
         lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
         lines.extend(verdict.trace.iter().map(|trace| axis_line("trace", trace)));
@@ -156,7 +161,10 @@ impl Summary {
             notes: Vec::new(),
             subject,
             rows: rows(name, consistency, durability),
-            lines: durability.map(durability_line).into_iter().collect(),
+            lines: durability
+                .map(|axis| durability_line(axis, consistency))
+                .into_iter()
+                .collect(),
             anomalies: texts.collect(),
             anomaly_count: ranked.len(),
         }
@@ -179,7 +187,10 @@ impl Summary {
                 .details
                 .iter()
                 .filter(|_| number == 1 || !text.is_complete);
-            let all = [&text.sentence].into_iter().chain(details);
+            let all = [&text.sentence]
+                .into_iter()
+                .chain(&text.context)
+                .chain(details);
             let paragraphs = all.skip(usize::from(is_lead)).map(String::as_str);
             (number, paragraphs.collect::<Vec<_>>())
         });
@@ -277,7 +288,7 @@ fn axis_line(label: &'static str, axis: &AxisVerdict) -> StatusLine {
 }
 
 /// Adds up the lost writes of all workloads, and appends findings that the sum does not explain.
-fn durability_line(axis: &AxisVerdict) -> StatusLine {
+fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine {
     let counts = |finding: &Finding| finding.counts.lost.zip(finding.counts.acknowledged);
     let totals = axis.findings.iter().filter_map(counts);
     let Some((lost, acknowledged)) =
@@ -286,7 +297,16 @@ fn durability_line(axis: &AxisVerdict) -> StatusLine {
         return axis_line("durability", axis);
     };
     let writes = counted(acknowledged, "acknowledged write");
-    let mut parts = vec![format!("{} of {writes} lost", grouped(lost))];
+    let mut parts = vec![format!(
+        "{} of {writes} missing in the final reads",
+        grouped(lost)
+    )];
+    // Only the last value of a register is left for the final reads to check.
+    let is_register = |finding: &Finding| finding.check == "linearizability";
+    let mut findings = consistency.findings.iter();
+    if lost == 0 && findings.any(|one| is_register(one) && one.validity == Validity::Invalid) {
+        parts.push("these cannot show a write that was lost and then overwritten".to_owned());
+    }
     for finding in &axis.findings {
         let is_explained = match (finding.validity, counts(finding)) {
             (Validity::Valid, counts) => counts.is_some() || finding.workload.is_some(),

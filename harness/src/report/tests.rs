@@ -2,7 +2,7 @@
 
 use super::sample::{Sample, completion, consistency, valid};
 use super::{html, junit, markdown, text};
-use crate::verdict::{AxisVerdict, RECOVERY};
+use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::EventKind;
 use ordeal_checker::verdict::Validity;
@@ -158,7 +158,8 @@ fn reference_documents_every_stored_key() {
         threads: 1,
         stopped_after_us: 1,
     };
-    let sample = Sample::violated();
+    let mut sample = Sample::violated();
+    sample.verdict.not_exercised = Some(NotExercised::default());
     let mut event = completion(0, 1, EventKind::Info, 1);
     (event.key, event.term, event.log_index) = (Some(json!(1)), Some(1), Some(1));
     event.phase = Some("final".into());
@@ -202,6 +203,10 @@ fn mixed() -> Sample {
     let counts = &mut queue.counts;
     (counts.lost, counts.unexpected, counts.duplicated) = (Some(0), Some(0), Some(2));
     verdict.workload = "mixed".into();
+    verdict.not_exercised = Some(NotExercised {
+        fault_classes: vec![FaultClass::Memory, FaultClass::Clock],
+        workloads: vec!["lock".into()],
+    });
     verdict.consistency = AxisVerdict::of(vec![
         consistency("register", "linearizability", 3_188),
         consistency("append", "strict serializability", 1_200),
@@ -231,6 +236,10 @@ fn stuck() -> Sample {
         &"n2 did not serve\n  out of files",
     )];
     sample.verdict.progress = AxisVerdict::of(vec![recovery]);
+    sample.verdict.not_exercised = Some(NotExercised {
+        fault_classes: FaultClass::ALL[3..].to_vec(),
+        workloads: Vec::new(),
+    });
     let coverage = &mut sample.verdict.coverage;
     coverage
         .findings
@@ -254,8 +263,17 @@ fn stored() -> Sample {
     sample
 }
 
-fn samples() -> [Sample; 4] {
-    [mixed(), Sample::violated(), stuck(), stored()]
+/// Returns a run that lost a write, and whose client does not name the nodes that answered.
+fn routed() -> Sample {
+    let mut sample = Sample::violated();
+    sample.verdict.responders_known = Some(false);
+    let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
+    *anomaly = Anomaly::new("lost_write", &"k3 = 2 is lost").with_events([2, 4]);
+    sample
+}
+
+fn samples() -> [Sample; 5] {
+    [mixed(), Sample::violated(), stuck(), stored(), routed()]
 }
 
 fn render_all(render: impl Fn(&Sample) -> String) -> String {

@@ -9,6 +9,7 @@
 //! ```
 
 mod durability;
+mod exercised;
 mod progress;
 mod witness;
 
@@ -21,6 +22,7 @@ use crate::clock::millis;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
+use exercised::Exercised;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
@@ -46,6 +48,7 @@ fn observe<'a>(
     evidence: &'a Evidence,
     workload: &'a dyn Workload,
     probe: &'a [Request; 2],
+    exercised: &mut Exercised<'_>,
 ) -> Result<(OutcomeCounts, Coverage<'a>, ProgressChecker<'a>), Failure> {
     let mut outcomes = OutcomeCounts::default();
     let mut coverage = Coverage::new(evidence, workload);
@@ -53,6 +56,7 @@ fn observe<'a>(
     let mut record = |operation: &Operation| {
         coverage.record(operation);
         progress.record(operation);
+        exercised.record(operation);
     };
     let mut pairing = Pairing::default();
     for event in evidence.history.events()? {
@@ -86,7 +90,8 @@ pub(crate) fn check_run(
     budget: &Budget,
 ) -> Result<CheckedRun, Failure> {
     let (start, probe) = (Instant::now(), workload.probes(0));
-    let (outcomes, coverage, progress) = observe(evidence, workload, &probe)?;
+    let mut exercised = Exercised::new(evidence, workload);
+    let (outcomes, coverage, progress) = observe(evidence, workload, &probe, &mut exercised)?;
     let mut findings: BTreeMap<Axis, Vec<Finding>> = BTreeMap::new();
     let mut explanations = Vec::new();
     let (history, checks) = (&evidence.history, workload.checks());
@@ -115,8 +120,8 @@ pub(crate) fn check_run(
         workload: plan.workload.to_string(),
         nemesis: plan.nemesis_name(),
         defects: plan.defects.clone(),
-        consistency: workload_axis(found(Axis::Consistency), evidence),
-        durability: durability::axis(found(Axis::Durability), evidence, &outcomes),
+        consistency: workload_axis(Axis::Consistency, found(Axis::Consistency), evidence)?,
+        durability: durability::axis(found(Axis::Durability), evidence, &outcomes)?,
         progress,
         operations: OperationCounts {
             ok_during_faults: coverage.ok_during_faults(),
@@ -135,6 +140,8 @@ pub(crate) fn check_run(
             recovery_ms: served_after.map(millis),
             checking_ms: millis(start.elapsed()),
         },
+        responders_known: record.responders_known,
+        not_exercised: Some(exercised.finish()),
     };
     attach_witnesses(&mut verdict, evidence)?;
     Ok(CheckedRun {
@@ -160,11 +167,21 @@ fn attach_witnesses(verdict: &mut Verdict, evidence: &Evidence) -> Result<(), Fa
     Ok(())
 }
 
-/// Builds an axis from the workload's findings. If one is a violation, adds a finding for failed
-/// fsyncs that may have caused it.
-fn workload_axis(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
-    found.extend(page_cache::finding(&found, &evidence.record.faults));
-    AxisVerdict::of(found)
+/// Builds `axis` from the workload's findings, and adds a finding for failed fsyncs that may have
+/// cost the writes that they report as missing.
+fn workload_axis(
+    axis: Axis,
+    mut found: Vec<Finding>,
+    evidence: &Evidence,
+) -> Result<AxisVerdict, Failure> {
+    let history = || Ok(evidence.history.events()?.map(|event| Ok(event?)));
+    found.extend(page_cache::finding(
+        axis,
+        &found,
+        &evidence.record.faults,
+        history,
+    )?);
+    Ok(AxisVerdict::of(found))
 }
 
 /// The number of operations with each outcome, in total and among the final reads.

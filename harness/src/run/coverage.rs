@@ -320,11 +320,13 @@ mod tests {
         let served = check_mixed(100, |_, _| None);
         assert_eq!(served.validity, Validity::Valid, "{}", served.summary);
         let no_lock: Fails = |request, _| (request.f == "acquire").then_some("NO_LEADER");
+        // A client program reports a refused connection as a plain failure.
+        let refused: Fails = |request, _| (request.f == "acquire").then_some("FAIL");
         let no_append: Fails = |request, _| {
             let is_append = request.f == "txn" && !request.is_read();
             is_append.then_some("NOT_CONNECTED")
         };
-        for (name, fails) in [("lock", no_lock), ("append", no_append)] {
+        for (name, fails) in [("lock", no_lock), ("lock", refused), ("append", no_append)] {
             let axis = check_mixed(100, fails);
             assert_eq!(axis.validity, Validity::Unknown, "{}", axis.summary);
             let details = &axis.findings[1].details;
@@ -341,15 +343,15 @@ mod tests {
 
     #[test]
     fn rejection_of_a_held_lock_counts_as_service() {
-        // The bundled node reports `HELD`, and client programs report `FAIL`. Some requests go to
-        // partitioned nodes.
+        // The bundled node reports `HELD`, and client programs report `DECLINED`. Some requests go
+        // to partitioned nodes.
         let held: [Fails; 2] = [
             |request, number| match (request.f, number % 3) {
                 ("acquire", 0) => Some("NOT_CONNECTED"),
                 ("acquire", _) => Some("HELD"),
                 _ => None,
             },
-            |request, _| (request.f == "acquire").then_some("FAIL"),
+            |request, _| (request.f == "acquire").then_some("DECLINED"),
         ];
         for fails in held {
             let axis = check_mixed(100, fails);

@@ -1,43 +1,163 @@
-//! Reports a possible cause of a violation: data that a failed fsync left in the page cache only.
+//! Reports a possible cause of missing writes: data that a failed fsync left in the page cache only.
 
 use crate::facts::{CacheLoss, FailedFsyncs};
+use crate::failure::Failure;
 use ordeal_checker::finding::{Finding, Validity};
+use ordeal_checker::history::{Event, Time};
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{DiskFaultKind, Fault, Node};
-use std::collections::BTreeSet;
+use ordeal_workloads::catalogue::kind_of;
+use ordeal_workloads::pairing::{Operation, Pairing};
+use ordeal_workloads::{Axis, Kind};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
-/// Returns a finding if one of `findings` is a violation and a node lost power after a failed
-/// fsync.
-pub(super) fn finding(findings: &[Finding], faults: &[FaultRecord]) -> Option<Finding> {
-    let is_violated = findings
+/// Returns a finding if the `findings` of `axis` show that a write is missing which was
+/// acknowledged between a node's failed fsync and its power loss.
+///
+/// `history` is called only if there is a violation and such a power loss.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(super) fn finding<I: Iterator<Item = Result<Event, Failure>>>(
+    axis: Axis,
+    findings: &[Finding],
+    faults: &[FaultRecord],
+    history: impl FnOnce() -> Result<I, Failure>,
+) -> Result<Option<Finding>, Failure> {
+    let invalid = findings
         .iter()
-        .any(|finding| finding.validity == Validity::Invalid);
-    let losses = cache_losses(faults);
-    (is_violated && !losses.is_empty())
-        .then(|| Finding::new("failed_fsyncs", Validity::Invalid, &FailedFsyncs { losses }))
+        .filter(|one| one.validity == Validity::Invalid);
+    let mut suspects = BTreeSet::<u64>::new();
+    for anomaly in invalid.flat_map(|finding| &finding.anomalies) {
+        if axis == Axis::Durability {
+            // A lost write is invoked before the operations that show its loss.
+            suspects.extend(anomaly.events.iter().min());
+        } else if anomaly.kind == "nonlinearizable" {
+            suspects.extend(&anomaly.events);
+        }
+    }
+    let candidates = cache_losses(faults);
+    if suspects.is_empty() || candidates.is_empty() {
+        return Ok(None);
+    }
+    let missing = missing_writes(axis, &suspects, history()?)?;
+    let involved = candidates.into_iter().filter(|(_, at_risk)| {
+        let is_involved = |write: &MissingWrite| {
+            at_risk.contains(&write.acknowledged)
+                && write.noticed.is_none_or(|noticed| noticed > *at_risk.end())
+        };
+        missing.iter().any(is_involved)
+    });
+    let losses: Vec<CacheLoss> = involved.map(|(loss, _)| loss).collect();
+    Ok((!losses.is_empty())
+        .then(|| Finding::new("failed_fsyncs", Validity::Invalid, &FailedFsyncs { losses })))
 }
 
-/// Pairs each node on which an fsync failed with its next power loss.
-fn cache_losses(records: &[FaultRecord]) -> Vec<CacheLoss> {
-    let is_fsync_error = |record: &&FaultRecord| match &record.planned.fault {
+/// An acknowledged write that a later read does not reflect.
+struct MissingWrite {
+    acknowledged: Time,
+    /// The completion time of that read, or `None` for a final read.
+    noticed: Option<Time>,
+}
+
+/// An acknowledged write of a register.
+struct RegisterWrite {
+    value: i64,
+    invoked: Time,
+    acknowledged: Time,
+}
+
+/// Returns the missing writes. For durability, `suspects` are the invocations of those writes. For
+/// consistency, they include the reads that may have found a register at an older value.
+fn missing_writes(
+    axis: Axis,
+    suspects: &BTreeSet<u64>,
+    history: impl Iterator<Item = Result<Event, Failure>>,
+) -> Result<Vec<MissingWrite>, Failure> {
+    let (mut pairing, mut missing) = (Pairing::default(), Vec::new());
+    let mut registers: BTreeMap<Option<u64>, Vec<RegisterWrite>> = BTreeMap::new();
+    for event in history {
+        let Some(operation) = pairing.observe(event?) else {
+            continue;
+        };
+        let (invocation, Some(completion)) = (&operation.invocation, operation.success()) else {
+            continue;
+        };
+        let is_suspect = suspects.contains(&invocation.index);
+        if axis == Axis::Durability {
+            let is_write = kind_of(&invocation.f, &invocation.value) == Kind::Write;
+            missing.extend((is_suspect && is_write).then_some(MissingWrite {
+                acknowledged: completion.time,
+                noticed: None,
+            }));
+            continue;
+        }
+        let key = invocation.key.as_ref().and_then(serde_json::Value::as_u64);
+        let writes = registers.entry(key).or_default();
+        let written = match invocation.f.as_str() {
+            "write" => invocation.value.as_i64(),
+            "cas" if completion.value == true => invocation.value[1].as_i64(),
+            "read" if is_suspect => {
+                missing.extend(reverted_write(&operation, writes));
+                None
+            }
+            _ => None,
+        };
+        writes.extend(written.map(|value| RegisterWrite {
+            value,
+            invoked: invocation.time,
+            acknowledged: completion.time,
+        }));
+    }
+    Ok(missing)
+}
+
+/// Returns the last of `writes` that was acknowledged before `read` began, if `read` returned an
+/// older value. `writes` are in order of acknowledgement.
+fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingWrite> {
+    let result = read.success()?;
+    let last = writes
+        .iter()
+        .rfind(|one| one.acknowledged < read.invoked())?;
+    let source = writes.iter().rfind(|one| result.value == one.value);
+    let is_older =
+        result.value.is_null() || source.is_some_and(|source| source.acknowledged < last.invoked);
+    is_older.then_some(MissingWrite {
+        acknowledged: last.acknowledged,
+        noticed: Some(result.time),
+    })
+}
+
+/// Pairs each node on which an fsync failed with its next power loss, and returns the period
+/// between the starts of the two faults.
+fn cache_losses(records: &[FaultRecord]) -> Vec<(CacheLoss, RangeInclusive<Time>)> {
+    let is_fsync_error = |record: &FaultRecord| match &record.planned.fault {
         Fault::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
         _ => false,
     };
-    let start = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
+    let started = || {
+        records
+            .iter()
+            .filter_map(|one| Some((Time(one.window_ns?.0), one)))
+    };
     let mut losses = Vec::new();
-    for failure in records.iter().filter(is_fsync_error) {
+    for (from, failure) in started().filter(|(_, record)| is_fsync_error(record)) {
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
-            let power_loss = records.iter().find(|record| {
+            let power_losses = started().filter(|(at, record)| {
                 matches!(record.planned.fault, Fault::PowerLoss(_))
-                    && start(record) > start(failure)
+                    && *at > from
                     && record.nodes.contains(&node)
             });
-            losses.extend(power_loss.map(|power_loss| CacheLoss {
-                node,
-                fsync_fault: failure.planned.id,
-                power_loss_fault: power_loss.planned.id,
-            }));
+            if let Some((to, power_loss)) = power_losses.min_by_key(|(at, _)| *at) {
+                let loss = CacheLoss {
+                    node,
+                    fsync_fault: failure.planned.id,
+                    power_loss_fault: power_loss.planned.id,
+                };
+                losses.push((loss, from..=to));
+            }
         }
     }
     losses
@@ -46,10 +166,11 @@ fn cache_losses(records: &[FaultRecord]) -> Vec<CacheLoss> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ordeal_checker::finding::Anomaly;
     use ordeal_nemesis::{Effect, PlannedFault};
-    use serde_json::json;
+    use serde_json::{Value, json};
 
-    fn record(id: u32, fault: &str) -> FaultRecord {
+    fn record(id: u32, at: u64, fault: &str) -> FaultRecord {
         FaultRecord {
             planned: PlannedFault {
                 id,
@@ -58,30 +179,54 @@ mod tests {
                 fault: fault.parse().unwrap(),
             },
             nodes: vec![Node(2)],
-            window_ns: Some((u64::from(id), 9)),
+            window_ns: Some((at, at + 1)),
             effect: Effect::NoEffect("unused".into()),
             healed: true,
             met_by: vec![(Node(2), 7)],
         }
     }
 
-    #[test]
-    fn violation_is_annotated_with_lost_page_caches() {
-        let other = |validity| Finding::new("linearizability", validity, &"");
+    /// Returns the hint for a history that writes 1 at time 10 and 2 at time 20, and reads `seen`
+    /// at time 30. The anomaly consists of the last two operations.
+    fn hint(axis: Axis, kind: &str, seen: Value, (fsync, outage): (u64, u64)) -> Option<Finding> {
+        let operations = [("write", json!(1)), ("write", json!(2)), ("read", seen)];
+        let events = (0_u64..).zip(operations).flat_map(|(number, (f, value))| {
+            [(0, "invoke"), (1, "ok")].map(|(step, kind)| {
+                let (index, time) = (2 * number + step, 10 * (number + 1) + step);
+                let event = json!({
+                    "index": index, "process": 0, "type": kind, "f": f, "key": 3, "value": value,
+                    "time": time,
+                });
+                Ok(serde_json::from_value(event).unwrap())
+            })
+        });
+        let mut violation = Finding::new("check", Validity::Invalid, &"");
+        violation.anomalies = vec![Anomaly::new(kind, &"").with_events([4, 2])];
         let faults = [
-            record(1, "disk n2: fsync-error"),
-            record(2, "power-loss n2"),
+            record(1, fsync, "disk n2: fsync-error"),
+            record(2, outage, "power-loss n2"),
         ];
-        let annotation = finding(&[other(Validity::Invalid)], &faults).unwrap();
-        assert_eq!(annotation.validity, Validity::Invalid);
+        finding(axis, &[violation], &faults, || Ok(events)).unwrap()
+    }
+
+    #[test]
+    fn hint_needs_a_write_lost_between_the_faults() {
+        let lost = |faults| hint(Axis::Durability, "lost_write", json!(1), faults);
         let losses = json!([{ "node": "n2", "fsync_fault": 1, "power_loss_fault": 2 }]);
-        assert_eq!(annotation.details["losses"], losses);
-        let reversed = [
-            record(1, "power-loss n2"),
-            record(2, "disk n2: fsync-error"),
-        ];
-        assert_eq!(finding(&[other(Validity::Invalid)], &reversed), None);
-        assert_eq!(finding(&[other(Validity::Valid)], &faults), None);
-        assert_eq!(finding(&[other(Validity::Invalid)], &faults[1..]), None);
+        assert_eq!(lost((15, 25)).unwrap().details["losses"], losses);
+        for faults in [(5, 15), (23, 25), (25, 15)] {
+            assert_eq!(lost(faults), None, "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn register_must_revert_after_the_power_loss() {
+        let read = |seen, faults| hint(Axis::Consistency, "nonlinearizable", seen, faults);
+        assert!(read(json!(1), (15, 25)).is_some());
+        assert!(read(Value::Null, (15, 25)).is_some());
+        assert_eq!(read(json!(7), (15, 25)), None, "nobody wrote 7");
+        assert_eq!(read(json!(1), (15, 35)), None, "the read came first");
+        assert_eq!(read(Value::Null, (5, 15)), None, "2 was written afterwards");
+        assert_eq!(hint(Axis::Consistency, "G1c", json!(1), (15, 25)), None);
     }
 }

@@ -73,6 +73,7 @@ impl<'a> Runner<'a> {
         let record = RunRecord {
             facts: deployment.facts(&plan, setting),
             rerun: setting.rerun.clone(),
+            declared_workloads: setting.target.serves_with(&plan.node_flags),
             ..RunRecord::new()
         };
         let observers = ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings)?;
@@ -118,7 +119,9 @@ impl<'a> Runner<'a> {
     /// If a process cannot be stopped, or a client violated the protocol.
     pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
+        let responders_known = Some(self.context.knows_responders());
         let (plan, mut record, audit) = self.end_processes().await?;
+        record.responders_known = responders_known;
         setting.target.finish().await?;
         record.signal = setting.interrupt.signal();
         record.trace = audit.end(&plan).await?;
@@ -166,6 +169,7 @@ fn context(
     recorder: HistoryRecorder,
 ) -> WorkerContext {
     WorkerContext {
+        has_unknown_responder: Arc::default(),
         target: setting.target.clone(),
         nodes: deployment.client_addresses.clone(),
         clock: setting.clock,

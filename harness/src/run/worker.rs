@@ -22,8 +22,9 @@ use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Request};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -41,6 +42,26 @@ pub(crate) struct WorkerContext {
     /// The increment from the id of a process with an indeterminate operation to the id of its
     /// successor.
     pub(crate) stride: u64,
+    /// Set once an operation has succeeded without its client naming the node that answered.
+    pub(crate) has_unknown_responder: Arc<AtomicBool>,
+}
+
+impl WorkerContext {
+    /// Returns true if clients named the answering node of every successful operation so far.
+    pub(crate) fn knows_responders(&self) -> bool {
+        !self.has_unknown_responder.load(Ordering::Relaxed)
+    }
+
+    /// Returns the zero-based index of the node with the address `responder`.
+    fn node_index(&self, responder: IpAddr) -> Result<usize, ClientError> {
+        let index = self.nodes.iter().position(|node| node.ip() == responder);
+        index.ok_or_else(|| {
+            ClientError::new(format!(
+                "Client::answered_by returned {responder}, which is not a node of the cluster; \
+                 return one of the addresses in NodeSpec::addresses, or None"
+            ))
+        })
+    }
 }
 
 /// The signals with which a run controls its workers. Clones share their state.
@@ -119,7 +140,8 @@ impl ClientSession {
     /// Performs one operation, records it in the history, and returns its outcome.
     ///
     /// # Errors
-    /// If a client cannot be created. In that case nothing is sent or recorded.
+    /// If a client cannot be created, in which case nothing is sent or recorded, or if it names a
+    /// responder that is not a node.
     pub(crate) async fn invoke(
         &mut self,
         request: &Request,
@@ -127,12 +149,26 @@ impl ClientSession {
     ) -> Result<Outcome<Value>, ClientError> {
         let (clock, deadline) = (self.context.clock, self.context.deadlines.of(request));
         let mut client = self.client(deadline).await?;
-        self.record(request, clock.now(), phase, None);
+        self.record(request, clock.now(), phase, self.node, None);
         let reply = timeout(deadline, client.invoke_request(request)).await;
         let at = clock.now();
+        let responder = reply.as_ref().ok().and_then(|_| client.answered_by());
+        let responder = responder
+            .map(|ip| self.context.node_index(ip))
+            .transpose()?;
         let late = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
         let reply = reply.unwrap_or_else(late).harmless_if(request.is_read());
-        self.record(request, at, phase, Some(&reply));
+        self.record(
+            request,
+            at,
+            phase,
+            responder.unwrap_or(self.node),
+            Some(&reply),
+        );
+        if responder.is_none() && reply.outcome.ok().is_some() {
+            let flag = &self.context.has_unknown_responder;
+            flag.store(true, Ordering::Relaxed);
+        }
         match &reply.outcome {
             Outcome::Ok(_) => self.client = Some((deadline, client)),
             // Drop the client after a failure, because a response may still be in flight.
@@ -142,7 +178,14 @@ impl ClientSession {
         Ok(reply.outcome)
     }
 
-    fn record(&self, request: &Request, time: Time, phase: RunPhase, reply: Option<&Reply>) {
+    fn record(
+        &self,
+        request: &Request,
+        time: Time,
+        phase: RunPhase,
+        node: usize,
+        reply: Option<&Reply>,
+    ) {
         let (kind, value) = match reply.map(|reply| &reply.outcome) {
             None => (EventKind::Invoke, request.value.clone()),
             Some(Outcome::Ok(result)) => (EventKind::Ok, result.clone()),
@@ -160,7 +203,7 @@ impl ClientSession {
             key: request.key.map(|key| json!(key)),
             value,
             time,
-            node: Some(format!("n{}", self.node + 1)),
+            node: Some(format!("n{}", node + 1)),
             term: reply.and_then(|reply| reply.term),
             log_index: reply.and_then(|reply| reply.log_index),
             error: reply.and_then(Reply::error),
@@ -307,6 +350,7 @@ mod tests {
                 full_read: Duration::from_secs(600),
             },
             stride: 1,
+            has_unknown_responder: Arc::default(),
         };
         let mut session = ClientSession::new(context, Process(0), 0);
         let add = Request::keyless("add", 5);
@@ -315,5 +359,6 @@ mod tests {
             let outcome = session.invoke(request, RunPhase::Main).await.unwrap();
             assert_eq!(outcome, Outcome::Ok(json!(ms)), "{request}");
         }
+        assert!(!session.context.knows_responders());
     }
 }

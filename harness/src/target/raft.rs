@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use target_node::defect::SeededDefect;
@@ -149,6 +149,7 @@ impl Target for Raft {
     fn client(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(RaftClient {
             http: http(deadline)?,
+            node: node.ip(),
             base: format!("http://{node}/v1"),
             deadline,
             until: None,
@@ -224,6 +225,7 @@ fn supported_workloads(offered: Capability) -> Vec<WorkloadName> {
 }
 
 struct RaftClient {
+    node: IpAddr,
     http: reqwest::Client,
     base: String,
     deadline: Duration,
@@ -241,6 +243,11 @@ impl Client for RaftClient {
 
     fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move { self.execute(request).await.unwrap_or_else(|reply| reply) })
+    }
+
+    /// This client follows no redirects.
+    fn answered_by(&self) -> Option<IpAddr> {
+        Some(self.node)
     }
 }
 

@@ -1,6 +1,7 @@
 //! A client's response to one request.
 
 use ordeal_checker::history::{EventError, Outcome, Reason};
+use ordeal_workloads::internal::DECLINED;
 use serde_json::Value;
 
 /// The response to a request: its outcome and, if the system reports it, its log position.
@@ -38,6 +39,13 @@ impl Reply {
     /// Returns a reply for an operation that did not take effect and never will.
     pub fn fail(code: &str, reason: impl Into<String>) -> Self {
         Reply::new(Outcome::Fail(Reason(reason.into())), code)
+    }
+
+    /// Returns a `fail` reply for an operation that a working node refused because of the state of
+    /// the object, such as a held lock or insufficient funds. Unlike other failures, it shows that
+    /// the node was serving.
+    pub fn declined(reason: impl Into<String>) -> Self {
+        Reply::fail(DECLINED, reason)
     }
 
     /// Returns a reply for an indeterminate operation, which may or may not take effect.

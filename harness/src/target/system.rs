@@ -277,6 +277,7 @@ impl Target for System {
         };
         // `begin` is called only once.
         let _ = self.deployment.set(deployment);
+        let _ = self.pool.cluster.set(addresses.into());
         if let Some(version) = self.query_version().map_err(ClientError::new)? {
             self.check_version(&version).map_err(ClientError::new)?;
             let _ = self.version.set(version);

@@ -81,6 +81,25 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     assert!(leftover.is_empty(), "{violation} left {leftover:?}");
 }
 
+/// A plan that makes the starter return a stale read. A short cut is not enough: the run begins once
+/// n1 serves, when the other nodes may still be starting, and their workers then block in forwarded
+/// writes. So readers, which never block, read until a stale value ends the run.
+const STALE_READ: &str = r#"
+nodes = 3
+nemesis = "isolate-leader"
+seed = 1
+rate = 100
+readers = 3
+time = "30s"
+stop_on_violation = true
+
+[[fault]]
+id = 1
+at_ms = 0
+for_ms = 29000
+fault = "isolate leader"
+"#;
+
 #[test]
 fn run_directory_with_compiled_client_is_self_contained() {
     let results = Results::new();
@@ -105,15 +124,9 @@ fn run_directory_with_compiled_client_is_self_contained() {
     assert!(built.status.success(), "{}", stderr(&built));
 
     let _slot = cluster_slot();
-    let flags = [
-        "--nodes",
-        "3",
-        "--nemesis",
-        "isolate-leader",
-        "--time",
-        "4s",
-    ];
-    let first = results.run(&[&["--target", &target, "--seed", "1"], &flags[..]].concat());
+    let written = results.path().join("stale-read.toml");
+    fs::write(&written, STALE_READ).unwrap();
+    let first = results.run(&[written.to_str().unwrap(), "--target", &target]);
     assert_eq!(first.status.code(), Some(1), "{}", stderr(&first));
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(plan.contains("client = \"target/client\""), "{plan}");

@@ -7,8 +7,11 @@ use ordeal_workloads::Mix;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 /// Returns true if `output` is the usage error for a built-in system that is not installed. Only
 /// that error quotes the `install` key of the system's description.
@@ -38,21 +41,57 @@ fn successes(mix: &Mix, history: &Path) -> BTreeMap<String, usize> {
     successes
 }
 
-/// Returns the workloads that have a consistency or durability violation.
-fn violated(verdict: &Path) -> BTreeSet<String> {
-    let verdict: Value = serde_json::from_str(&fs::read_to_string(verdict).unwrap()).unwrap();
-    let categories =
-        ["consistency", "durability"].map(|category| verdict[category]["findings"].as_array());
-    let findings = categories.into_iter().flatten().flatten();
-    let invalid = findings.filter(|finding| finding["validity"] == "invalid");
-    let names = invalid.map(|finding| finding["workload"].as_str().unwrap().to_owned());
-    names.collect()
+/// Returns true if two processes had overlapping operations on the key of `anomaly`, before its
+/// last operation completed.
+fn follows_a_race(anomaly: &Value, history: &[Value]) -> bool {
+    let events = anomaly["events"].as_array().unwrap().iter();
+    let last = events.filter_map(Value::as_u64).max().unwrap();
+    let last = history.iter().find(|event| event["index"] == last).unwrap();
+    let mut pending = BTreeSet::new();
+    for event in history {
+        let process = event["process"].as_u64().unwrap();
+        if event["type"] != "invoke" {
+            pending.remove(&process);
+            if event["process"] == last["process"]
+                && event["index"].as_u64() > last["index"].as_u64()
+            {
+                break;
+            }
+        } else if event["key"] == last["key"] && pending.insert(process) && pending.len() > 1 {
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns true if nats-server issue 4320 explains every violation of the latest run. Before
+/// 2.9.21, a stream accepts two concurrent messages that expect the same last sequence number.
+fn is_nats_issue_4320(results: &Results) -> bool {
+    let version = Command::new("sh")
+        .args([
+            "-c",
+            "PATH=$PATH:/usr/local/sbin:/usr/sbin nats-server --version",
+        ])
+        .output();
+    let version = stdout(&version.unwrap());
+    let numbers = version.split(|c: char| !c.is_ascii_digit());
+    let version: Vec<u32> = numbers.filter_map(|part| part.parse().ok()).collect();
+    let (verdict, history) = (results.verdict(), results.json_lines("history.jsonl"));
+    let findings = ["consistency", "durability"].map(|axis| verdict[axis]["findings"].as_array());
+    let findings = findings.into_iter().flatten().flatten();
+    let mut invalid = findings.filter(|finding| finding["validity"] == "invalid");
+    let is_known = |finding: &Value| {
+        let mut anomalies = finding["anomalies"].as_array().unwrap().iter();
+        matches!(finding["workload"].as_str(), Some("lock" | "register"))
+            && anomalies.all(|anomaly| follows_a_race(anomaly, &history))
+    };
+    version.len() >= 3 && version < vec![2, 9, 21] && invalid.all(is_known)
 }
 
 /// Runs all workloads of `system` together, with two workers per node and no faults. Asserts that
-/// each workload has a successful operation, and that only the `known` ones have violations.
+/// each workload has a successful operation, and that there is no violation other than a known bug.
 /// `system` is also the name for `ORDEAL_REQUIRE`.
-fn assert_served(system: &str, known: &[&str]) {
+fn assert_served(system: &str) {
     let results = Results::new();
     let directory = results.path().join(system);
     let mut new = ordeal(&["target", "new", "--like", system]);
@@ -80,11 +119,7 @@ fn assert_served(system: &str, known: &[&str]) {
     }
     let printed = stderr(&output) + &stdout(&output);
     let is_expected = match output.status.code() {
-        Some(1) => {
-            let violated = violated(&results.latest("verdict.json"));
-            let is_known = |name: &String| known.contains(&name.as_str());
-            !violated.is_empty() && violated.iter().all(is_known)
-        }
+        Some(1) => system == "nats" && is_nats_issue_4320(&results),
         // No violation was found, but the machine was too busy to reach the planned rate.
         Some(2) => is_overloaded(&results),
         code => code == Some(0),
@@ -96,33 +131,40 @@ fn assert_served(system: &str, known: &[&str]) {
     );
     let is_served = successes.values().all(|count| *count > 0);
     assert!(is_served, "{successes:?}: {printed}");
+    assert_eq!(results.verdict()["responders_known"], system != "nats");
+    let history = results.json_lines("history.jsonl");
+    let responses = history.iter().filter(|event| event["type"] == "ok");
+    let responders: BTreeSet<_> = responses.map(|event| event["node"].as_str()).collect();
+    // This client sends everything to the primary, whichever node it was started for.
+    assert!(
+        system != "postgres" || responders.len() == 1,
+        "{responders:?}"
+    );
 }
 
 #[test]
 fn etcd_serves_all_its_workloads_together() {
-    assert_served("etcd", &[]);
+    assert_served("etcd");
 }
 
 #[test]
 fn redis_serves_all_its_workloads_together() {
-    assert_served("redis", &[]);
+    assert_served("redis");
 }
 
 #[test]
 fn nats_serves_all_its_workloads_together() {
-    // NATS accepts two messages that expect the same last sequence number, although only one can
-    // follow it. See results/findings/2026-12-24-nats-lock-held-twice.
-    assert_served("nats", &["lock", "register"]);
+    assert_served("nats");
 }
 
 #[test]
 fn postgres_serves_all_its_workloads_together() {
-    assert_served("postgres", &[]);
+    assert_served("postgres");
 }
 
 #[test]
 fn zookeeper_serves_all_its_workloads_together() {
-    assert_served("zookeeper", &[]);
+    assert_served("zookeeper");
 }
 
 /// The expected validity of consistency, durability, progress and coverage. `_` matches any value,
@@ -199,4 +241,72 @@ fn zookeeper_cannot_restart_without_its_first_snapshot() {
     let expected = ["valid", "valid", "invalid", "_"];
     let plan = "zookeeper-power-loss";
     assert_validities("zookeeper", plan, "snapshots=unsynced", Some(3), expected);
+}
+
+#[test]
+#[ignore = "takes 30 s"]
+fn redis_restarts_after_a_torn_power_loss() {
+    let (plan, expected) = ("redis-torn-power-loss", ["valid", "valid", "valid", "_"]);
+    assert_validities("redis", plan, "fsync=everysec", None, expected);
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
+    let (plan, expected) = ("zookeeper-deposed-leader", ["valid", "valid", "_", "_"]);
+    assert_validities("zookeeper", plan, "reads=quorum", None, expected);
+}
+
+#[test]
+#[ignore = "takes 20 s"]
+fn postgres_standbys_reconnect_after_a_power_loss_during_setup() {
+    let (plan, expected) = (
+        "postgres-standby-reconnects",
+        ["valid", "valid", "valid", "_"],
+    );
+    assert_validities("postgres", plan, "commit=on", None, expected);
+}
+
+/// Acts as a NATS server that answers every request with "stream not found".
+fn deny_the_stream(mut connection: &TcpStream) -> std::io::Result<()> {
+    let body = r#"{"error":{"err_code":10059}}"#;
+    for line in BufReader::new(connection).lines() {
+        let response = match line?.split_whitespace().collect::<Vec<_>>()[..] {
+            ["PING"] => "PONG\r\n".to_owned(),
+            ["PUB", _, inbox, _] => format!("MSG {inbox} 1 {}\r\n{body}\r\n", body.len()),
+            _ => continue,
+        };
+        connection.write_all(response.as_bytes())?;
+    }
+    Ok(())
+}
+
+#[test]
+fn nats_stream_is_gone_only_if_missing_continuously() {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for connection in server.incoming().flatten() {
+            std::thread::spawn(move || deny_the_stream(&connection));
+        }
+    });
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/systems/nats/client.py");
+    let mut client = Command::new("python3");
+    client.args([program, &address, "--name=n1", "--nodes=1"]);
+    let client = client.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut client = client.spawn().unwrap();
+    let mut requests = client.stdin.take().unwrap();
+    let mut responses = BufReader::new(client.stdout.take().unwrap())
+        .lines()
+        .skip(1);
+    let mut read_set = |ms: u32| -> Value {
+        writeln!(requests, r#"{{"id":1,"f":"read-set","timeout_ms":{ms}}}"#).unwrap();
+        serde_json::from_str(&responses.next().unwrap().unwrap()).unwrap()
+    };
+    assert_eq!(read_set(500).get("ok"), None);
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(read_set(500).get("ok"), None);
+    assert_eq!(read_set(30_000)["ok"], serde_json::json!([]));
+    drop(requests);
+    assert!(client.wait().unwrap().success());
 }

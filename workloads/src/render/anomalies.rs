@@ -29,7 +29,7 @@ impl Display for RegisterAnomaly {
                 }
                 if !nodes_with_value.is_empty() {
                     let nodes = join(nodes_with_value, ", ");
-                    write!(f, "\nThe value {value} survived on {nodes}.")?;
+                    write!(f, "\nFinal reads sent to {nodes} returned {value}.")?;
                 }
                 Ok(())
             }
@@ -49,7 +49,7 @@ impl Display for NonIntegerResult {
             "Unexpected value: a {}{} returned {} at {}, but clients write only integers.\n\
              The history and other messages show this value as {}.",
             self.f,
-            optional(" on ", self.node.as_ref()),
+            optional(" sent to ", self.node.as_ref()),
             self.value,
             self.at,
             self.placeholder

@@ -153,7 +153,7 @@ impl Display for LossGroup {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let node = self.node.as_deref().unwrap_or("an unknown node");
         let term = optional(" in term ", self.term);
-        write!(f, "{} acknowledged by {node}{term}", grouped(self.lost))
+        write!(f, "{} sent to {node}{term}", grouped(self.lost))
     }
 }
 

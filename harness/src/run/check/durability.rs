@@ -3,17 +3,19 @@
 use super::{OutcomeCounts, workload_axis};
 use crate::evidence::Evidence;
 use crate::facts::FinalReads;
+use crate::failure::Failure;
 use crate::verdict::AxisVerdict;
 use ordeal_checker::finding::{Finding, Validity};
+use ordeal_workloads::Axis;
 
 /// Combines the `findings` of the workload's durability checks with the harness's own.
 pub(super) fn axis(
     mut findings: Vec<Finding>,
     evidence: &Evidence,
     outcomes: &OutcomeCounts,
-) -> AxisVerdict {
+) -> Result<AxisVerdict, Failure> {
     findings.extend(final_reads(evidence, outcomes));
-    workload_axis(findings, evidence)
+    workload_axis(Axis::Durability, findings, evidence)
 }
 
 /// Returns a finding if a fault was still active during the final reads. Reads that succeeded are

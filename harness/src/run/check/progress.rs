@@ -4,7 +4,6 @@
 use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath};
 use crate::facts::{Crashes, NodeCrash};
-use crate::run::page_cache;
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
 use crate::run::steps;
 use crate::verdict::AxisVerdict;
@@ -65,7 +64,6 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     let mut findings = vec![recovery.finding(overload)];
     findings.extend(deaths(&unplanned_deaths(evidence)));
     findings.extend(steps::check_expectations(evidence));
-    findings.extend(page_cache::finding(&findings, &record.faults));
     AxisVerdict::of(findings)
 }
 

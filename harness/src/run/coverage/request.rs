@@ -3,8 +3,8 @@
 use ordeal_checker::history::EventKind;
 use ordeal_workloads::Kind;
 use ordeal_workloads::catalogue::{found_nothing, kind_of};
+use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
-use target_node::protocol::ErrorCode;
 
 /// The kind, timing and outcome of one operation.
 #[derive(Clone, Copy, Debug)]
@@ -20,19 +20,6 @@ pub(super) struct TimedRequest {
     pub(super) is_declined: bool,
     /// Whether the operation was invoked in the main phase.
     pub(super) is_main: bool,
-}
-
-/// Returns true if `operation` failed because of the object's state, as when another client holds
-/// the lock. A failure with a connection or node error code does not qualify.
-fn is_declined(operation: &Operation) -> bool {
-    let completion = operation.completion.as_ref();
-    let error = completion.and_then(|completion| completion.error.as_ref());
-    let is_node_error = |code: &str| {
-        code == "NOT_CONNECTED" || serde_json::from_value::<ErrorCode>(code.into()).is_ok()
-    };
-    ordeal_workloads::Request::may_be_declined(&operation.invocation.f)
-        && operation.has_failed()
-        && !error.is_some_and(|error| is_node_error(&error.code))
 }
 
 impl TimedRequest {
@@ -55,7 +42,7 @@ impl TimedRequest {
             is_ok: completion
                 .as_ref()
                 .is_some_and(|completion| completion.kind == EventKind::Ok),
-            is_declined: is_declined(operation),
+            is_declined: completion.as_ref().is_some_and(is_declined),
             is_main: invocation.phase.is_none(),
         }
     }

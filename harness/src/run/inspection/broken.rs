@@ -20,6 +20,7 @@ use crate::target::{ClientError, Reply, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::network::{Namespace, Network};
+use ordeal_workloads::internal::DECLINED;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{ObservableWrite, Request};
 use serde_json::Value;
@@ -180,6 +181,13 @@ impl DisruptedClients {
                 return Ok(Err(contradiction.to_string()));
             }
             match disrupted.reply.outcome {
+                Outcome::Fail(_) if disrupted.reply.code == DECLINED => {
+                    return Ok(Err(format!(
+                        "{} was reported as declined, but no node was reachable; set `declined` \
+                         only if a node refused the operation",
+                        operation.name
+                    )));
+                }
                 Outcome::Fail(_) => {}
                 Outcome::Info(error) => {
                     summary = format!(

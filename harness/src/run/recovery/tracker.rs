@@ -5,6 +5,7 @@ use crate::facts::Promptness;
 use crate::plan::Plan;
 use ordeal_checker::history::Time;
 use ordeal_workloads::catalogue::kind_of;
+use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::{Kind, Request};
 use std::collections::BTreeMap;
@@ -53,6 +54,11 @@ struct ServiceTimes {
     in_time: bool,
     /// Whether a request that was sent within the bound did not succeed in time.
     unserved: bool,
+    /// Whether the node declined a request within the bound, which shows that it was working.
+    declined: bool,
+    /// Whether a request that a working node may decline was sent within the bound, and failed
+    /// without being marked as declined.
+    unmarked_failure: bool,
 }
 
 impl ServiceTimes {
@@ -84,6 +90,9 @@ pub(crate) struct RecoveryTracker<'a> {
     bound: Duration,
     /// For each node, one entry per element of `kinds`.
     service_times: BTreeMap<String, [ServiceTimes; 2]>,
+    /// Whether the client marked any failure as declined. If it never does, its failures may be
+    /// refusals of a working node, so they do not make a node late.
+    marks_declined: bool,
 }
 
 impl<'a> RecoveryTracker<'a> {
@@ -94,6 +103,7 @@ impl<'a> RecoveryTracker<'a> {
             kinds,
             bound,
             service_times: BTreeMap::new(),
+            marks_declined: false,
         }
     }
 
@@ -105,18 +115,26 @@ impl<'a> RecoveryTracker<'a> {
     pub(crate) fn record(&mut self, operation: &Operation) {
         let (invoked, until) = (&operation.invocation, self.until());
         let (f, invoked_kind) = (invoked.f.as_str(), kind_of(&invoked.f, &invoked.value));
-        let is_declined = Request::may_be_declined(f) && operation.has_failed();
+        let may_be_declined = Request::may_be_declined(f) && operation.has_failed();
+        let declined = operation.completion.as_ref().is_some_and(is_declined);
+        self.marks_declined |= declined;
         let Some(node) = invoked.node.as_ref() else {
             return;
         };
-        if invoked.time < self.healed || is_declined {
+        if invoked.time < self.healed {
             return;
         }
         let served = operation.success().map(|event| event.time);
         let times = self.service_times.entry(node.clone()).or_default();
         for (kind, times) in self.kinds.iter().zip(times) {
-            if kind.f == f && kind.kind == invoked_kind {
+            if kind.f != f || kind.kind != invoked_kind {
+                continue;
+            }
+            if !may_be_declined {
                 times.record(invoked.time, served, until, kind.grace);
+            } else if invoked.time <= until {
+                times.declined |= declined;
+                times.unmarked_failure |= !declined;
             }
         }
     }
@@ -126,12 +144,12 @@ impl<'a> RecoveryTracker<'a> {
     pub(crate) fn finish(self, probed: &[Option<Time>]) -> Recovery {
         let nodes = (1..).zip(probed).map(|(number, probed)| {
             let times = self.service_times.get(&format!("n{number}")).copied();
-            node_recovery(
-                self.healed,
-                *probed,
-                times.unwrap_or_default(),
-                self.until(),
-            )
+            let times = times.unwrap_or_default().map(|mut times| {
+                times.unserved |= times.unmarked_failure && self.marks_declined;
+                times.unserved &= !times.declined;
+                times
+            });
+            node_recovery(self.healed, *probed, times, self.until())
         });
         Recovery {
             nodes: nodes.collect(),
@@ -172,7 +190,7 @@ fn node_recovery(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_checker::history::{Event, EventKind, Process};
+    use ordeal_checker::history::{Event, EventError, EventKind, Process};
     use ordeal_workloads::pairing::Pairing;
     use serde_json::json;
 
@@ -292,6 +310,35 @@ mod tests {
             recovery_of_n1(Some(2003), &last).promptness,
             Promptness::InTime
         );
+    }
+
+    #[test]
+    fn only_a_declined_failure_excuses_a_node() {
+        let failed = |process, at, code: &str| {
+            let [invocation, mut completion] = request(process, "acquire", at, at + 1, false);
+            completion.kind = EventKind::Fail;
+            completion.error = Some(EventError {
+                code: code.into(),
+                message: String::new(),
+            });
+            [invocation, completion]
+        };
+        let kinds = [
+            probed_kind("acquire", Kind::Write, IN_FLIGHT_GRACE),
+            KINDS[1],
+        ];
+        let promptness = |events: &[[Event; 2]]| {
+            recovery(&[Some(Time(2003))], &events.concat(), kinds).nodes[0].promptness
+        };
+        let (before_the_heal, refused) = (failed(1, 10, "DECLINED"), failed(2, 300, "FAIL"));
+        assert_eq!(
+            promptness(&[before_the_heal, refused.clone()]),
+            Promptness::Late
+        );
+        let held = failed(3, 400, "DECLINED");
+        assert_eq!(promptness(&[refused.clone(), held]), Promptness::Untested);
+        // This client never marks a failure, so the lock may have been held.
+        assert_eq!(promptness(&[refused]), Promptness::Untested);
     }
 
     #[test]

@@ -11,9 +11,9 @@ use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply};
 use ordeal_workloads::Request;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The client programs that serve the workers of one run.
@@ -22,6 +22,8 @@ pub(super) struct Pool {
     programs: Mutex<BTreeMap<Route, Vec<PooledProgram>>>,
     violation: ProtocolViolation,
     pub(super) log: StderrLog,
+    /// The address of each node, set when the run begins.
+    pub(super) cluster: OnceLock<Arc<[Ipv4Addr]>>,
     /// The time that a program may take to print `ready`.
     ready_timeout: Duration,
 }
@@ -48,6 +50,7 @@ impl Pool {
             programs: Mutex::default(),
             violation: ProtocolViolation::default(),
             log: StderrLog::default(),
+            cluster: OnceLock::new(),
         }
     }
 
@@ -83,6 +86,8 @@ impl Pool {
             timeout,
             protocol: self.client.protocol(),
             large_values: self.client.large_values,
+            cluster: self.cluster.get().cloned().unwrap_or_default(),
+            responder: None,
         })
     }
 
@@ -119,6 +124,9 @@ pub(super) struct PooledClient {
     timeout: Duration,
     protocol: Protocol,
     large_values: bool,
+    cluster: Arc<[Ipv4Addr]>,
+    /// The node that the most recent response named.
+    responder: Option<IpAddr>,
 }
 
 impl PooledClient {
@@ -145,6 +153,7 @@ impl Client for PooledClient {
     /// A result that does not fit the request is a protocol violation, and the reply is `info`.
     fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move {
+            self.responder = None;
             let request = ProgramRequest::operation(self.protocol, operation, self.large_values);
             let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
             let response = self.program.call(request.clone(), self.timeout, slot);
@@ -154,11 +163,19 @@ impl Client for PooledClient {
             if self.large_values && !operation.returns_text() {
                 response = response.decode_large_values();
             }
-            response.into_reply(operation).unwrap_or_else(|problem| {
+            let reply = response.responder(&self.cluster).and_then(|responder| {
+                self.responder = responder;
+                response.into_reply(operation)
+            });
+            reply.unwrap_or_else(|problem| {
                 self.program.report_invalid_result(&request, &problem);
                 Reply::info("CLIENT_WRONG", problem)
             })
         })
+    }
+
+    fn answered_by(&self) -> Option<IpAddr> {
+        self.responder
     }
 }
 
@@ -172,7 +189,9 @@ mod tests {
 
     fn pool() -> Pool {
         let client = toml::from_str("command = []\nprotocol = 2").unwrap();
-        Pool::new(&client, Duration::from_secs(20))
+        let pool = Pool::new(&client, Duration::from_secs(20));
+        pool.cluster.set([NODE.0.into()].into()).unwrap();
+        pool
     }
 
     fn shell(script: &str) -> Vec<String> {
@@ -224,6 +243,7 @@ mod tests {
             "echo ready; read l; echo oh dear; read l",
             r#"echo ready; read l; echo '{"id":9,"ok":true}'; read l"#,
             r#"echo ready; read l; echo '{"ok":1}'; read l"#,
+            r#"echo ready; read l; echo '{"ok":true,"node":"n7"}'; read l"#,
             "echo ready; read l; read l",
         ];
         let runs = scripts.map(|script| tokio::spawn(violation(script)));

@@ -6,6 +6,7 @@ use ordeal_workloads::internal::placeholder_note;
 use ordeal_workloads::large_value;
 use ordeal_workloads::request::find_malformed_number;
 use serde_json::Value;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The number of characters that are kept of a value that no client wrote.
 const FOREIGN_CHARS_MAX: usize = 80;
@@ -15,6 +16,8 @@ const FOREIGN_CHARS_MAX: usize = 80;
 pub(super) struct ProgramResponse {
     /// The ID of the request, if the program included it.
     pub(super) id: Option<u64>,
+    /// The node that answered, as the program named it.
+    node: Option<String>,
     /// The reply, not yet validated against the request.
     pub(super) reply: Reply,
 }
@@ -39,6 +42,20 @@ impl ProgramResponse {
         };
         let (id, term, log_index) = (number("id")?, number("term")?, number("index")?);
         let taken = fields.remove("taken");
+        let node = match fields.remove("node") {
+            None | Some(Value::Null) => None,
+            Some(Value::String(node)) => Some(node),
+            Some(other) => {
+                return Err(format!(
+                    "`node` must be a string such as \"n2\", got {other}"
+                ));
+            }
+        };
+        let is_declined = match fields.remove("declined") {
+            None | Some(Value::Null) => false,
+            Some(Value::Bool(is_declined)) => is_declined,
+            Some(other) => return Err(format!("`declined` must be true or false, got {other}")),
+        };
         let mut outcomes = fields.into_iter();
         let expected = "expected exactly one of the fields `ok`, `fail` and `info`";
         let (Some((name, value)), None) = (outcomes.next(), outcomes.next()) else {
@@ -49,6 +66,10 @@ impl ProgramResponse {
             other => other.to_string(),
         };
         let mut reply = match name.as_str() {
+            "fail" if is_declined => Reply::declined(reason(value)),
+            "ok" | "info" if is_declined => {
+                return Err("`declined` is allowed only together with `fail`".to_owned());
+            }
             "ok" => Reply::ok(value),
             "fail" => Reply::fail("FAIL", reason(value)),
             "info" => Reply::info("INFO", reason(value)),
@@ -58,7 +79,29 @@ impl ProgramResponse {
             return Err("`taken` is allowed only together with `info`".to_owned());
         }
         (reply.term, reply.log_index, reply.taken) = (term, log_index, taken);
-        Ok(ProgramResponse { id, reply })
+        Ok(ProgramResponse { id, node, reply })
+    }
+
+    /// Returns the address of the node that answered, if the program named one. `cluster` has the
+    /// address of each node, starting with n1.
+    ///
+    /// # Errors
+    /// If it is not the name, the IP address or the `ip:port` of a node in `cluster`.
+    pub(super) fn responder(&self, cluster: &[Ipv4Addr]) -> Result<Option<IpAddr>, String> {
+        let Some(node) = &self.node else {
+            return Ok(None);
+        };
+        let with_port = || node.parse().ok().map(|address: SocketAddr| address.ip());
+        let named: Option<IpAddr> = node.parse().ok().or_else(with_port);
+        let mut nodes = (1_u32..).zip(cluster.iter().map(|ip| IpAddr::from(*ip)));
+        let found = nodes.find(|(number, ip)| named == Some(*ip) || *node == format!("n{number}"));
+        found.map(|(_, ip)| Some(ip)).ok_or_else(|| {
+            format!(
+                "`node` is {node:?}, which is not a node of the cluster; use a name from n1 to \
+                 n{}, or that node's IP address or ip:port",
+                cluster.len()
+            )
+        })
     }
 
     /// Replaces each intact large value with the integer that it represents, and truncates all
@@ -237,9 +280,35 @@ mod tests {
             ("cas", r#"{"ok":false}"#, Reply::ok(false)),
             ("read-set", r#"{"ok":[1,1]}"#, Reply::ok(json!([1, 1]))),
             ("write", r#"{"fail":"no"}"#, Reply::fail("FAIL", "no")),
+            (
+                "write",
+                r#"{"fail":"no","declined":true}"#,
+                Reply::declined("no"),
+            ),
+            (
+                "write",
+                r#"{"fail":"no","declined":false}"#,
+                Reply::fail("FAIL", "no"),
+            ),
             ("write", r#"{"info":"?"}"#, Reply::info("INFO", "?")),
         ] {
             assert_eq!(reply(f, line), Ok(expected), "{f}: {line}");
+        }
+    }
+
+    #[test]
+    fn responder_is_a_name_or_an_address_in_the_cluster() {
+        let cluster = [1, 2].map(|host| Ipv4Addr::new(10, 77, 0, host));
+        let responder = |node: Value| {
+            let line = json!({ "ok": null, "node": node }).to_string();
+            ProgramResponse::parse(&line).unwrap().responder(&cluster)
+        };
+        for node in ["n2", "10.77.0.2", "10.77.0.2:6379"] {
+            assert_eq!(responder(node.into()), Ok(Some(cluster[1].into())));
+        }
+        assert_eq!(responder(Value::Null), Ok(None));
+        for node in ["n0", "n3", "10.77.0.3", "10.77.0.3:1", "primary"] {
+            assert!(responder(node.into()).unwrap_err().contains(node));
         }
     }
 
@@ -295,6 +364,9 @@ mod tests {
             ("cas", r#"{"yes":1}"#),
             ("cas", r#"{"id":"a","ok":1}"#),
             ("cas", r#"{"ok":true,"taken":1}"#),
+            ("cas", r#"{"ok":true,"declined":true}"#),
+            ("cas", r#"{"fail":"x","declined":1}"#),
+            ("cas", r#"{"ok":true,"node":2}"#),
             ("cas", r#"{"ok":1}"#),
             ("read", r#"{"ok":"17"}"#),
             ("read", r#"{"ok":17.0}"#),
@@ -313,6 +385,7 @@ mod tests {
             r#"{"id":5,"ok":true}"#,
             r#"{"id":6,"ok":null}"#,
             r#"{"id":7,"fail":"not the leader: n2 is"}"#,
+            r#"{"id":7,"fail":"held","declined":true,"node":"n2"}"#,
             r#"{"id":8,"info":"no answer within 1 s"}"#,
             r#"{"id":9,"ok":{"leader":true,"term":3}}"#,
         ];

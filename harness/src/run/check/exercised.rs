@@ -1,0 +1,79 @@
+//! Determines the fault classes and the workloads that a run did not exercise.
+
+use crate::evidence::Evidence;
+use crate::verdict::NotExercised;
+use ordeal_nemesis::{Effect, FaultClass};
+use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::workload::Workload;
+use std::collections::BTreeSet;
+
+/// The workloads that had a successful operation, collected in one pass over the history.
+pub(super) struct Exercised<'a> {
+    evidence: &'a Evidence,
+    workload: &'a dyn Workload,
+    served: BTreeSet<&'a str>,
+}
+
+impl<'a> Exercised<'a> {
+    pub(super) fn new(evidence: &'a Evidence, workload: &'a dyn Workload) -> Self {
+        Exercised {
+            evidence,
+            workload,
+            served: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn record(&mut self, operation: &Operation) {
+        if operation.success().is_some() {
+            let part = self.workload.part_of(&operation.invocation);
+            self.served
+                .insert(part.unwrap_or(self.evidence.plan.workload.as_str()));
+        }
+    }
+
+    pub(super) fn finish(self) -> NotExercised {
+        let (plan, record) = (&self.evidence.plan, &self.evidence.record);
+        let faults = record.faults.iter();
+        let confirmed = faults.filter(|fault| matches!(fault.effect, Effect::Installed(_)));
+        let confirmed: BTreeSet<_> = confirmed.map(|fault| fault.planned.fault.class()).collect();
+        let classes = FaultClass::ALL.iter().copied();
+        let declared = match &plan.system {
+            Some(system) => &system.workloads,
+            None => &record.declared_workloads,
+        };
+        let workloads = declared.iter().filter(|name| !name.is_mix());
+        let workloads = workloads.filter(|name| !self.served.contains(name.as_str()));
+        NotExercised {
+            fault_classes: classes.filter(|class| !confirmed.contains(class)).collect(),
+            workloads: workloads.map(ToString::to_string).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::check::check_run;
+    use ordeal_workloads::WorkloadName;
+    use ordeal_workloads::check::DEFAULT_BUDGET;
+    use std::path::Path;
+
+    #[test]
+    fn unconfirmed_classes_and_idle_workloads_are_listed() {
+        let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
+        let mut evidence = Evidence::open(&run).unwrap().evidence;
+        evidence.record.declared_workloads = vec![WorkloadName::REGISTER, "lock".parse().unwrap()];
+        let missing = |evidence: &Evidence| {
+            let checked = check_run("", evidence, &*evidence.plan.load(), &DEFAULT_BUDGET);
+            checked.unwrap().verdict.not_exercised.unwrap()
+        };
+        let actual = missing(&evidence);
+        assert_eq!(actual.workloads, ["lock"]);
+        assert_eq!(actual.fault_classes.len(), FaultClass::ALL.len() - 1);
+        assert!(!actual.fault_classes.contains(&FaultClass::Partition));
+        for fault in &mut evidence.record.faults {
+            fault.effect = Effect::NoEffect("no packet was dropped".into());
+        }
+        assert_eq!(missing(&evidence).fault_classes, FaultClass::ALL);
+    }
+}
