@@ -30,8 +30,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ..RequestForm::write(
                 "transfer",
                 r#"{"from":1,"to":2,"amount":5}"#,
-                "`null`, or a `fail` response if `from` has insufficient funds. Accounts `0` to \
-                 `7` start with 100 each",
+                "`null`, or `fail` with `declined` if `from` has insufficient funds. Accounts `0` \
+                 to `7` start with 100 each",
             )
         },
         RequestForm::read(

@@ -45,7 +45,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
                 "acquire",
                 "17001",
                 "A fencing token: an integer that increases with each acquisition. Respond with \
-                 `fail` if the lock is held. `value` identifies the holder. Locks never expire",
+                 `fail` and `declined` if the lock is held. `value` identifies the holder. Locks \
+                 never expire",
             )
             .keyed()
             .requires(

@@ -51,8 +51,8 @@ impl<'a> NodeFault<'a> {
     }
 
     /// Returns the fault that may have cost `node` a write that it acknowledged in `during` and in
-    /// `term`: an active fault, or else the first one before the next leader and before the loss was
-    /// `noticed`.
+    /// `term`: an active fault, or else the first one before the next leader and before the loss
+    /// was `noticed`.
     pub(super) fn of(
         run: &RunView<'a>,
         node: &str,

@@ -202,8 +202,8 @@ fn missing_write<'a>(
     })
 }
 
-/// Describes the response to `operation`: `n3 returned 3032 for key 2 at 6.020 s`, or `read k2 (sent
-/// to n3) returned 3032 at 6.020 s`.
+/// Describes the response to `operation`: `n3 returned 3032 for key 2 at 6.020 s`, or
+/// `read k2 (sent to n3) returned 3032 at 6.020 s`.
 fn response(operation: &Operation, voice: Voice) -> String {
     let (node, time) = (node(operation), time(operation));
     let (invocation, request) = (&operation.invocation, invocation_text(operation));

@@ -1,4 +1,4 @@
-//! Reports a possible cause of missing writes: data that a failed fsync left in the page cache only.
+//! Reports a possible cause of missing writes: data that a failed fsync left only in the cache.
 
 use crate::facts::{CacheLoss, FailedFsyncs};
 use crate::failure::Failure;

@@ -81,9 +81,9 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     assert!(leftover.is_empty(), "{violation} left {leftover:?}");
 }
 
-/// A plan that makes the starter return a stale read. A short cut is not enough: the run begins once
-/// n1 serves, when the other nodes may still be starting, and their workers then block in forwarded
-/// writes. So readers, which never block, read until a stale value ends the run.
+/// A plan that makes the starter return a stale read. A short cut is not enough: the other nodes may
+/// still be starting, and their workers block in forwarded writes. So the cut lasts until a reader,
+/// which never blocks, has seen a stale value.
 const STALE_READ: &str = r#"
 nodes = 3
 nemesis = "isolate-leader"

@@ -74,7 +74,7 @@ impl Display for LockAnomaly {
             } => write!(
                 f,
                 "Lost lock: lock k{key} with token {token} was {acquire} and never released, but \
-                 {} reported at {at} that it was not held.",
+                 a release sent to {} found at {at} that it was not held.",
                 node_name(node)
             ),
             LockViolation::Regranted {
@@ -95,7 +95,7 @@ impl Display for LockAnomaly {
             } => write!(
                 f,
                 "Lost release: the release of lock k{key} by holder {holder} was {release}, but a \
-                 second release succeeded on {} at {at}, so the lock was still held.",
+                 second release sent to {} succeeded at {at}, so the lock was still held.",
                 node_name(node)
             ),
         }
