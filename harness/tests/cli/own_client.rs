@@ -81,9 +81,9 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     assert!(leftover.is_empty(), "{violation} left {leftover:?}");
 }
 
-/// A plan that makes the starter return a stale read. A short cut is not enough: the other nodes may
-/// still be starting, and their workers block in forwarded writes. So the cut lasts until a reader,
-/// which never blocks, has seen a stale value.
+/// A plan that makes the starter return a stale read. A short cut is not enough: the other nodes
+/// may still be starting, and their workers block in forwarded writes. So the cut lasts until a
+/// reader, which never blocks, has seen a stale value.
 const STALE_READ: &str = r#"
 nodes = 3
 nemesis = "isolate-leader"
