@@ -5,6 +5,7 @@
 //! caller.
 #![allow(unsafe_code)]
 
+mod block;
 mod packet_socket;
 mod priority;
 #[cfg(target_arch = "x86_64")]
@@ -22,15 +23,14 @@ use nix::{
     unistd::{ForkResult, fork},
 };
 
+pub(crate) use block::{attach_loop_device, shut_down_file_system, spawn_isolated};
 pub(crate) use packet_socket::{open_packet_socket, overrun};
 pub(crate) use priority::set_realtime_priority;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use ptrace::{PendingExec, TracedProcess, trace_from_exec};
-#[cfg(target_arch = "x86_64")]
-pub(crate) use seccomp::follow_before_exec;
 pub(crate) use seccomp::{
     EXEC_CALLS, Syscall, SyscallReply, can_filter_calls, filter_before_exec, receive_syscall,
-    reply_to_syscall, spawn_listener,
+    reply_to_syscall, spawn_listener, try_filter_before_exec,
 };
 pub(crate) use tun::{
     assign, configure_interface, open_tun, raise_loopback, set_mtu, switch_offloads_off,

@@ -12,7 +12,7 @@ use super::{NodeClock, lock, patch::PatchedProcess};
 use crate::sys::{self, PendingExec, Syscall, SyscallReply};
 
 /// Installs a seccomp filter that reports the exec calls of `command`, unless the process gets
-/// another listener. The seccomp disk backend's listener passes exec calls to [`NodeClock::follow`]
+/// another listener. A disk backend's listener passes exec calls to [`NodeClock::follow`]
 /// itself.
 pub(super) fn start(clock: &Arc<NodeClock>, command: &mut Command) -> io::Result<()> {
     if !sys::can_filter_calls() {
@@ -20,7 +20,7 @@ pub(super) fn start(clock: &Arc<NodeClock>, command: &mut Command) -> io::Result
     }
     let (name, clock) = (format!("execs of {}", clock.node), Arc::clone(clock));
     let socket = sys::spawn_listener(name, move |listener| serve(listener, &clock))?;
-    sys::follow_before_exec(command, socket);
+    sys::try_filter_before_exec(command, &sys::EXEC_CALLS, socket);
     Ok(())
 }
 

@@ -37,6 +37,11 @@ impl Content {
         (self.pages.len() * PAGE) as u64
     }
 
+    /// Returns true if page number `page` is stored, as opposed to being a hole.
+    pub(super) fn has_page(&self, page: u64) -> bool {
+        self.pages.contains_key(&page)
+    }
+
     /// Reads `length` bytes at offset `at`, or fewer at the end of the file.
     pub(super) fn read(&self, at: u64, length: usize) -> Vec<u8> {
         let available = usize::try_from(self.len.saturating_sub(at)).unwrap_or(usize::MAX);
@@ -147,10 +152,6 @@ impl Content {
             differ += pairs.filter(|(one, other)| one != other).count() as u64;
         }
         differ
-    }
-
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.len == other.len && self.differ(Some(other)) == 0
     }
 
     fn is_shared(&self, page: u64, other: &Self) -> bool {

@@ -38,8 +38,7 @@ pub(super) fn damage(
 /// Makes all data durable and drops all open handles.
 fn settle(volume: &mut Volume) {
     volume.sync_all();
-    let lost = volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
-    assert_eq!(lost.bytes, 0, "a synced volume loses no data");
+    volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
 }
 
 /// Returns the path, inode number and stored byte count of each file that contains data.

@@ -1,14 +1,17 @@
 //! The state of one node's simulated disk, and the effect of its active faults on each request.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use nix::errno::Errno;
 
 use super::{DiskFaultId, DiskFaultKind, volume::Volume};
 
-/// The capacity of a disk in bytes. It exceeds the needs of any run, and ensures that a runaway
-/// node gets ENOSPC instead of exhausting the machine's memory.
-pub(super) const CAPACITY: u64 = 4 << 30;
+/// The default capacity of a disk in bytes. It ensures that a runaway node gets ENOSPC instead of
+/// filling the machine's disk.
+pub const DEFAULT_CAPACITY: u64 = 4 << 30;
 
 #[derive(Debug)]
 pub(super) struct DiskState {
@@ -17,6 +20,9 @@ pub(super) struct DiskState {
     pub(super) checkpoint: Option<Volume>,
     /// The number of power cycles. Mounts from an earlier cycle reject all requests.
     pub(super) power: u64,
+    /// The capacity in bytes.
+    pub(super) capacity: u64,
+    created: Instant,
     /// The number of bits flipped in reads so far.
     flips: u64,
     faults: BTreeMap<DiskFaultId, ActiveDiskFault>,
@@ -64,9 +70,16 @@ impl DiskState {
             volume,
             checkpoint: None,
             power: 0,
+            capacity: DEFAULT_CAPACITY,
+            created: Instant::now(),
             flips: 0,
             faults: BTreeMap::new(),
         }
+    }
+
+    /// Advances the volume's clock to the present.
+    pub(super) fn advance(&mut self) {
+        self.volume.advance(self.created.elapsed());
     }
 
     pub(super) fn install(&mut self, id: DiskFaultId, kind: DiskFaultKind) {
@@ -143,7 +156,8 @@ impl DiskState {
         if self.record_hit(DiskFaultKind::WriteError) {
             return Err(Errno::EIO);
         }
-        if self.space_for(bytes) >= bytes {
+        let free = self.capacity.saturating_sub(self.volume.stored());
+        if self.space_for(bytes).min(free) >= bytes {
             Ok(())
         } else {
             Err(Errno::ENOSPC)
@@ -153,7 +167,7 @@ impl DiskState {
     /// Returns how many of `bytes` additional bytes fit on the disk. Counts the request as affected
     /// by each fault that leaves too little space for it.
     fn space_for(&mut self, bytes: u64) -> u64 {
-        if bytes == 0 || self.volume.stored() >= CAPACITY {
+        if bytes == 0 || self.volume.stored() >= self.capacity {
             return 0;
         }
         let Some(length) = self.limited_length() else {

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use nix::errno::Errno;
+
 use super::{Damage, DiskFaultId};
 use crate::node::Node;
 
@@ -42,6 +44,14 @@ pub enum DiskError {
         /// The suggested fix.
         advice: &'static str,
     },
+    /// The machine lacks something that real file systems need.
+    #[error("{reason}; {advice}")]
+    Unavailable {
+        /// The missing prerequisite.
+        reason: String,
+        /// The suggested fix.
+        advice: &'static str,
+    },
     /// A system call failed unexpectedly.
     #[error("disk {}: {call}: {source}", .path.display())]
     Call {
@@ -62,10 +72,21 @@ impl DiskError {
     }
 }
 
+/// Returns the suggested fix for a failure to open `/dev/fuse`.
+pub(super) fn advice(source: &io::Error) -> &'static str {
+    match source.raw_os_error().map(Errno::from_raw) {
+        Some(Errno::EACCES | Errno::EPERM) => {
+            "use sudo or run `sudo chmod 666 /dev/fuse`; in a container, pass `--device \
+             /dev/fuse`; if access is still denied, check `findmnt -T /dev/fuse` for `nodev`"
+        }
+        _ => "run `sudo modprobe fuse`, or start the container with `--device /dev/fuse`",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::{DiskBackendPreference, advice};
+    use crate::disk::DiskBackendPreference;
 
     #[test]
     fn error_messages() {

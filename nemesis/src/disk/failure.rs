@@ -7,9 +7,10 @@ use std::{fmt, time::Duration};
 pub enum Keep {
     /// No unsynced change survives.
     Nothing,
-    /// A random subset of the writes survives, and a random prefix of the directory journal.
+    /// A random prefix of the journal and of each file's appends survives, and each overwritten
+    /// page survives as it was at a random moment.
     Some,
-    /// Like `Some`, but writes can also survive partially, in 512-byte sectors.
+    /// Like `Some`, but in 512-byte sectors instead of pages.
     Torn,
 }
 
@@ -20,7 +21,7 @@ pub enum DiskFaultKind {
     ReadError,
     /// Writes fail with EIO.
     WriteError,
-    /// Fsyncs fail with EIO, and the data that they covered never becomes durable.
+    /// Fsyncs fail with EIO, and the pages that they covered are marked clean but not written.
     FsyncError,
     /// Requests that need disk space fail with ENOSPC.
     Full,

@@ -7,63 +7,40 @@
 //! ```
 //!
 //! Invariant: applying `pending` to `durable` gives `current`, except after a lying write or a
-//! failed fsync. The data of a failed fsync stays in `current` until the next power loss but never
-//! reaches `durable`, as on Linux (Rebello et al., "Can Applications Recover from fsync Failures?",
-//! USENIX ATC 2020).
+//! failed fsync. As on Linux, a failed fsync marks the dirty pages clean and keeps them in the
+//! cache, so their data reaches the disk only if a later write dirties the same page (Rebello et
+//! al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
 
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
-use rand::{RngExt, rngs::ChaCha8Rng};
+use rand::rngs::ChaCha8Rng;
 
 use super::{
     Keep,
-    content::{Content, parts},
-    page_store::PageStore,
+    change::{FileChange, Moment, Pending},
+    content::Content,
+    page_store::{PAGE, PageStore},
+    survival::apply_survivors,
 };
-use crate::proof::Lost;
-
-/// The unit of atomic writes, in bytes.
-const SECTOR: usize = 512;
 
 /// The maximum number of unsynced bytes per file. Beyond it, the oldest changes become durable
 /// without an fsync, as with kernel writeback.
 const PENDING_MAX: u64 = 16 << 20;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum FileChange {
-    Write { at: u64, bytes: Vec<u8> },
-    Resize(u64),
-    Zero(Range<u64>),
-}
-
-impl FileChange {
-    fn apply(&self, content: &mut Content) {
-        match self {
-            Self::Write { at, bytes } => content.write(*at, bytes),
-            Self::Resize(len) => content.resize(*len),
-            Self::Zero(range) => content.zero(range.clone()),
-        }
-    }
-
-    /// Returns the number of bytes that this change writes.
-    fn bytes(&self) -> u64 {
-        match self {
-            Self::Write { bytes, .. } => bytes.len() as u64,
-            Self::Resize(_) | Self::Zero(_) => 0,
-        }
-    }
-}
-
 #[derive(Debug, Clone)]
 pub(super) struct File {
     current: Content,
     durable: Content,
-    pending: Vec<FileChange>,
+    pending: Vec<Pending>,
     /// The total number of bytes written by `pending`.
     pending_bytes: u64,
     /// The number of bytes that lying writes have put in `current` only.
     volatile_bytes: u64,
+    /// The pages that a failed fsync marked clean without writing them.
+    unwritten: BTreeSet<u64>,
     failed_syncs: u64,
+    /// Whether the file has been truncated to zero since it was last closed.
+    pub(super) was_emptied: bool,
 }
 
 impl File {
@@ -75,19 +52,14 @@ impl File {
             pending: Vec::new(),
             pending_bytes: 0,
             volatile_bytes: 0,
+            unwritten: BTreeSet::new(),
             failed_syncs: 0,
+            was_emptied: false,
         }
     }
 
     pub(super) fn current(&self) -> &Content {
         &self.current
-    }
-
-    pub(super) fn write(&mut self, at: u64, bytes: &[u8]) {
-        self.change(FileChange::Write {
-            at,
-            bytes: bytes.to_vec(),
-        });
     }
 
     /// Performs a lying write, which is visible to reads but never becomes durable.
@@ -96,69 +68,108 @@ impl File {
         self.volatile_bytes += bytes.len() as u64;
     }
 
-    pub(super) fn resize(&mut self, len: u64) {
-        if len != self.current.len() {
-            self.change(FileChange::Resize(len));
+    /// Applies `change` to the visible contents, and queues it for the disk.
+    pub(super) fn change(&mut self, moment: Moment, change: FileChange) {
+        // The kernel writes whole pages, so dirtying a page also repeats its failed write.
+        let dirtied = pages(change.dirtied(self.current.len()));
+        let dirtied: Vec<u64> = self.unwritten.range(dirtied).copied().collect();
+        for page in dirtied {
+            self.unwritten.remove(&page);
+            let at = page * PAGE as u64;
+            let bytes = self.current.read(at, PAGE);
+            self.queue(moment, FileChange::Write { at, bytes });
         }
-    }
-
-    pub(super) fn zero(&mut self, range: Range<u64>) {
-        self.change(FileChange::Zero(range));
-    }
-
-    fn change(&mut self, change: FileChange) {
         change.apply(&mut self.current);
+        self.queue(moment, change);
+    }
+
+    fn queue(&mut self, moment: Moment, change: FileChange) {
         self.pending_bytes += change.bytes();
-        self.pending.push(change);
-        if self.pending_bytes > PENDING_MAX {
-            let half = self.pending.len().div_ceil(2);
-            for old in self.pending.drain(..half) {
-                old.apply(&mut self.durable);
-            }
-            self.pending_bytes = self.pending.iter().map(FileChange::bytes).sum();
-        }
+        self.pending.push(Pending { moment, change });
     }
 
-    /// Returns true if the length has changed, so that an fdatasync must also commit the journal.
+    /// If too much data is unsynced, returns the moment before which changes must be written back.
+    pub(super) fn excess(&self) -> Option<Moment> {
+        (self.pending_bytes > PENDING_MAX).then(|| self.pending[self.pending.len() / 2].moment + 1)
+    }
+
+    /// Returns true if an fdatasync must also commit the journal, because the file's length or its
+    /// allocated blocks have changed.
     pub(super) fn needs_journal(&self) -> bool {
-        self.durable.len() != self.current.len()
+        let changes_metadata = |pending: &Pending| {
+            let mut written = pages(pending.change.dirtied(0));
+            pending.change.is_journalled() || written.any(|page| !self.durable.has_page(page))
+        };
+        self.durable.len() != self.current.len() || self.pending.iter().any(changes_metadata)
     }
 
-    /// Makes all pending changes durable.
-    pub(super) fn sync(&mut self) {
-        for change in &self.pending {
-            change.apply(&mut self.durable);
+    /// Returns the moments of the pending changes that go through the journal, oldest first.
+    pub(super) fn journalled(&self) -> impl Iterator<Item = Moment> {
+        let journalled = self.pending.iter().filter(|it| it.change.is_journalled());
+        journalled.map(|pending| pending.moment)
+    }
+
+    /// Makes the journalled changes before `end` durable, with all changes that precede them.
+    pub(super) fn commit(&mut self, end: Moment) {
+        if let Some(last) = self.journalled().take_while(|moment| *moment < end).last() {
+            self.write_back(last + 1);
         }
-        for change in self.pending.drain(..) {
+    }
+
+    /// Makes all changes before `end` durable.
+    pub(super) fn write_back(&mut self, end: Moment) {
+        let count = self.pending.partition_point(|it| it.moment < end);
+        for pending in &self.pending[..count] {
+            pending.change.apply(&mut self.durable);
+        }
+        for Pending { change, .. } in self.pending.drain(..count) {
+            self.pending_bytes -= change.bytes();
             if let FileChange::Write { at, bytes } = change {
                 let written = at..at + bytes.len() as u64;
                 self.durable.share(&self.current, written);
             }
         }
-        self.pending_bytes = 0;
     }
 
-    /// Simulates a failed fsync: the pending changes never become durable. Returns their size in
-    /// bytes.
-    pub(super) fn discard_pending(&mut self) -> u64 {
+    /// Simulates a failed fsync at `moment`: the dirty pages become clean without being written.
+    /// The file keeps its new length, so on disk those pages hold their old data or zeros.
+    pub(super) fn fail_sync(&mut self, moment: Moment) {
         self.failed_syncs += 1;
-        self.pending_bytes = 0;
-        self.pending.drain(..).map(|change| change.bytes()).sum()
+        let mut pending = self.pending.iter();
+        let dirty = pending.rposition(|it| it.change.is_journalled());
+        let failed = self.pending.split_off(dirty.map_or(0, |last| last + 1));
+        for Pending { change, .. } in &failed {
+            self.pending_bytes -= change.bytes();
+            self.unwritten.extend(pages(change.dirtied(0)));
+        }
+        if !failed.is_empty() {
+            self.queue(moment, FileChange::Resize(self.current.len()));
+        }
     }
 
-    /// Simulates a power loss, and adds the discarded data to `lost`.
-    pub(super) fn lose_power(&mut self, keep: Keep, rng: &mut ChaCha8Rng, lost: &mut Lost) {
-        let mut dropped = std::mem::take(&mut self.volatile_bytes);
-        let any = dropped > 0 || !self.pending.is_empty();
-        for change in std::mem::take(&mut self.pending) {
-            dropped += apply_survivors(&change, keep, rng, &mut self.durable);
+    /// Simulates a power loss that the journal survives up to `end`. If the contents change,
+    /// returns the number of written bytes that were lost.
+    pub(super) fn lose_power(
+        &mut self,
+        keep: Keep,
+        end: Moment,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<u64> {
+        let is_clean = self.pending.is_empty() && self.unwritten.is_empty();
+        if is_clean && self.volatile_bytes == 0 {
+            return None;
         }
-        self.pending_bytes = 0;
-        if any && !self.durable.is_same(&self.current) {
-            lost.files += 1;
-        }
-        lost.bytes += dropped;
+        self.commit(end);
+        let kept = apply_survivors(&self.pending, keep, end, rng, &mut self.durable);
+        let dropped = self.pending_bytes - kept + self.volatile_bytes;
+        let differ = self.current.differ(Some(&self.durable));
+        let is_changed = differ > 0 || self.current.len() != self.durable.len();
+        let has_failed_writes = !self.unwritten.is_empty();
+        self.pending.clear();
+        self.unwritten.clear();
+        (self.pending_bytes, self.volatile_bytes) = (0, 0);
         self.current = self.durable.clone();
+        is_changed.then_some(if has_failed_writes { differ } else { dropped })
     }
 
     /// Returns the number of fsyncs that have failed.
@@ -168,38 +179,18 @@ impl File {
 
     /// Syncs the file, then applies `change` directly to its durable contents.
     pub(super) fn damage(&mut self, change: impl Fn(&mut Content)) {
-        self.sync();
+        self.write_back(Moment::MAX);
         change(&mut self.durable);
         self.current = self.durable.clone();
     }
 }
 
-/// Applies the part of `change` that survives a power loss. Returns the number of bytes lost.
-fn apply_survivors(
-    change: &FileChange,
-    keep: Keep,
-    rng: &mut ChaCha8Rng,
-    durable: &mut Content,
-) -> u64 {
-    let survives = keep != Keep::Nothing && rng.random_bool(0.5);
-    match (change, keep) {
-        (FileChange::Write { at, bytes }, Keep::Torn) => {
-            let mut dropped = 0;
-            for (_, _, sector) in parts(*at, bytes.len(), SECTOR) {
-                if rng.random_bool(0.75) {
-                    durable.write(at + sector.start as u64, &bytes[sector]);
-                } else {
-                    dropped += sector.len() as u64;
-                }
-            }
-            dropped
-        }
-        _ if survives => {
-            change.apply(durable);
-            0
-        }
-        _ => change.bytes(),
+/// Returns the numbers of the pages that contain `bytes`.
+fn pages(bytes: Range<u64>) -> Range<u64> {
+    if bytes.is_empty() {
+        return 0..0;
     }
+    bytes.start / PAGE as u64..bytes.end.div_ceil(PAGE as u64)
 }
 
 #[cfg(test)]
@@ -208,85 +199,93 @@ mod tests {
 
     use super::*;
 
-    fn lose(file: &mut File, keep: Keep, seed: u64) -> Lost {
-        let mut lost = Lost::default();
-        file.lose_power(keep, &mut ChaCha8Rng::seed_from_u64(seed), &mut lost);
-        lost
+    /// Returns a file whose durable contents are `bytes`.
+    fn synced(bytes: &[u8]) -> File {
+        let mut file = File::new(&PageStore::for_test());
+        write(&mut file, 0, bytes);
+        file.write_back(Moment::MAX);
+        file
+    }
+
+    fn write(file: &mut File, at: u64, bytes: &[u8]) {
+        let bytes = bytes.to_vec();
+        file.change(1, FileChange::Write { at, bytes });
+    }
+
+    /// Returns the contents after a power loss, and the number of lost bytes.
+    fn lose(file: &File, keep: Keep, seed: u64) -> (Vec<u8>, Option<u64>) {
+        let mut file = file.clone();
+        let end = if keep == Keep::Nothing { 0 } else { 9 };
+        let lost = file.lose_power(keep, end, &mut ChaCha8Rng::seed_from_u64(seed));
+        (file.current().read(0, usize::MAX), lost)
     }
 
     #[test]
     fn only_synced_data_survives_a_power_loss() {
-        let mut file = File::new(&PageStore::for_test());
-        file.write(0, b"kept");
-        file.sync();
-        file.write(2, b"lost");
-        file.resize(100);
-        assert_eq!(file.current().len(), 100);
-        let lost = lose(&mut file, Keep::Nothing, 0);
-        assert_eq!(file.current().read(0, 200), b"kept");
-        assert_eq!((lost.files, lost.bytes), (1, 4));
-        assert_eq!(lose(&mut file, Keep::Nothing, 0), Lost::default());
+        let mut file = synced(b"kept");
+        assert_eq!(lose(&file, Keep::Nothing, 0), (b"kept".to_vec(), None));
+        write(&mut file, 2, b"lost");
+        file.change(2, FileChange::Resize(100));
+        assert_eq!(lose(&file, Keep::Nothing, 0), (b"kept".to_vec(), Some(4)));
     }
 
     #[test]
     fn durable_contents_share_pages_with_current() {
-        let mut file = File::new(&PageStore::for_test());
-        file.write(100, &[7; 9000]);
-        file.sync();
+        let mut file = synced(&[7; 9000]);
         assert_eq!(file.current.shared_with(&file.durable), 3);
-        file.write(0, b"x");
+        write(&mut file, 0, b"x");
         assert_eq!(file.current.shared_with(&file.durable), 2);
-        assert_eq!(file.durable.read(0, 1), [0]);
+        assert_eq!(file.durable.read(0, 1), [7]);
     }
 
     #[test]
-    fn failed_fsync_discards_pending_writes() {
-        let mut file = File::new(&PageStore::for_test());
-        file.write(0, b"aaaa");
-        file.sync();
-        file.write(0, b"bb");
-        assert_eq!(file.discard_pending(), 2);
-        assert_eq!(file.current().read(0, 9), b"bbaa", "still in the cache");
-        file.write(3, b"c");
-        file.sync();
-        lose(&mut file, Keep::Nothing, 0);
-        assert_eq!(
-            file.current().read(0, 9),
-            b"aaac",
-            "a later fsync does not persist the discarded write"
-        );
+    fn failed_page_is_written_only_if_dirtied_again() {
+        let mut file = synced(&[b'a'; 2 * PAGE]);
+        write(&mut file, PAGE as u64 - 2, b"bbbb");
+        file.fail_sync(1);
+        let around = |bytes: Vec<u8>| bytes[PAGE - 2..PAGE + 4].to_vec();
+        assert_eq!(around(file.current().read(0, usize::MAX)), b"bbbbaa");
+        file.write_back(Moment::MAX);
+        assert_eq!(around(lose(&file, Keep::Nothing, 0).0), b"aaaaaa");
+        write(&mut file, PAGE as u64 + 3, b"c");
+        file.write_back(Moment::MAX);
+        let (left, lost) = lose(&file, Keep::Nothing, 0);
+        assert_eq!((around(left), lost), (b"aabbac".to_vec(), Some(2)));
     }
 
     #[test]
-    fn torn_write_keeps_whole_sectors() {
-        let mut seen = std::collections::BTreeSet::new();
-        for seed in 0..1500 {
-            let mut file = File::new(&PageStore::for_test());
-            file.write(0, &[b'.'; 2048]);
-            file.sync();
-            file.write(100, &[b'Z'; 1900]);
-            let lost = lose(&mut file, Keep::Torn, seed);
-            let read = file.current().read(0, 4096);
-            assert_eq!(read.len(), 2048);
-            let new = read.iter().filter(|byte| **byte == b'Z').count() as u64;
-            assert_eq!(new + lost.bytes, 1900);
-            for (_, _, sector) in parts(100, 1900, SECTOR) {
-                let part = &read[sector.start + 100..sector.end + 100];
-                assert!(part.iter().all(|byte| *byte == part[0]), "whole sectors");
-            }
-            seen.insert(new);
+    fn appends_survive_as_a_prefix() {
+        let mut file = synced(b"log");
+        for record in 1..=200 {
+            let end = file.current().len();
+            write(&mut file, end, &[record; 33]);
         }
-        assert!(seen.contains(&0) && seen.len() > 3, "{seen:?}");
+        let whole = file.current().read(0, usize::MAX);
+        for keep in [Keep::Some, Keep::Torn] {
+            let lengths = (0..200).map(|seed| {
+                let (left, lost) = lose(&file, keep, seed);
+                assert_eq!(left, whole[..left.len()]);
+                assert_eq!(lost.unwrap_or(0), (whole.len() - left.len()) as u64);
+                left.len()
+            });
+            assert!(lengths.collect::<BTreeSet<_>>().len() > 50);
+        }
     }
 
     #[test]
-    fn oldest_pending_writes_are_written_back() {
-        let mut file = File::new(&PageStore::for_test());
-        for _ in 0..70 {
-            file.write(0, &vec![1; 1 << 20]);
+    fn each_sector_survives_as_it_was_at_one_moment() {
+        let mut file = synced(&[0; 1024]);
+        for (at, byte) in [(0, 1), (512, 1), (1, 2), (513, 2)] {
+            write(&mut file, at, &[byte]);
         }
-        assert!(file.pending_bytes <= PENDING_MAX);
-        lose(&mut file, Keep::Nothing, 0);
-        assert_eq!(file.current().len(), 1 << 20);
+        let outcomes = |keep| -> BTreeSet<_> {
+            let left = (0..200).map(|seed| lose(&file, keep, seed).0);
+            left.map(|left| ([left[0], left[1]], [left[512], left[513]]))
+                .collect()
+        };
+        let versions = [[0, 0], [1, 0], [1, 2]];
+        let pairs = versions.iter().flat_map(|a| versions.map(|b| (*a, b)));
+        assert_eq!(outcomes(Keep::Torn), pairs.collect());
+        assert_eq!(outcomes(Keep::Some).len(), 5, "the versions of one page");
     }
 }

@@ -8,42 +8,44 @@
     reason = "file timestamps use the wall clock; no logic depends on them"
 )]
 
+mod extended_attributes;
+mod reply;
 mod requests;
 
 use std::{
     collections::BTreeMap,
     ffi::{OsStr, OsString},
     sync::{Arc, Mutex, MutexGuard},
-    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use fuser::{FileAttr, FileType, Generation, INodeNo, ReplyEmpty, ReplyEntry, Request, TimeOrNow};
+use fuser::{
+    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, RenameFlags, ReplyCreate,
+    ReplyEmpty,
+};
 use nix::errno::Errno;
 
+use self::reply::{CACHE_FOREVER, file_attr, file_type, fuse_errno, now, reply_empty};
 use super::{
+    change::FileChange,
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     file::File,
-    page_store::PAGE,
-    volume::{Attributes, Inode, InodeKind, NewInode, Volume},
+    volume::{Attributes, NewInode, Volume},
 };
 use crate::sync::lock;
-
-/// The cache lifetime of attributes and entries. While a disk is mounted, all changes go through
-/// the kernel.
-const CACHE_FOREVER: Duration = Duration::from_secs(1 << 30);
 
 /// The server for one mount of a disk. It is valid until the next power loss.
 pub(super) struct FuseServer {
     state: Arc<Mutex<DiskState>>,
     power: u64,
     delayed_replies: Arc<DelayedReplies>,
-    listings: Mutex<Listings>,
+    handles: Mutex<Handles>,
 }
 
 /// Locks the disk, or fails with EIO if it has been power-cycled since cycle `power`.
 fn powered(state: &Mutex<DiskState>, power: u64) -> Result<MutexGuard<'_, DiskState>, Errno> {
-    let state = lock(state);
+    let mut state = lock(state);
+    state.advance();
     (state.power == power).then_some(state).ok_or(Errno::EIO)
 }
 
@@ -56,10 +58,13 @@ fn is_killed(thread: u32) -> bool {
     pending.is_some_and(|mask| mask & 1 << (libc::SIGKILL - 1) != 0)
 }
 
-/// Snapshots of open directories, which keep a listing consistent under concurrent changes.
+/// The open files and directories.
 #[derive(Default)]
-struct Listings {
-    open: BTreeMap<u64, Vec<(u64, FileType, OsString)>>,
+struct Handles {
+    /// For each open file, the number of its failed fsyncs that the descriptor knows about.
+    files: BTreeMap<u64, u64>,
+    /// Snapshots of open directories, which keep a listing consistent under concurrent changes.
+    listings: BTreeMap<u64, Vec<(u64, FileType, OsString)>>,
     next: u64,
 }
 
@@ -69,12 +74,11 @@ impl FuseServer {
         power: u64,
         delayed_replies: Arc<DelayedReplies>,
     ) -> Self {
-        let listings = Mutex::default();
         Self {
             state,
             power,
             delayed_replies,
-            listings,
+            handles: Mutex::default(),
         }
     }
 
@@ -122,15 +126,71 @@ impl FuseServer {
         ];
         let entries = directory.current.iter();
         listing.extend(entries.map(|(name, child)| (*child, kind(*child), name.clone())));
-        let mut listings = lock(&self.listings);
-        listings.next += 1;
-        let handle = listings.next;
-        listings.open.insert(handle, listing);
+        let mut handles = lock(&self.handles);
+        handles.next += 1;
+        let handle = handles.next;
+        handles.listings.insert(handle, listing);
         Ok(handle)
     }
 
+    fn open_file(&self, number: u64) -> Result<FileHandle, Errno> {
+        let failed_syncs = self.state()?.volume.file(number)?.failed_syncs();
+        let mut handles = lock(&self.handles);
+        handles.next += 1;
+        let handle = handles.next;
+        handles.files.insert(handle, failed_syncs);
+        Ok(FileHandle(handle))
+    }
+
+    /// Opens the file that was just `created`, and replies with it.
+    fn reply_created(&self, created: Result<FileAttr, Errno>, reply: ReplyCreate) {
+        let opened = created.and_then(|file| Ok((file, self.open_file(file.ino.0)?)));
+        match opened {
+            Ok((file, handle)) => {
+                let flags = FopenFlags::FOPEN_KEEP_CACHE;
+                reply.created(&CACHE_FOREVER, &file, Generation(0), handle, flags);
+            }
+            Err(errno) => reply.error(fuse_errno(errno)),
+        }
+    }
+
+    fn move_entry(
+        &self,
+        from: (u64, &OsStr),
+        to: (u64, &OsStr),
+        flags: RenameFlags,
+    ) -> Result<(), Errno> {
+        let mut state = self.state()?;
+        if flags.contains(RenameFlags::RENAME_EXCHANGE) {
+            return state.volume.exchange(from, to, now());
+        }
+        let exists = state.volume.find(to.0, to.1).is_ok();
+        if flags.contains(RenameFlags::RENAME_NOREPLACE) && exists {
+            return Err(Errno::EEXIST);
+        }
+        state.volume.rename(from, to, now())
+    }
+
+    fn read_at(&self, number: u64, at: u64, size: u32) -> Result<Vec<u8>, Errno> {
+        let mut state = self.state()?;
+        let flipped_bit = state.read()?;
+        let size = usize::try_from(size).expect("32 bits fit");
+        let mut bytes = state.volume.file(number)?.current().read(at, size);
+        let bits = bytes.len() as u64 * 8;
+        if let Some(bit) = flipped_bit.and_then(|flipped_bit| flipped_bit.checked_rem(bits)) {
+            bytes[usize::try_from(bit / 8).expect("a read is small")] ^= 1 << (bit % 8);
+        }
+        Ok(bytes)
+    }
+
     /// Writes `bytes` to file `number` at offset `at`. Returns the number of bytes written.
-    fn write_at(&self, number: u64, at: u64, bytes: &[u8]) -> Result<usize, Errno> {
+    fn write_at(
+        &self,
+        number: u64,
+        at: u64,
+        bytes: &[u8],
+        is_direct: bool,
+    ) -> Result<usize, Errno> {
         let mut state = self.state()?;
         let (length, count) = (
             state.volume.file(number)?.current().len(),
@@ -140,12 +200,16 @@ impl FuseServer {
         let fits = state.write(count, grows)?;
         let bytes =
             &bytes[..usize::try_from(fits).expect("the result is at most the write's length")];
-        let lies = state.lies_about_writes();
-        let file = state.volume.file_mut(number)?;
-        if lies {
-            file.write_volatile(at, bytes);
+        if state.lies_about_writes() {
+            state.volume.file_mut(number)?.write_volatile(at, bytes);
         } else {
-            file.write(at, bytes);
+            let bytes = bytes.to_vec();
+            state
+                .volume
+                .change(number, FileChange::Write { at, bytes })?;
+            if is_direct {
+                state.volume.change(number, FileChange::Submit)?;
+            }
         }
         let attributes = &mut state.volume.inode_mut(number)?.attributes;
         (attributes.modified, attributes.changed) = (now(), now());
@@ -155,9 +219,12 @@ impl FuseServer {
     /// Handles an fsync by the thread `caller`. A slow fsync persists nothing until its delay has
     /// elapsed, and nothing at all if the caller is killed first. A power loss can therefore
     /// interrupt it.
+    ///
+    /// As on Linux since 4.13, a failure is also reported once to every other descriptor that was
+    /// open at the time.
     fn sync(
         &self,
-        number: u64,
+        (number, handle): (u64, FileHandle),
         caller: u32,
         reply: ReplyEmpty,
         make_durable: impl FnOnce(&mut Volume) -> Result<(), Errno> + Send + 'static,
@@ -167,14 +234,17 @@ impl FuseServer {
             Err(errno) => return reply_empty(Err(errno), reply),
         };
         let verdict = state.sync();
-        if verdict.fails
-            && let Ok(file) = state.volume.file_mut(number)
-        {
-            file.discard_pending();
+        if verdict.fails {
+            state.volume.fail_sync(number);
         }
         let failures = move |state: &DiskState| state.volume.file(number).map(File::failed_syncs);
         let failed = failures(&state);
         drop(state);
+        let known = failed.ok().and_then(|failed| {
+            let mut handles = lock(&self.handles);
+            Some(std::mem::replace(handles.files.get_mut(&handle.0)?, failed))
+        });
+        let has_earlier_failure = known.is_some() && known != failed.ok();
         let (state, power) = (Arc::clone(&self.state), self.power);
         self.delayed_replies.send_after(verdict.delay, move || {
             let result = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
@@ -191,7 +261,8 @@ impl FuseServer {
                     }
                 })
             };
-            reply_empty(result, reply);
+            let earlier = has_earlier_failure.then_some(Errno::EIO);
+            reply_empty(earlier.map_or(result, Err), reply);
         });
     }
 
@@ -208,96 +279,15 @@ impl FuseServer {
         } else {
             state.allocate(end.saturating_sub(file_length).max(1))?;
         }
-        let file = state.volume.file_mut(number)?;
         if ![0, KEEP_SIZE, PUNCH, ZERO, ZERO | KEEP_SIZE].contains(&mode) {
             return Err(Errno::EOPNOTSUPP);
         }
-        if mode & KEEP_SIZE == 0 {
-            file.resize(end.max(file.current().len()));
+        if mode & KEEP_SIZE == 0 && end > file_length {
+            state.volume.change(number, FileChange::Resize(end))?;
         }
         if mode != 0 && mode != KEEP_SIZE {
-            file.zero(at..end);
+            state.volume.change(number, FileChange::Zero(at..end))?;
         }
         Ok(())
-    }
-}
-
-fn now() -> Duration {
-    since_epoch(SystemTime::now())
-}
-
-fn since_epoch(time: SystemTime) -> Duration {
-    time.duration_since(UNIX_EPOCH).unwrap_or_default()
-}
-
-fn new_attributes(request: &Request, mode: u32) -> Attributes {
-    let now = now();
-    Attributes {
-        mode: u16::try_from(mode & 0o7777).expect("twelve bits"),
-        uid: request.uid(),
-        gid: request.gid(),
-        accessed: now,
-        modified: now,
-        changed: now,
-    }
-}
-
-fn file_type(inode: &Inode) -> FileType {
-    match inode.kind {
-        InodeKind::File(_) => FileType::RegularFile,
-        InodeKind::Directory(_) => FileType::Directory,
-        InodeKind::Symlink(_) => FileType::Symlink,
-    }
-}
-
-/// Returns the attributes that `stat` reports for an inode.
-fn file_attr(number: u64, inode: &Inode) -> FileAttr {
-    let (size, stored) = match &inode.kind {
-        InodeKind::File(file) => (file.current().len(), file.current().stored()),
-        InodeKind::Directory(_) => (PAGE as u64, PAGE as u64),
-        InodeKind::Symlink(target) => (target.as_os_str().len() as u64, 0),
-    };
-    let attributes = inode.attributes;
-    FileAttr {
-        ino: INodeNo(number),
-        size,
-        blocks: stored / 512,
-        atime: UNIX_EPOCH + attributes.accessed,
-        mtime: UNIX_EPOCH + attributes.modified,
-        ctime: UNIX_EPOCH + attributes.changed,
-        crtime: UNIX_EPOCH,
-        kind: file_type(inode),
-        perm: attributes.mode,
-        nlink: inode.links.max(1),
-        uid: attributes.uid,
-        gid: attributes.gid,
-        rdev: 0,
-        blksize: 4096,
-        flags: 0,
-    }
-}
-
-fn fuse_errno(errno: Errno) -> fuser::Errno {
-    fuser::Errno::from_i32(errno as i32)
-}
-
-fn reply_empty(result: Result<(), Errno>, reply: ReplyEmpty) {
-    match result {
-        Ok(()) => reply.ok(),
-        Err(errno) => reply.error(fuse_errno(errno)),
-    }
-}
-
-fn reply_entry(result: Result<FileAttr, Errno>, reply: ReplyEntry) {
-    match result {
-        Ok(attributes) => reply.entry(&CACHE_FOREVER, &attributes, Generation(0)),
-        Err(errno) => reply.error(fuse_errno(errno)),
-    }
-}
-
-fn time(given: TimeOrNow) -> Duration {
-    match given {
-        TimeOrNow::SpecificTime(time) => since_epoch(time),
-        TimeOrNow::Now => now(),
     }
 }

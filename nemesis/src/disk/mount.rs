@@ -13,8 +13,17 @@ use nix::{
     unistd::{getegid, geteuid},
 };
 
-use super::{DiskError, advice, fuse_server::FuseServer};
+use super::{DiskError, error::advice, fuse_server::FuseServer};
 use crate::allocator::limit_retention;
+
+/// Opens a new FUSE connection.
+pub(super) fn open_fuse() -> Result<OwnedFd, DiskError> {
+    let device = OpenOptions::new().read(true).write(true).open("/dev/fuse");
+    device.map(OwnedFd::from).map_err(|source| {
+        let advice = advice(&source);
+        DiskError::Fuse { source, advice }
+    })
+}
 
 /// A mounted file system. Dropping it unmounts it.
 pub(super) struct Mount {
@@ -25,13 +34,7 @@ pub(super) struct Mount {
 impl Mount {
     pub(super) fn new(path: &Path, server: FuseServer) -> Result<Self, DiskError> {
         limit_retention();
-        let device = OpenOptions::new().read(true).write(true).open("/dev/fuse");
-        let device: OwnedFd = device
-            .map_err(|source| {
-                let advice = advice(&source);
-                DiskError::Fuse { source, advice }
-            })?
-            .into();
+        let device = open_fuse()?;
         let failed = |call| DiskError::call(path, call);
         let data = format!(
             "fd={},rootmode=40000,user_id={},group_id={},default_permissions,allow_other",

@@ -55,7 +55,7 @@ impl PageStore {
     }
 }
 
-fn unlinked_file(directory: &Path) -> io::Result<fs::File> {
+pub(super) fn unlinked_file(directory: &Path) -> io::Result<fs::File> {
     let path = directory.join(format!(".pages-{}", std::process::id()));
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);

@@ -1,13 +1,7 @@
-//! Compares the volume with a naive reference model, under random operations and power losses.
-//!
-//! The model has paths instead of directories, and no journal: its durable state is a copy of the
-//! whole tree from the last fsync that committed directory entries.
+//! Tests the volume with random operations and power losses. `tests/disk/differential.rs` compares
+//! it with ext4.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ffi::OsStr,
-    time::Duration,
-};
+use std::{collections::BTreeMap, ffi::OsStr, time::Duration};
 
 use nix::errno::Errno;
 use proptest::prelude::*;
@@ -15,6 +9,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
     Directories, Keep,
+    change::FileChange,
     page_store::PageStore,
     volume::{Attributes, InodeKind, NewInode, ROOT, Volume},
 };
@@ -35,184 +30,9 @@ pub(super) enum FsOp {
     LosePower,
 }
 
-// ---------------------------------------------------------------- the reference
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Entry {
-    Directory,
-    File(usize),
-}
-
-type Tree = BTreeMap<String, Entry>;
-
-#[derive(Default)]
-struct Model {
-    tree: Tree,
-    durable_tree: Tree,
-    /// The current and durable contents of each file.
-    files: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The files that have gained a directory entry since the last commit.
-    named: BTreeSet<usize>,
-}
-
 fn parent_path(path: &str) -> &str {
-    path.rsplit_once('/')
-        .map_or("", |(parent_path, _)| parent_path)
+    path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
-
-impl Model {
-    fn has_parent(&self, path: &str) -> bool {
-        parent_path(path).is_empty() || self.tree.get(parent_path(path)) == Some(&Entry::Directory)
-    }
-
-    fn is_empty(&self, path: &str) -> bool {
-        let prefix = format!("{path}/");
-        !self.tree.keys().any(|path| path.starts_with(&prefix))
-    }
-
-    fn file(&self, path: &str) -> Option<usize> {
-        match self.tree.get(path)? {
-            Entry::File(file) => Some(*file),
-            Entry::Directory => None,
-        }
-    }
-
-    fn commit(&mut self) {
-        self.durable_tree = self.tree.clone();
-        self.named.clear();
-    }
-
-    /// Applies `op`, and returns true if it succeeded.
-    fn apply(&mut self, op: &FsOp) -> bool {
-        match op {
-            FsOp::Create(path) | FsOp::Mkdir(path) => {
-                if !self.has_parent(path) || self.tree.contains_key(path) {
-                    return false;
-                }
-                let entry = if matches!(op, FsOp::Mkdir(_)) {
-                    Entry::Directory
-                } else {
-                    self.files.push(Default::default());
-                    self.named.insert(self.files.len() - 1);
-                    Entry::File(self.files.len() - 1)
-                };
-                self.tree.insert(path.clone(), entry);
-            }
-            FsOp::Write(path, at, byte, length) => {
-                let Some(file) = self.file(path) else {
-                    return false;
-                };
-                let (bytes, at) = (&mut self.files[file].0, usize::try_from(*at).unwrap());
-                bytes.resize(bytes.len().max(at + length), 0);
-                bytes[at..at + length].fill(*byte);
-            }
-            FsOp::Resize(path, len) => {
-                let Some(file) = self.file(path) else {
-                    return false;
-                };
-                self.files[file].0.resize(usize::try_from(*len).unwrap(), 0);
-            }
-            FsOp::Unlink(path) => {
-                if self.file(path).is_none() {
-                    return false;
-                }
-                self.tree.remove(path);
-            }
-            FsOp::Rmdir(path) => {
-                if self.tree.get(path) != Some(&Entry::Directory) || !self.is_empty(path) {
-                    return false;
-                }
-                self.tree.remove(path);
-            }
-            FsOp::Rename(from, to) => return self.rename(from, to),
-            FsOp::Link(from, to) => {
-                let Some(file) = self.file(from) else {
-                    return false;
-                };
-                if !self.has_parent(to) || self.tree.contains_key(to) {
-                    return false;
-                }
-                self.named.insert(file);
-                self.tree.insert(to.clone(), Entry::File(file));
-            }
-            FsOp::Fsync(path) => return self.sync(path, false),
-            FsOp::Fdatasync(path) => return self.sync(path, true),
-            FsOp::FsyncDirectory(path) => {
-                if !path.is_empty() && self.tree.get(path) != Some(&Entry::Directory) {
-                    return false;
-                }
-                self.commit();
-            }
-            FsOp::LosePower => {
-                self.tree = self.durable_tree.clone();
-                self.named.clear();
-                for (now, durable) in &mut self.files {
-                    now.clone_from(durable);
-                }
-            }
-        }
-        true
-    }
-
-    fn sync(&mut self, path: &str, data_only: bool) -> bool {
-        let Some(file) = self.file(path) else {
-            return false;
-        };
-        let (now, durable) = &mut self.files[file];
-        let length_stays = now.len() == durable.len();
-        *durable = now.clone();
-        if !(data_only && length_stays && !self.named.contains(&file)) {
-            self.commit();
-        }
-        true
-    }
-
-    fn rename(&mut self, from: &str, to: &str) -> bool {
-        let Some(entry) = self.tree.get(from).cloned() else {
-            return false;
-        };
-        let into_itself = format!("{to}/").starts_with(&format!("{from}/")) && from != to;
-        if !self.has_parent(to) || into_itself {
-            return false;
-        }
-        match (&entry, self.tree.get(to)) {
-            (_, Some(over)) if entry == *over && entry != Entry::Directory => return true,
-            _ if from == to => return true,
-            (Entry::Directory, Some(Entry::Directory)) if !self.is_empty(to) => return false,
-            (Entry::Directory, Some(Entry::File(_))) => return false,
-            (Entry::File(_), Some(Entry::Directory)) => return false,
-            _ => {}
-        }
-        if let Entry::File(file) = entry {
-            self.named.insert(file);
-        }
-        let prefix = format!("{from}/");
-        let below: Vec<String> = self
-            .tree
-            .keys()
-            .filter(|path| path.starts_with(&prefix))
-            .cloned()
-            .collect();
-        for path in below {
-            let entry = self.tree.remove(&path).unwrap();
-            self.tree
-                .insert(format!("{to}/{}", &path[prefix.len()..]), entry);
-        }
-        self.tree.remove(from);
-        self.tree.insert(to.to_owned(), entry);
-        true
-    }
-
-    fn contents(&self) -> BTreeMap<String, Option<Vec<u8>>> {
-        let contents = self.tree.iter().map(|(path, entry)| match entry {
-            Entry::Directory => (path.clone(), None),
-            Entry::File(file) => (path.clone(), Some(self.files[*file].0.clone())),
-        });
-        contents.collect()
-    }
-}
-
-// ---------------------------------------------------------------- the volume, by path
 
 fn number(volume: &Volume, path: &str) -> Result<u64, Errno> {
     let names = path.split('/').filter(|name| !name.is_empty());
@@ -241,13 +61,10 @@ pub(super) fn apply_op(volume: &mut Volume, op: &FsOp) -> Result<(), Errno> {
         }
         FsOp::Write(path, at, byte, length) => {
             let number = number(volume, path)?;
-            volume.file_mut(number)?.write(*at, &vec![*byte; *length]);
-            Ok(())
+            let (at, bytes) = (*at, vec![*byte; *length]);
+            volume.change(number, FileChange::Write { at, bytes })
         }
-        FsOp::Resize(path, len) => {
-            let number = number(volume, path)?;
-            volume.file_mut(number).map(|file| file.resize(*len))
-        }
+        FsOp::Resize(path, len) => volume.change(number(volume, path)?, FileChange::Resize(*len)),
         FsOp::Unlink(path) => {
             let (parent, name) = parent_and_name(volume, path)?;
             volume.unlink(parent, name, now)
@@ -318,18 +135,6 @@ fn op() -> impl Strategy<Value = FsOp> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    #[test]
-    fn volume_matches_the_reference_model(ops in prop::collection::vec(op(), 1..80)) {
-        let mut volume = empty(Directories::Journalled);
-        let mut naive = Model::default();
-        for one in &ops {
-            let possible = naive.apply(one);
-            let done = apply_op(&mut volume, one);
-            prop_assert_eq!(done.is_ok(), possible, "{:?}: {:?}", one, done);
-            prop_assert_eq!(contents(&volume), naive.contents(), "after {:?}", one);
-        }
-    }
-
     /// After any power loss, the tree is consistent and contains the synced data.
     #[test]
     fn synced_data_survives_any_power_loss(
@@ -344,16 +149,16 @@ proptest! {
         }
         let name = OsStr::new("kept");
         let kept = volume.make(ROOT, name, NewInode::File, Attributes::default()).unwrap();
-        volume.file_mut(kept).unwrap().write(5, b"bytes");
+        apply_op(&mut volume, &FsOp::Write("kept".into(), 5, 7, 5)).unwrap();
         volume.sync(kept, true).unwrap();
         volume.sync_directory(ROOT).unwrap();
-        volume.file_mut(kept).unwrap().write(600, &[1; 600]);
+        apply_op(&mut volume, &FsOp::Write("kept".into(), 600, 1, 600)).unwrap();
         let keep = if torn { Keep::Torn } else { Keep::Some };
         let mut again = volume.clone();
         let _ = volume.lose_power(keep, &mut ChaCha8Rng::seed_from_u64(seed));
         let found = contents(&volume);
         let bytes = found["kept"].as_ref().unwrap();
-        prop_assert_eq!(&bytes[5..10], b"bytes");
+        prop_assert_eq!(&bytes[5..10], [7; 5]);
         for number in volume.inodes.keys() {
             let links = volume.inode(*number).unwrap().links;
             prop_assert!(*number == ROOT || links > 0, "{} has no name", number);
@@ -393,7 +198,44 @@ fn unlinked_file_is_freed_when_closed() {
     volume.sync(number, false).unwrap();
     volume.unlink(ROOT, name, Duration::ZERO).unwrap();
     volume.sync_directory(ROOT).unwrap();
-    volume.file_mut(number).unwrap().write(0, b"still open");
+    volume.change(number, FileChange::Resize(9)).unwrap();
     volume.forget(number, 1);
     assert_eq!(volume.inodes.len(), 1, "only the root directory remains");
+}
+
+#[test]
+fn old_changes_are_written_back() {
+    use Directories::{Journalled, Strict};
+    let cases = [
+        (Journalled, 4, None),
+        (Journalled, 6, Some(0)),
+        (Journalled, 31, Some(3)),
+        (Strict, 29, None),
+        (Strict, 31, Some(3)),
+    ];
+    for (directories, seconds, length) in cases {
+        let mut volume = empty(directories);
+        apply_op(&mut volume, &FsOp::Create("a".into())).unwrap();
+        apply_op(&mut volume, &FsOp::Write("a".into(), 0, 7, 3)).unwrap();
+        volume.advance(Duration::from_secs(seconds));
+        let (_, files) = volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
+        let left = contents(&volume).remove("a").flatten();
+        assert_eq!(
+            left.map(|bytes| bytes.len()),
+            length,
+            "{directories:?} {seconds}"
+        );
+        assert_eq!(files.is_empty(), length == Some(3));
+    }
+}
+
+#[test]
+fn excess_unsynced_data_is_written_back() {
+    let mut volume = empty(Directories::Journalled);
+    apply_op(&mut volume, &FsOp::Create("a".into())).unwrap();
+    for _ in 0..17 {
+        apply_op(&mut volume, &FsOp::Write("a".into(), 0, 1, 1 << 20)).unwrap();
+    }
+    apply_op(&mut volume, &FsOp::LosePower).unwrap();
+    assert_eq!(contents(&volume)["a"], Some(vec![1; 1 << 20]));
 }

@@ -1,63 +1,175 @@
-//! Tests of the possible outcomes of a rename that a power loss interrupts.
+//! Renames on a simulated volume. Each is one step of the journal.
 
-use std::collections::BTreeSet;
+use std::{ffi::OsStr, time::Duration};
 
-use rand::{SeedableRng, rngs::ChaCha8Rng};
+use nix::errno::Errno;
 
 use super::{
-    Directories, Keep,
-    reference::{FsOp, apply_op, contents, empty},
+    journal::DirectoryEdit,
+    volume::{InodeKind, ROOT, Volume, check_length},
 };
 
-/// Renames the four-byte file `new` to `to`, next to an empty file `log`, and then loses power.
-/// Returns the distinct outcomes as lists of files and lengths.
-fn after_a_rename(directories: Directories, to: &str) -> Vec<String> {
-    let mut volume = empty(directories);
-    let ops = [
-        FsOp::Mkdir("d".into()),
-        FsOp::Create("log".into()),
-        FsOp::Create("new".into()),
-        FsOp::Write("new".into(), 0, 7, 4),
-    ];
-    for op in &ops {
-        apply_op(&mut volume, op).unwrap();
+impl Volume {
+    /// Moves `from` to `to` in one journal step, replacing any existing entry.
+    pub(super) fn rename(
+        &mut self,
+        from: (u64, &OsStr),
+        to: (u64, &OsStr),
+        now: Duration,
+    ) -> Result<(), Errno> {
+        check_length(to.1)?;
+        let number = self.find(from.0, from.1)?;
+        self.directory(to.0)?;
+        if let Ok(replaced) = self.find(to.0, to.1) {
+            if replaced == number {
+                return Ok(());
+            }
+            self.may_replace(number, replaced)?;
+            self.submit_replacement(number);
+        }
+        if self.is_within(to.0, number) {
+            return Err(Errno::EINVAL);
+        }
+        let edits = vec![
+            DirectoryEdit::remove(from.0, from.1),
+            DirectoryEdit::put(to.0, to.1, number),
+        ];
+        self.edit(edits, now);
+        Ok(())
     }
-    volume.sync_all();
-    apply_op(&mut volume, &FsOp::Rename("new".into(), to.into())).unwrap();
-    let left = |seed| {
-        let mut volume = volume.clone();
-        let _ = volume.lose_power(Keep::Some, &mut ChaCha8Rng::seed_from_u64(seed));
-        let files = contents(&volume).into_iter();
-        let files = files.filter_map(|(path, bytes)| Some(format!("{path} {}", bytes?.len())));
-        files.collect::<Vec<_>>().join(", ")
-    };
-    let outcomes: BTreeSet<String> = (0..64).map(left).collect();
-    outcomes.into_iter().collect()
+
+    fn may_replace(&self, number: u64, replaced: u64) -> Result<(), Errno> {
+        let moved = matches!(self.inode(number)?.kind, InodeKind::Directory(_));
+        match (&self.inode(replaced)?.kind, moved) {
+            (InodeKind::Directory(there), true) if there.current.is_empty() => Ok(()),
+            (InodeKind::Directory(_), true) => Err(Errno::ENOTEMPTY),
+            (InodeKind::Directory(_), false) => Err(Errno::EISDIR),
+            (_, true) => Err(Errno::ENOTDIR),
+            (_, false) => Ok(()),
+        }
+    }
+
+    /// Returns true if the directory `which` is `top` or one of its descendants.
+    fn is_within(&self, which: u64, top: u64) -> bool {
+        let mut here = which;
+        while here != top && here != ROOT {
+            let Ok(directory) = self.directory(here) else {
+                return false;
+            };
+            here = directory.parent;
+        }
+        here == top
+    }
+
+    /// Swaps two directory entries in one journal step.
+    pub(super) fn exchange(
+        &mut self,
+        one: (u64, &OsStr),
+        other: (u64, &OsStr),
+        now: Duration,
+    ) -> Result<(), Errno> {
+        let (first, second) = (self.find(one.0, one.1)?, self.find(other.0, other.1)?);
+        if self.is_within(other.0, first) || self.is_within(one.0, second) {
+            return Err(Errno::EINVAL);
+        }
+        let edits = vec![
+            DirectoryEdit::put(one.0, one.1, second),
+            DirectoryEdit::put(other.0, other.1, first),
+        ];
+        self.edit(edits, now);
+        Ok(())
+    }
 }
 
-#[test]
-fn rename_within_a_directory_is_atomic() {
-    use Directories::{Journalled, Strict};
-    for directories in [Journalled, Strict] {
-        assert_eq!(
-            after_a_rename(directories, "log"),
-            ["log 0, new 4", "log 4"]
-        );
-        assert_eq!(
-            after_a_rename(directories, "tmp"),
-            ["log 0, new 4", "log 0, tmp 4"]
-        );
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::{SeedableRng, rngs::ChaCha8Rng};
+
+    use crate::disk::{
+        Directories, Keep,
+        reference::{FsOp, apply_op, contents, empty},
+    };
+
+    /// Renames the four-byte file `new` to `to`, next to an empty file `log`, and then loses power.
+    /// Returns the distinct outcomes as lists of files and lengths.
+    fn after_a_rename(directories: Directories, to: &str) -> Vec<String> {
+        let mut volume = empty(directories);
+        let ops = [
+            FsOp::Mkdir("d".into()),
+            FsOp::Create("log".into()),
+            FsOp::Create("new".into()),
+            FsOp::Write("new".into(), 0, 7, 4),
+        ];
+        for op in &ops {
+            apply_op(&mut volume, op).unwrap();
+        }
+        volume.sync_all();
+        apply_op(&mut volume, &FsOp::Rename("new".into(), to.into())).unwrap();
+        let left = |seed| {
+            let mut volume = volume.clone();
+            let _ = volume.lose_power(Keep::Some, &mut ChaCha8Rng::seed_from_u64(seed));
+            let files = contents(&volume).into_iter();
+            let files = files.filter_map(|(path, bytes)| Some(format!("{path} {}", bytes?.len())));
+            files.collect::<Vec<_>>().join(", ")
+        };
+        let outcomes: BTreeSet<String> = (0..64).map(left).collect();
+        outcomes.into_iter().collect()
     }
-    assert_eq!(
-        after_a_rename(Journalled, "d/new"),
-        ["d/new 4, log 0", "log 0, new 4"]
-    );
-    // The two directories persist independently, so the file can have no name or both.
-    let each = [
-        "d/new 4, log 0",
-        "d/new 4, log 0, new 4",
-        "log 0",
-        "log 0, new 4",
-    ];
-    assert_eq!(after_a_rename(Strict, "d/new"), each);
+
+    #[test]
+    fn rename_within_a_directory_is_atomic() {
+        use Directories::{Journalled, Strict};
+        for directories in [Journalled, Strict] {
+            assert_eq!(
+                after_a_rename(directories, "log"),
+                ["log 0, new 4", "log 4"]
+            );
+            assert_eq!(
+                after_a_rename(directories, "tmp"),
+                ["log 0, new 4", "log 0, tmp 4"]
+            );
+        }
+        assert_eq!(
+            after_a_rename(Journalled, "d/new"),
+            ["d/new 4, log 0", "log 0, new 4"]
+        );
+        // The two directories persist independently, so the file can have no name or both.
+        let each = [
+            "d/new 4, log 0",
+            "d/new 4, log 0, new 4",
+            "log 0",
+            "log 0, new 4",
+        ];
+        assert_eq!(after_a_rename(Strict, "d/new"), each);
+    }
+
+    #[test]
+    fn only_journalled_mode_writes_data_before_a_replacing_rename() {
+        use Directories::{Journalled, Strict};
+        for (directories, to, length) in [
+            (Journalled, "old", 4),
+            (Journalled, "other", 0),
+            (Strict, "old", 0),
+        ] {
+            let mut volume = empty(directories);
+            let ops = [
+                FsOp::Create("old".into()),
+                FsOp::Create("new".into()),
+                FsOp::Write("new".into(), 0, 7, 4),
+                FsOp::Rename("new".into(), to.into()),
+                FsOp::FsyncDirectory(String::new()),
+                FsOp::LosePower,
+            ];
+            for op in &ops {
+                apply_op(&mut volume, op).unwrap();
+            }
+            assert_eq!(
+                contents(&volume)[to],
+                Some(vec![7; length]),
+                "{directories:?}"
+            );
+        }
+    }
 }

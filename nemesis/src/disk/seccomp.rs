@@ -27,7 +27,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     os::fd::OwnedFd,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::Command,
     sync::{
         Arc, Mutex,
@@ -186,6 +186,11 @@ impl Disks for SeccompDisks {
     fn repair(&self, _: Node) -> Result<(), DiskError> {
         Err(unsupported("reverting damage"))
     }
+}
+
+/// Returns true if the descriptor in the first argument of `call` is under `directory`.
+pub(super) fn is_descriptor_below(directory: &Path, call: &sys::Syscall) -> bool {
+    syscall_target::is_below(directory, call, operation::SyscallTarget::Descriptor(0))
 }
 
 fn unsupported(what: &str) -> DiskError {

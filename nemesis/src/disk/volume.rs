@@ -2,7 +2,8 @@
 //! no I/O.
 //!
 //! Each file tracks its own unsynced changes (`file.rs`), and all directories share one journal
-//! (`journal.rs`). Owners, modes, timestamps and symbolic link targets are durable immediately.
+//! (`journal.rs`). `durability.rs` decides when they reach the disk. Owners, modes, timestamps,
+//! extended attributes and symbolic link targets are durable immediately.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,6 +17,7 @@ use nix::errno::Errno;
 
 use super::{
     Directories,
+    change::Moment,
     file::File,
     journal::{DirectoryEdit, Journal},
     page_store::PageStore,
@@ -30,7 +32,14 @@ pub(super) type Entries = BTreeMap<OsString, u64>;
 #[derive(Debug, Clone)]
 pub(super) struct Volume {
     pub(super) inodes: BTreeMap<u64, Inode>,
+    pub(super) directories: Directories,
     pub(super) journal: Journal,
+    /// The files that may have pending changes that go through the journal.
+    pub(super) journalled_files: BTreeSet<u64>,
+    /// The files with data in the device's write cache, and the moment at which it was last sent.
+    pub(super) unflushed: BTreeMap<u64, Moment>,
+    /// The current time.
+    pub(super) clock: Moment,
     store: Arc<PageStore>,
     next: u64,
     /// The unlinked inodes, kept while they are open or the journal refers to them.
@@ -41,6 +50,7 @@ pub(super) struct Volume {
 pub(super) struct Inode {
     pub(super) kind: InodeKind,
     pub(super) attributes: Attributes,
+    pub(super) extended_attributes: BTreeMap<OsString, Vec<u8>>,
     /// The number of hard links.
     pub(super) links: u32,
     /// The FUSE lookup count: the number of references that the kernel holds.
@@ -52,6 +62,14 @@ pub(super) enum InodeKind {
     File(File),
     Directory(Directory),
     Symlink(PathBuf),
+    Special(Special),
+}
+
+/// An inode that the disk only names. The kernel carries its data.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Special {
+    Fifo,
+    Socket,
 }
 
 /// The kind of inode for [`Volume::make`] to create.
@@ -60,6 +78,7 @@ pub(super) enum NewInode<'a> {
     File,
     Directory,
     Symlink(&'a Path),
+    Special(Special),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -85,7 +104,11 @@ impl Volume {
     pub(super) fn new(directories: Directories, with: Attributes, store: Arc<PageStore>) -> Self {
         let mut volume = Self {
             inodes: BTreeMap::new(),
-            journal: Journal::new(directories),
+            directories,
+            journal: Journal::default(),
+            journalled_files: BTreeSet::new(),
+            unflushed: BTreeMap::new(),
+            clock: 0,
             store,
             next: ROOT,
             unlinked: BTreeSet::new(),
@@ -99,6 +122,23 @@ impl Volume {
         volume
     }
 
+    /// Advances the clock to `elapsed`, the age of the disk.
+    pub(super) fn advance(&mut self, elapsed: Duration) {
+        let now = u64::try_from(elapsed.as_nanos()).expect("a disk is younger than 500 years");
+        self.clock = self.clock.max(now);
+    }
+
+    /// Returns the moment of a new operation.
+    pub(super) fn tick(&mut self) -> Moment {
+        self.clock += 1;
+        self.clock
+    }
+
+    /// Creates a file without a name, for `O_TMPFILE`. Returns its number.
+    pub(super) fn make_unnamed(&mut self, with: Attributes) -> u64 {
+        self.add(InodeKind::File(File::new(&self.store)), with)
+    }
+
     fn add(&mut self, kind: InodeKind, attributes: Attributes) -> u64 {
         let number = self.next;
         self.next += 1;
@@ -106,6 +146,7 @@ impl Volume {
         let inode = Inode {
             kind,
             attributes,
+            extended_attributes: BTreeMap::new(),
             links: 0,
             lookups: 0,
         };
@@ -126,7 +167,7 @@ impl Volume {
         match &self.inode(number)?.kind {
             InodeKind::File(file) => Ok(file),
             InodeKind::Directory(_) => Err(Errno::EISDIR),
-            InodeKind::Symlink(_) => Err(Errno::EINVAL),
+            InodeKind::Symlink(_) | InodeKind::Special(_) => Err(Errno::EINVAL),
         }
     }
 
@@ -134,7 +175,7 @@ impl Volume {
         match &mut self.inode_mut(number)?.kind {
             InodeKind::File(file) => Ok(file),
             InodeKind::Directory(_) => Err(Errno::EISDIR),
-            InodeKind::Symlink(_) => Err(Errno::EINVAL),
+            InodeKind::Symlink(_) | InodeKind::Special(_) => Err(Errno::EINVAL),
         }
     }
 
@@ -174,6 +215,7 @@ impl Volume {
             // `edit` sets the parent when it links the directory.
             NewInode::Directory => InodeKind::Directory(Directory::default()),
             NewInode::Symlink(target) => InodeKind::Symlink(target.to_owned()),
+            NewInode::Special(special) => InodeKind::Special(special),
         };
         let number = self.add(kind, with);
         self.edit(vec![DirectoryEdit::put(parent, name, number)], with.changed);
@@ -216,77 +258,8 @@ impl Volume {
         Ok(())
     }
 
-    /// Moves `from` to `to` in one journal step, replacing any existing entry.
-    pub(super) fn rename(
-        &mut self,
-        from: (u64, &OsStr),
-        to: (u64, &OsStr),
-        now: Duration,
-    ) -> Result<(), Errno> {
-        check_length(to.1)?;
-        let number = self.find(from.0, from.1)?;
-        self.directory(to.0)?;
-        if let Ok(replaced) = self.find(to.0, to.1) {
-            if replaced == number {
-                return Ok(());
-            }
-            self.may_replace(number, replaced)?;
-        }
-        if self.is_within(to.0, number) {
-            return Err(Errno::EINVAL);
-        }
-        let edits = vec![
-            DirectoryEdit::remove(from.0, from.1),
-            DirectoryEdit::put(to.0, to.1, number),
-        ];
-        self.edit(edits, now);
-        Ok(())
-    }
-
-    fn may_replace(&self, number: u64, replaced: u64) -> Result<(), Errno> {
-        let moved = matches!(self.inode(number)?.kind, InodeKind::Directory(_));
-        match (&self.inode(replaced)?.kind, moved) {
-            (InodeKind::Directory(there), true) if there.current.is_empty() => Ok(()),
-            (InodeKind::Directory(_), true) => Err(Errno::ENOTEMPTY),
-            (InodeKind::Directory(_), false) => Err(Errno::EISDIR),
-            (_, true) => Err(Errno::ENOTDIR),
-            (_, false) => Ok(()),
-        }
-    }
-
-    /// Returns true if the directory `which` is `top` or one of its descendants.
-    fn is_within(&self, which: u64, top: u64) -> bool {
-        let mut here = which;
-        while here != top && here != ROOT {
-            let Ok(directory) = self.directory(here) else {
-                return false;
-            };
-            here = directory.parent;
-        }
-        here == top
-    }
-
-    /// Swaps two directory entries in one journal step.
-    pub(super) fn exchange(
-        &mut self,
-        one: (u64, &OsStr),
-        other: (u64, &OsStr),
-        now: Duration,
-    ) -> Result<(), Errno> {
-        let (first, second) = (self.find(one.0, one.1)?, self.find(other.0, other.1)?);
-        if self.is_within(other.0, first) || self.is_within(one.0, second) {
-            return Err(Errno::EINVAL);
-        }
-        let edits = vec![
-            DirectoryEdit::put(one.0, one.1, second),
-            DirectoryEdit::put(other.0, other.1, first),
-        ];
-        self.edit(edits, now);
-        Ok(())
-    }
-
     /// Applies `edits` to the visible state, and appends them to the journal as one step.
-    fn edit(&mut self, edits: Vec<DirectoryEdit>, now: Duration) {
+    pub(super) fn edit(&mut self, edits: Vec<DirectoryEdit>, now: Duration) {
         for DirectoryEdit { parent, name, to } in &edits {
             let directory = self
                 .directory_mut(*parent)
@@ -312,7 +285,8 @@ impl Volume {
                 }
             }
         }
-        self.journal.append(edits);
+        let moment = self.tick();
+        self.journal.append(moment, edits);
     }
 
     fn adjust_links(&mut self, number: u64, is_added: bool, now: Duration) {
@@ -334,11 +308,6 @@ impl Volume {
     }
 }
 
-fn check_length(name: &OsStr) -> Result<(), Errno> {
-    const MAX: usize = 255;
-    if name.len() <= MAX {
-        Ok(())
-    } else {
-        Err(Errno::ENAMETOOLONG)
-    }
+pub(super) fn check_length(name: &OsStr) -> Result<(), Errno> {
+    (name.len() <= 255).then_some(()).ok_or(Errno::ENAMETOOLONG)
 }

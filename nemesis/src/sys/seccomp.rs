@@ -64,12 +64,11 @@ pub(crate) enum SyscallReply {
 /// The system calls that replace the calling process's executable.
 pub(crate) const EXEC_CALLS: [i64; 2] = [libc::SYS_execve, libc::SYS_execveat];
 
-/// Configures `command` and its descendants to suspend exec calls, and to send the listener through
-/// `socket`. A process can have only one listener, so nothing is sent if the disk backend or a
+/// Configures `command` and its descendants to suspend `calls`, and to send the listener through
+/// `socket`. A process can have only one listener, so nothing is sent if another backend or a
 /// container runtime has already installed one.
-#[cfg(target_arch = "x86_64")]
-pub(crate) fn follow_before_exec(command: &mut Command, socket: OwnedFd) {
-    let filter = program(&EXEC_CALLS, &[]);
+pub(crate) fn try_filter_before_exec(command: &mut Command, calls: &[i64], socket: OwnedFd) {
+    let filter = program(calls, &[]);
     let try_install = move || match install(&filter) {
         Ok(listener) => send(&socket, &listener),
         Err(_) => Ok(()),

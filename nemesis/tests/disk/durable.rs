@@ -7,6 +7,7 @@ use std::{
         fd::AsRawFd,
         unix::fs::{FileExt, OpenOptionsExt},
     },
+    process::Command,
 };
 
 use ordeal_nemesis::{Keep, disk::Disks, sandbox::Sandbox};
@@ -57,7 +58,7 @@ fn sync_the_file_system(file: &File) -> io::Result<()> {
 }
 
 /// The kernel forwards only fsync(2) and its variants to a FUSE file system. It forwards sync(2)
-/// and syncfs(2) only for virtiofs and block-backed mounts.
+/// and syncfs(2) only for virtiofs and block-backed mounts, so those work only in nodes.
 pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
     let calls: [(&str, i32, bool, Write); 8] = [
         ("fsync", 0, true, |file| {
@@ -92,4 +93,32 @@ pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
         let bytes = if is_durable { "new" } else { "old" };
         assert_eq!(left, bytes, "{call}");
     }
+}
+
+pub(crate) fn node_sync_calls_make_data_durable(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    for (script, is_durable) in [
+        ("sync", true),
+        ("sync -f .", true),
+        ("sync -f /proc", false),
+    ] {
+        let mut node = Command::new("sh");
+        node.args(["-c", &format!("echo data > new && {script}")]);
+        node.current_dir(&fixture.path);
+        fixture.disks.intercept_syncs(N1, &mut node, None).unwrap();
+        assert!(node.status().unwrap().success(), "{script}");
+        let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+        assert_eq!(
+            fixture.disks.lost_files(N1).is_empty(),
+            is_durable,
+            "{script}"
+        );
+        assert_eq!(
+            fs::remove_file(fixture.at("new")).is_ok(),
+            is_durable,
+            "{script}"
+        );
+        fixture.disks.flush().unwrap();
+    }
+    assert!(fixture.disks.honors_sync());
 }

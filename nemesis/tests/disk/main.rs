@@ -5,8 +5,12 @@
     reason = "mapping a file has no safe wrapper that writes to it"
 )]
 
+mod differential;
 mod durable;
 mod filesystem;
+mod real;
+mod sequence;
+mod special;
 #[path = "../support/mod.rs"]
 mod support;
 
@@ -23,13 +27,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-use durable::only_fsync_variants_make_data_durable;
+use differential::model_keeps_what_ext4_keeps;
+use durable::{node_sync_calls_make_data_durable, only_fsync_variants_make_data_durable};
 use filesystem::simulated_disk_behaves_like_tmpfs;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
 use ordeal_nemesis::{
     Damage, DiskFaultKind, Keep, Node,
     disk::{Directories, DiskError, Disks, FuseDisks},
     sandbox::Sandbox,
+};
+use real::{
+    killed_sandbox_releases_its_loop_device, mounts_ext4_and_waits,
+    real_file_systems_lose_power_and_fail_fsyncs,
+};
+use special::{
+    capacity_is_configurable, failed_fsync_is_reported_to_every_descriptor,
+    supports_sockets_fifos_attributes_and_unnamed_files,
 };
 use tempfile::TempDir;
 
@@ -45,7 +58,14 @@ fn main() -> ExitCode {
         OnDisks open_file_returns_eio_after_a_power_loss,
         OnDisks reads_fail_until_healed,
         OnDisks writes_fail_until_healed,
-        OnDisks failed_fsync_loses_its_data,
+        OnDisks failed_fsync_is_reported_to_every_descriptor,
+        OnDisks node_sync_calls_make_data_durable,
+        OnDisks supports_sockets_fifos_attributes_and_unnamed_files,
+        OnDisks capacity_is_configurable,
+        OnDisks real_file_systems_lose_power_and_fail_fsyncs,
+        OnDisks model_keeps_what_ext4_keeps,
+        Outside killed_sandbox_releases_its_loop_device,
+        Program mounts_ext4_and_waits,
         OnDisks full_disk_rejects_allocations_until_healed,
         OnDisks fsync_is_slower_until_healed,
         OnDisks interrupted_slow_fsync_persists_nothing,
@@ -305,30 +325,6 @@ fn writes_fail_until_healed(sandbox: &Sandbox) {
     assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
     file.write_all(b" more").unwrap();
     assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes more");
-}
-
-fn failed_fsync_loses_its_data(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox);
-    let mut file = fixture.synced("log", b"synced");
-    let hits = with_fault(&fixture, DiskFaultKind::FsyncError, || {
-        file.write_all(b" lost").unwrap();
-        assert_eq!(errno(file.sync_data()), Some(libc::EIO));
-    });
-    assert_eq!(hits, 1);
-    assert_eq!(
-        fs::read(fixture.at("log")).unwrap(),
-        b"synced lost",
-        "the data stays readable until the power loss"
-    );
-    file.write_all(b" later").unwrap();
-    file.sync_all().unwrap();
-    drop(file);
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(
-        fs::read(fixture.at("log")).unwrap(),
-        b"synced\0\0\0\0\0 later",
-        "exactly the data of the failed fsync is lost"
-    );
 }
 
 fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {

@@ -1,25 +1,35 @@
 //! The FUSE request handlers, one function per request type.
 
-use std::{ffi::OsStr, path::Path, time::SystemTime};
+use std::{ffi::OsStr, io, path::Path, time::SystemTime};
 
 use fuser::{
-    BsdFileFlags, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags,
-    RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, KernelConfig, LockOwner,
+    OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
+    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
 use nix::errno::Errno;
 
 use super::{
-    CACHE_FOREVER, FuseServer, file_attr, fuse_errno, lock, new_attributes, now, reply_empty,
-    reply_entry, time,
+    CACHE_FOREVER, FuseServer,
+    extended_attributes::reply_sized,
+    lock,
+    reply::{file_attr, fuse_errno, new_attributes, now, reply_empty, reply_entry, time},
 };
 use crate::disk::{
-    disk_state::{CAPACITY, DiskState},
+    change::FileChange,
+    disk_state::DiskState,
     page_store::PAGE,
-    volume::{InodeKind, NewInode},
+    volume::{InodeKind, NewInode, Special},
 };
 
 impl Filesystem for FuseServer {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // Without this, the kernel asks for a file's capabilities before every write. They have no
+        // effect on this mount, which is `nosuid`.
+        let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        Ok(())
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         reply_entry(self.enter(|state| state.volume.find(parent.0, name)), reply);
     }
@@ -55,13 +65,14 @@ impl Filesystem for FuseServer {
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let set = || {
             let mut state = self.state()?;
             if let Some(size) = size {
                 state.write(0, 0)?;
-                state.volume.file_mut(number.0)?.resize(size);
+                state.volume.change(number.0, FileChange::Resize(size))?;
             }
             let inode = state.volume.inode_mut(number.0)?;
             let attributes = &mut inode.attributes;
@@ -97,45 +108,52 @@ impl Filesystem for FuseServer {
 
     fn mknod(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
         _umask: u32,
         _rdev: u32,
+        owner: Owner,
         reply: ReplyEntry,
     ) {
-        // Only regular files are supported. Data directories do not hold pipes, sockets or devices.
-        if ![0, libc::S_IFREG].contains(&(mode & libc::S_IFMT)) {
+        let new = match mode & libc::S_IFMT {
+            0 | libc::S_IFREG => NewInode::File,
+            libc::S_IFIFO => NewInode::Special(Special::Fifo),
+            libc::S_IFSOCK => NewInode::Special(Special::Socket),
             // A mount from before a power loss must return its own error for every request.
-            return reply_entry(self.state().and(Err(Errno::EPERM)), reply);
-        }
-        let with = new_attributes(request, mode);
-        reply_entry(self.make(parent, name, NewInode::File, with), reply);
+            _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),
+        };
+        reply_entry(
+            self.make(parent, name, new, new_attributes(owner, mode)),
+            reply,
+        );
     }
 
     fn mkdir(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
         _umask: u32,
+        owner: Owner,
         reply: ReplyEntry,
     ) {
-        let with = new_attributes(request, mode);
+        let with = new_attributes(owner, mode);
         reply_entry(self.make(parent, name, NewInode::Directory, with), reply);
     }
 
     fn symlink(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
+        owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (new, with) = (NewInode::Symlink(target), new_attributes(request, 0o777));
+        let (new, with) = (NewInode::Symlink(target), new_attributes(owner, 0o777));
         reply_entry(self.make(parent, name, new, with), reply);
     }
 
@@ -166,51 +184,69 @@ impl Filesystem for FuseServer {
         to_parent: INodeNo,
         to_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let rename = || {
-            let mut state = self.state()?;
-            let (from, to) = ((parent.0, name), (to_parent.0, to_name));
-            if flags.contains(RenameFlags::RENAME_EXCHANGE) {
-                return state.volume.exchange(from, to, now());
-            }
-            let exists = state.volume.find(to.0, to.1).is_ok();
-            if flags.contains(RenameFlags::RENAME_NOREPLACE) && exists {
-                return Err(Errno::EEXIST);
-            }
-            state.volume.rename(from, to, now())
-        };
-        reply_empty(rename(), reply);
+        let (from, to) = ((parent.0, name), (to_parent.0, to_name));
+        reply_empty(self.move_entry(from, to, flags), reply);
     }
 
     fn create(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
         _umask: u32,
         _flags: i32,
+        _: bool,
+        owner: Owner,
         reply: ReplyCreate,
     ) {
-        match self.make(parent, name, NewInode::File, new_attributes(request, mode)) {
-            Ok(attributes) => reply.created(
-                &CACHE_FOREVER,
-                &attributes,
-                Generation(0),
-                FileHandle(0),
-                FopenFlags::FOPEN_KEEP_CACHE,
-            ),
+        let with = new_attributes(owner, mode);
+        self.reply_created(self.make(parent, name, NewInode::File, with), reply);
+    }
+
+    fn tmpfile(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        mode: u32,
+        _umask: u32,
+        _flags: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let make = |state: &mut DiskState| {
+            state.make()?;
+            Ok(state.volume.make_unnamed(new_attributes(owner, mode)))
+        };
+        self.reply_created(self.enter(make), reply);
+    }
+
+    fn open(&self, _: &Request, number: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        match self.open_file(number.0) {
+            Ok(handle) => reply.opened(handle, FopenFlags::FOPEN_KEEP_CACHE),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
     }
 
-    fn open(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let lookup = || self.state()?.volume.file(number.0).map(drop);
-        match lookup() {
-            Ok(()) => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE),
-            Err(errno) => reply.error(fuse_errno(errno)),
-        }
+    fn release(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        lock(&self.handles).files.remove(&handle.0);
+        reply_empty(
+            self.state().map(|mut state| state.volume.close(number.0)),
+            reply,
+        );
     }
 
     fn read(
@@ -224,15 +260,7 @@ impl Filesystem for FuseServer {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let read = || {
-            let mut state = self.state()?;
-            let flipped_bit = state.read()?;
-            let size = usize::try_from(size).expect("32 bits fit");
-            let mut bytes = state.volume.file(number.0)?.current().read(at, size);
-            flip(&mut bytes, flipped_bit);
-            Ok(bytes)
-        };
-        match read() {
+        match self.read_at(number.0, at, size) {
             Ok(bytes) => reply.data(&bytes),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -246,11 +274,11 @@ impl Filesystem for FuseServer {
         at: u64,
         bytes: &[u8],
         _: WriteFlags,
-        _: OpenFlags,
+        flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        match self.write_at(number.0, at, bytes) {
+        match self.write_at(number.0, at, bytes, flags.0 & libc::O_DIRECT != 0) {
             Ok(count) => reply.written(u32::try_from(count).expect("a request is small")),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -260,11 +288,11 @@ impl Filesystem for FuseServer {
         &self,
         request: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         data: bool,
         reply: ReplyEmpty,
     ) {
-        self.sync(number.0, request.pid(), reply, move |volume| {
+        self.sync((number.0, handle), request.pid(), reply, move |volume| {
             volume.sync(number.0, data)
         });
     }
@@ -273,11 +301,11 @@ impl Filesystem for FuseServer {
         &self,
         request: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.sync(number.0, request.pid(), reply, move |volume| {
+        self.sync((number.0, handle), request.pid(), reply, move |volume| {
             volume.sync_directory(number.0)
         });
     }
@@ -297,8 +325,11 @@ impl Filesystem for FuseServer {
         from: u64,
         mut reply: ReplyDirectory,
     ) {
-        let listings = lock(&self.listings);
-        let listing = listings.open.get(&handle.0).map_or(&[][..], Vec::as_slice);
+        let handles = lock(&self.handles);
+        let listing = handles
+            .listings
+            .get(&handle.0)
+            .map_or(&[][..], Vec::as_slice);
         let rest = (1_u64..).zip(listing).filter(|(next, _)| *next > from);
         for (next, (number, kind, name)) in rest {
             if reply.add(INodeNo(*number), next, *kind, name) {
@@ -316,17 +347,15 @@ impl Filesystem for FuseServer {
         _: OpenFlags,
         reply: ReplyEmpty,
     ) {
-        lock(&self.listings).open.remove(&handle.0);
+        lock(&self.handles).listings.remove(&handle.0);
         reply.ok();
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let blocks = CAPACITY / PAGE as u64;
-        let (used, files) = self.state().map_or((0, 0), |state| {
-            (
-                state.volume.stored() / PAGE as u64,
-                state.volume.inodes.len() as u64,
-            )
+        let (blocks, used, files) = self.state().map_or((0, 0, 0), |state| {
+            let pages = |bytes| bytes / PAGE as u64;
+            let files = state.volume.inodes.len() as u64;
+            (pages(state.capacity), pages(state.volume.stored()), files)
         });
         let free = blocks.saturating_sub(used);
         let size = u32::try_from(PAGE).expect("a page is small");
@@ -345,13 +374,29 @@ impl Filesystem for FuseServer {
     ) {
         reply_empty(self.fallocate_at(number.0, at, length, mode), reply);
     }
-}
 
-/// Flips the bit of `bytes` at index `flipped_bit`, modulo the number of bits.
-fn flip(bytes: &mut [u8], flipped_bit: Option<u64>) {
-    let bits = bytes.len() as u64 * 8;
-    if let Some(bit) = flipped_bit.and_then(|flipped_bit| flipped_bit.checked_rem(bits)) {
-        let byte = usize::try_from(bit / 8).expect("a read is small");
-        bytes[byte] ^= 1 << (bit % 8);
+    fn getxattr(&self, _: &Request, inode: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        reply_sized(self.get_attribute(inode.0, name), size, reply);
+    }
+
+    fn listxattr(&self, _: &Request, inode: INodeNo, size: u32, reply: ReplyXattr) {
+        reply_sized(self.list_attributes(inode.0), size, reply);
+    }
+
+    fn setxattr(
+        &self,
+        _: &Request,
+        inode: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        reply_empty(self.set_attribute(inode.0, name, value, flags), reply);
+    }
+
+    fn removexattr(&self, _: &Request, inode: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        reply_empty(self.remove_attribute(inode.0, name), reply);
     }
 }

@@ -1,0 +1,265 @@
+//! The rules for when the changes to a volume become durable: syncs, background writeback, and the
+//! moment of a power loss.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
+
+use nix::errno::Errno;
+use rand::rngs::ChaCha8Rng;
+
+use super::{
+    Directories, Keep,
+    change::{FileChange, Moment},
+    file::File,
+    journal::{DirectoryEdit, random_end},
+    volume::{InodeKind, ROOT, Volume},
+};
+use crate::proof::Lost;
+
+/// The age at which Linux writes dirty data back by default (`vm.dirty_expire_centisecs`).
+const WRITEBACK_NS: u64 = 30_000_000_000;
+/// The default interval at which ext4 commits its journal.
+const COMMIT_NS: u64 = 5_000_000_000;
+
+impl Volume {
+    /// Applies `change` to file `number`, without making it durable.
+    pub(super) fn change(&mut self, number: u64, change: FileChange) -> Result<(), Errno> {
+        let moment = self.tick();
+        let (is_journalled, is_submit) = (change.is_journalled(), change == FileChange::Submit);
+        let file = self.file_mut(number)?;
+        file.was_emptied |= change == FileChange::Resize(0);
+        file.change(moment, change);
+        if let Some(end) = file.excess() {
+            self.write_back(number, end);
+        }
+        if is_journalled {
+            self.journalled_files.insert(number);
+        }
+        if is_submit {
+            self.unflushed.insert(number, moment);
+        }
+        Ok(())
+    }
+
+    /// Sends the data of `number` to the device because the file replaces another, by a rename or
+    /// by truncation. ext4 does this so that a crash does not leave an empty file
+    /// (`auto_da_alloc`).
+    pub(super) fn submit_replacement(&mut self, number: u64) {
+        if self.directories == Directories::Journalled {
+            // Only regular files have data.
+            let _ = self.change(number, FileChange::Submit);
+        }
+    }
+
+    /// Handles the closing of a descriptor of file `number`.
+    pub(super) fn close(&mut self, number: u64) {
+        let file = self.file_mut(number);
+        if file.is_ok_and(|file| std::mem::take(&mut file.was_emptied)) {
+            self.submit_replacement(number);
+        }
+    }
+
+    /// Makes file `number` durable. If `data` is true, behaves like fdatasync, which skips the
+    /// journal if the file's length, blocks and directory entry are already durable.
+    pub(super) fn sync(&mut self, number: u64, data: bool) -> Result<(), Errno> {
+        let file = self.file_mut(number)?;
+        let commits_journal = !data || file.needs_journal();
+        file.write_back(Moment::MAX);
+        if commits_journal || self.journal.names(number) {
+            self.commit(Moment::MAX);
+        }
+        self.flush_device();
+        Ok(())
+    }
+
+    /// Simulates a failed fsync of `number`. A directory loses nothing.
+    pub(super) fn fail_sync(&mut self, number: u64) {
+        self.write_back_old();
+        let moment = self.tick();
+        if let Ok(file) = self.file_mut(number) {
+            file.fail_sync(moment);
+            self.journalled_files.insert(number);
+        }
+    }
+
+    /// Makes the entries of directory `number` durable.
+    pub(super) fn sync_directory(&mut self, number: u64) -> Result<(), Errno> {
+        self.directory(number)?;
+        self.commit(Moment::MAX);
+        let edits = self.journal.take_directory(number);
+        self.persist(edits);
+        self.flush_device();
+        Ok(())
+    }
+
+    /// Makes everything durable, as sync(2) does.
+    pub(super) fn sync_all(&mut self) {
+        self.write_back_all(Moment::MAX);
+    }
+
+    /// Makes durable what the kernel would have written in the background by now. Only a power loss
+    /// or a failed fsync can tell the difference, so this runs just before them.
+    fn write_back_old(&mut self) {
+        self.commit(self.clock.saturating_sub(COMMIT_NS));
+        self.write_back_all(self.clock.saturating_sub(WRITEBACK_NS));
+    }
+
+    fn write_back_all(&mut self, end: Moment) {
+        for inode in self.inodes.values_mut() {
+            if let InodeKind::File(file) = &mut inode.kind {
+                file.write_back(end);
+            }
+        }
+        let edits = self.journal.take_before(end);
+        self.persist(edits);
+    }
+
+    /// Makes the changes to file `number` before `end` durable. Its length goes through the
+    /// journal, so this commits the journal up to there too.
+    fn write_back(&mut self, number: u64, end: Moment) {
+        self.commit(end);
+        if let Ok(file) = self.file_mut(number) {
+            file.write_back(end);
+        }
+    }
+
+    /// Makes the data in the device's write cache durable, which any successful sync does.
+    fn flush_device(&mut self) {
+        for (number, moment) in std::mem::take(&mut self.unflushed) {
+            self.write_back(number, moment + 1);
+        }
+    }
+
+    /// Commits the journal up to `end`. Strict mode has no shared journal.
+    fn commit(&mut self, end: Moment) {
+        if self.directories == Directories::Strict {
+            return;
+        }
+        for number in std::mem::take(&mut self.journalled_files) {
+            let Ok(file) = self.file_mut(number) else {
+                continue;
+            };
+            file.commit(end);
+            if file.journalled().next().is_some() {
+                self.journalled_files.insert(number);
+            }
+        }
+        let edits = self.journal.take_before(end);
+        self.persist(edits);
+    }
+
+    fn persist(&mut self, edits: Vec<DirectoryEdit>) {
+        if edits.is_empty() {
+            return;
+        }
+        for DirectoryEdit { parent, name, to } in edits {
+            // Skip edits to a directory that has since been removed.
+            let Ok(directory) = self.directory_mut(parent) else {
+                continue;
+            };
+            match to {
+                Some(number) => drop(directory.durable.insert(name, number)),
+                None => drop(directory.durable.remove(&name)),
+            }
+        }
+        self.collect();
+    }
+
+    /// Simulates a power loss: discards all data that is not durable, except as allowed by `keep`,
+    /// and drops all open handles. Also returns the files that lost data or their name.
+    pub(super) fn lose_power(&mut self, keep: Keep, rng: &mut ChaCha8Rng) -> (Lost, Vec<PathBuf>) {
+        self.write_back_old();
+        let mut before = self.walk();
+        before.retain(|(_, number)| self.file(*number).is_ok());
+        let (shared_end, kept) = self.surviving_journal(keep, rng);
+        let mut lost = Lost {
+            names: self.journal.take_before(Moment::MAX).len() as u64,
+            ..Lost::default()
+        };
+        for inode in self.inodes.values_mut() {
+            (inode.lookups, inode.links) = (0, 0);
+        }
+        self.persist(kept);
+        let mut changed = BTreeSet::new();
+        for (number, inode) in &mut self.inodes {
+            match &mut inode.kind {
+                InodeKind::File(file) => {
+                    let own_end = || random_end(file.journalled().collect(), rng);
+                    let end = shared_end.unwrap_or_else(own_end);
+                    if let Some(bytes) = file.lose_power(keep, end, rng) {
+                        (lost.files, lost.bytes) = (lost.files + 1, lost.bytes + bytes);
+                        changed.insert(*number);
+                    }
+                }
+                InodeKind::Directory(directory) => directory.current = directory.durable.clone(),
+                InodeKind::Symlink(_) | InodeKind::Special(_) => {}
+            }
+        }
+        self.recover();
+        let after: BTreeMap<PathBuf, u64> = self.walk().into_iter().collect();
+        before.retain(|(path, number)| changed.contains(number) || after.get(path) != Some(number));
+        (lost, before.into_iter().map(|(path, _)| path).collect())
+    }
+
+    /// Returns the moment up to which the journal survives a power loss, or `None` if each file has
+    /// its own, and removes and returns the surviving directory edits.
+    fn surviving_journal(
+        &mut self,
+        keep: Keep,
+        rng: &mut ChaCha8Rng,
+    ) -> (Option<Moment>, Vec<DirectoryEdit>) {
+        if keep == Keep::Nothing {
+            return (Some(0), Vec::new());
+        }
+        if self.directories == Directories::Strict {
+            return (None, self.journal.take_prefixes(rng));
+        }
+        let files = self.journalled_files.iter();
+        let files = files.filter_map(|number| self.file(*number).ok());
+        let moments = files.flat_map(File::journalled);
+        let end = random_end(moments.chain(self.journal.moments()).collect(), rng);
+        (Some(end), self.journal.take_before(end))
+    }
+
+    /// Repairs the tree as fsck would: leaves each directory with one name, and removes unreachable
+    /// inodes.
+    fn recover(&mut self) {
+        let mut reached = BTreeSet::from([ROOT]);
+        let mut pending = vec![ROOT];
+        while let Some(number) = pending.pop() {
+            let entries = match self.directory(number) {
+                Ok(directory) => directory.current.clone(),
+                Err(_) => continue,
+            };
+            for (name, child) in entries {
+                let is_revisited = !reached.insert(child);
+                let inode = self.inodes.get_mut(&child);
+                match inode {
+                    Some(inode)
+                        if !(is_revisited && matches!(inode.kind, InodeKind::Directory(_))) =>
+                    {
+                        inode.links += 1;
+                        if let InodeKind::Directory(directory) = &mut inode.kind {
+                            directory.parent = number;
+                            pending.push(child);
+                        }
+                    }
+                    // The entry is a second name for a directory, or its inode does not exist.
+                    _ => {
+                        let directory = self
+                            .directory_mut(number)
+                            .expect("the directory was just read");
+                        directory.current.remove(&name);
+                        directory.durable.remove(&name);
+                    }
+                }
+            }
+        }
+        self.inodes.retain(|number, _| reached.contains(number));
+        self.unlinked.clear();
+        self.journalled_files.clear();
+        self.unflushed.clear();
+    }
+}

@@ -1,0 +1,311 @@
+//! Simulated disks, served through FUSE.
+//!
+//! ```text
+//!  node ── write, fsync ──▶ kernel ── /dev/fuse ──▶ server ──▶ state: faults ──▶ volume
+//!  injector ── lose_power, install, damage ─────────────────────┘     (a value, no I/O)
+//! ```
+//!
+//! A simulated disk is mounted over the node's data directory inside the sandbox, so the host never
+//! sees it. A power loss discards unsynced changes and remounts the disk. Files that are still open
+//! on the old mount return EIO.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    os::unix::fs::{PermissionsExt, symlink},
+    path::{Path, PathBuf},
+    process::Command,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
+
+use rand::{SeedableRng, rngs::ChaCha8Rng};
+
+use super::{
+    Damage, Directories, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep, damage,
+    delayed_reply::DelayedReplies,
+    disk_state::DiskState,
+    fuse_server,
+    mount::Mount,
+    page_store::PageStore,
+    sync_calls::SyncCalls,
+    volume::{Attributes, InodeKind, Volume},
+};
+use crate::{
+    clock::VdsoClocks,
+    node::Node,
+    proof::{Damaged, Lost},
+    sandbox::Sandbox,
+    sync::lock,
+};
+
+/// Simulated disks that threads of this process serve through FUSE.
+///
+/// To avoid deadlock, a thread that can block a FUSE reply must not access these directories.
+pub struct FuseDisks {
+    disks: BTreeMap<Node, Disk>,
+    next: AtomicU64,
+}
+
+struct Disk {
+    path: PathBuf,
+    state: Arc<Mutex<DiskState>>,
+    delayed_replies: Arc<DelayedReplies>,
+    /// The current mount. It is `None` while the disk is being remounted, and after it is unloaded.
+    mount: Mutex<Option<Mount>>,
+    /// The action that reverts the last damage.
+    undo: Mutex<Option<damage::Undo>>,
+    sync_calls: Arc<SyncCalls>,
+    /// The files that the last power loss changed.
+    lost_files: Mutex<Vec<PathBuf>>,
+}
+
+impl FuseDisks {
+    /// Mounts an empty disk over each directory in `paths`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if FUSE is unavailable. The error suggests a fix.
+    pub fn mount(
+        _sandbox: &Sandbox,
+        paths: BTreeMap<Node, PathBuf>,
+        directories: Directories,
+    ) -> Result<Self, DiskError> {
+        let mut disks = BTreeMap::new();
+        for (node, path) in paths {
+            disks.insert(node, Disk::mount(path, directories)?);
+        }
+        let next = AtomicU64::new(1);
+        Ok(Self { disks, next })
+    }
+
+    /// Sets the capacity of each disk in bytes. The default is
+    /// [`DEFAULT_CAPACITY`](super::DEFAULT_CAPACITY).
+    #[must_use]
+    pub fn with_capacity(self, bytes: u64) -> Self {
+        for disk in self.disks.values() {
+            disk.state().capacity = bytes;
+        }
+        self
+    }
+
+    /// Makes sync(2) and syncfs(2) work for `command`, which starts `node`. The kernel does not
+    /// forward them to FUSE, so they are intercepted with seccomp. A process can have only one
+    /// seccomp listener, so pass `clocks` if the nodes have clock faults too.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a socket or thread cannot be created.
+    pub fn intercept_syncs(
+        &self,
+        node: Node,
+        command: &mut Command,
+        clocks: Option<&VdsoClocks>,
+    ) -> io::Result<()> {
+        let clock = clocks.and_then(|clocks| clocks.of(node));
+        let disk = self.disks.get(&node);
+        disk.map_or(Ok(()), |disk| disk.sync_calls.intercept(command, clock))
+    }
+
+    fn disk(&self, node: Node) -> Result<&Disk, DiskError> {
+        self.disks.get(&node).ok_or(DiskError::NoDisk(node))
+    }
+
+    fn disk_with_fault(&self, id: DiskFaultId) -> Result<&Disk, DiskError> {
+        let mut disks = self.disks.values();
+        disks
+            .find(|disk| disk.state().hits(id).is_some())
+            .ok_or(DiskError::NoSuchAilment(id))
+    }
+}
+
+impl Disks for FuseDisks {
+    fn remember(&self) {
+        for disk in self.disks.values() {
+            let mut state = disk.state();
+            let mut checkpoint = state.volume.clone();
+            // A backup of a running machine contains only durable data.
+            let _ = checkpoint.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
+            state.checkpoint = Some(checkpoint);
+        }
+    }
+
+    fn lose_power(&self, node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError> {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let disk = self.disk(node)?;
+        let (lost, files) = disk.power_cycle(|state| state.volume.lose_power(keep, &mut rng))?;
+        *lock(&disk.lost_files) = files;
+        Ok(lost)
+    }
+
+    fn lost_files(&self, node: Node) -> Vec<PathBuf> {
+        let disk = self.disks.get(&node);
+        disk.map_or_else(Vec::new, |disk| lock(&disk.lost_files).clone())
+    }
+
+    fn flush(&self) -> Result<(), DiskError> {
+        for disk in self.disks.values() {
+            let written = disk.sync_calls.write_mapped_pages();
+            written.map_err(DiskError::call(&disk.path, "syncfs"))?;
+            disk.state().volume.sync_all();
+        }
+        Ok(())
+    }
+
+    fn honors_sync(&self) -> bool {
+        self.disks.values().all(|disk| disk.sync_calls.is_served())
+    }
+
+    fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
+        let disk = self.disk(node)?;
+        let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
+        disk.state().install(id, kind);
+        if matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip) {
+            // Reads served from the page cache would bypass the fault.
+            disk.invalidate_cache().inspect_err(|_| {
+                disk.state().remove(id);
+            })?;
+        }
+        Ok(id)
+    }
+
+    fn met(&self, id: DiskFaultId) -> Result<u64, DiskError> {
+        let hits = self.disk_with_fault(id)?.state().hits(id);
+        hits.ok_or(DiskError::NoSuchAilment(id))
+    }
+
+    fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError> {
+        let disk = self.disk_with_fault(id)?;
+        let hits = disk.state().remove(id);
+        // Corrupted reads must not remain in the page cache.
+        let invalidated = disk.invalidate_cache();
+        disk.delayed_replies.flush();
+        invalidated?;
+        hits.ok_or(DiskError::NoSuchAilment(id))
+    }
+
+    fn ailments(&self) -> Vec<DiskFaultId> {
+        let mut all = Vec::new();
+        for disk in self.disks.values() {
+            all.extend(disk.state().faults());
+        }
+        all
+    }
+
+    fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError> {
+        let disk = self.disk(node)?;
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let done = disk.power_cycle(|state| damage::damage(state, damage, &mut rng))?;
+        let (damaged, undo) = done.ok_or(DiskError::Nothing { node, damage })?;
+        *lock(&disk.undo) = Some(undo);
+        Ok(damaged)
+    }
+
+    fn repair(&self, node: Node) -> Result<(), DiskError> {
+        let disk = self.disk(node)?;
+        let Some(undo) = lock(&disk.undo).take() else {
+            return Ok(());
+        };
+        disk.power_cycle(|state| undo.apply(state))
+    }
+
+    fn unload(&self) -> Result<(), DiskError> {
+        self.disks.values().try_for_each(Disk::unload)
+    }
+}
+
+impl Disk {
+    fn mount(path: PathBuf, directories: Directories) -> Result<Self, DiskError> {
+        let call = |call| DiskError::call(&path, call);
+        let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
+        let root = Attributes {
+            mode: u16::try_from(top.mode() & 0o7777).expect("twelve bits"),
+            uid: nix::unistd::geteuid().as_raw(),
+            gid: nix::unistd::getegid().as_raw(),
+            ..Attributes::default()
+        };
+        let store = PageStore::within(&path).map_err(call("create the page file"))?;
+        let volume = Volume::new(directories, root, store);
+        let state = Arc::new(Mutex::new(DiskState::new(volume)));
+        let real_path = path.canonicalize().map_err(call("resolve the path"))?;
+        let disk = Self {
+            sync_calls: Arc::new(SyncCalls::new(real_path, Arc::clone(&state))),
+            lost_files: Mutex::default(),
+            state,
+            delayed_replies: Arc::new(DelayedReplies::start().map_err(call("start a thread"))?),
+            mount: Mutex::new(None),
+            undo: Mutex::new(None),
+            path,
+        };
+        disk.remount()?;
+        Ok(disk)
+    }
+
+    fn state(&self) -> MutexGuard<'_, DiskState> {
+        let mut state = lock(&self.state);
+        state.advance();
+        state
+    }
+
+    /// Invalidates the kernel's page cache for every file.
+    fn invalidate_cache(&self) -> Result<(), DiskError> {
+        let files: Vec<u64> = self.state().volume.inodes.keys().copied().collect();
+        let mount = lock(&self.mount);
+        mount.iter().try_for_each(|it| it.invalidate_cache(&files))
+    }
+
+    fn remount(&self) -> Result<(), DiskError> {
+        let power = self.state().power;
+        let server = fuse_server::FuseServer::new(
+            Arc::clone(&self.state),
+            power,
+            Arc::clone(&self.delayed_replies),
+        );
+        *lock(&self.mount) = Some(Mount::new(&self.path, server)?);
+        Ok(())
+    }
+
+    /// Invalidates the current mount, applies `work` to the disk, and mounts it again.
+    fn power_cycle<T>(&self, work: impl FnOnce(&mut DiskState) -> T) -> Result<T, DiskError> {
+        let done = {
+            let mut state = self.state();
+            state.power += 1;
+            work(&mut state)
+        };
+        self.delayed_replies.flush();
+        drop(lock(&self.mount).take());
+        self.remount()?;
+        Ok(done)
+    }
+
+    fn unload(&self) -> Result<(), DiskError> {
+        drop(lock(&self.mount).take());
+        let volume = self.state().volume.clone();
+        for (path, number) in volume.walk() {
+            let path = self.path.join(path);
+            let failed = DiskError::call(&path, "copy the disk's contents");
+            copy_out(&volume, number, &path).map_err(failed)?;
+        }
+        Ok(())
+    }
+}
+
+fn copy_out(volume: &Volume, number: u64, path: &Path) -> io::Result<()> {
+    let inode = volume.inode(number).map_err(io::Error::from)?;
+    match &inode.kind {
+        InodeKind::Directory(_) => fs::create_dir_all(path),
+        InodeKind::Symlink(target) => symlink(target, path),
+        InodeKind::Special(_) => Ok(()),
+        InodeKind::File(file) => {
+            use std::os::unix::fs::FileExt;
+            let target = fs::File::create(path)?;
+            target.set_len(file.current().len())?;
+            for (at, bytes) in file.current().pieces() {
+                target.write_all_at(&bytes, at)?;
+            }
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Finds out what a power loss took from a real file system, by comparing its files before and
+//! after.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Read},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+use super::device::hash;
+use crate::{disk::page_store::PAGE, proof::Lost};
+
+/// The age in seconds, relative to the newest file, beyond which a file has been written back.
+const WRITTEN_BACK_S: i64 = 60;
+
+/// The length and the page hashes of each recently changed file under a directory.
+pub(super) struct Inventory(BTreeMap<PathBuf, (u64, Vec<u64>)>);
+
+impl Inventory {
+    pub(super) fn take(root: &Path) -> io::Result<Self> {
+        let (mut directories, mut files) = (vec![PathBuf::new()], Vec::new());
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(root.join(&directory))? {
+                let entry = entry?;
+                let (path, metadata) = (directory.join(entry.file_name()), entry.metadata()?);
+                if metadata.is_dir() {
+                    directories.push(path);
+                } else if metadata.is_file() {
+                    files.push((metadata.ctime(), path));
+                }
+            }
+        }
+        let newest = files.iter().map(|(changed, _)| *changed).max().unwrap_or(0);
+        files.retain(|(changed, _)| newest - changed <= WRITTEN_BACK_S);
+        let read = |(_, path): (i64, PathBuf)| Ok((path.clone(), pages(&root.join(path))?));
+        files
+            .into_iter()
+            .map(read)
+            .collect::<io::Result<_>>()
+            .map(Self)
+    }
+
+    /// Returns what is missing under `root` now, counting whole pages, and the affected files.
+    pub(super) fn losses(self, root: &Path) -> (Lost, Vec<PathBuf>) {
+        let (mut lost, mut files) = (Lost::default(), Vec::new());
+        for (path, (len, before)) in self.0 {
+            match pages(&root.join(&path)) {
+                Ok((new_len, after)) if (new_len, &after) == (len, &before) => continue,
+                Ok((new_len, after)) => {
+                    // The last page differs anyway if the file is shorter.
+                    let whole = after.len() - usize::from(new_len < len && !after.is_empty());
+                    let pairs = before.iter().zip(&after[..whole]);
+                    let changed = pairs.filter(|(before, after)| before != after).count();
+                    lost.files += 1;
+                    lost.bytes += len.min(len.saturating_sub(new_len) + (changed * PAGE) as u64);
+                }
+                Err(_) => lost.names += 1,
+            }
+            files.push(path);
+        }
+        (lost, files)
+    }
+}
+
+/// Returns the length of the file at `path` and the hash of each page.
+fn pages(path: &Path) -> io::Result<(u64, Vec<u64>)> {
+    const CHUNK: u64 = 1 << 20;
+    let (file, mut chunk) = (File::open(path)?, Vec::new());
+    let (mut len, mut hashes) = (0, Vec::new());
+    while (&file).take(CHUNK).read_to_end(&mut chunk)? > 0 {
+        // Preallocated files are mostly zeros, which are faster to compare than to hash.
+        let hash = |page: &[u8]| if page == [0; PAGE] { 0 } else { hash(page) };
+        hashes.extend(chunk.chunks(PAGE).map(hash));
+        len += chunk.len() as u64;
+        chunk.clear();
+    }
+    Ok((len, hashes))
+}

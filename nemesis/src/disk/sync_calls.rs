@@ -1,0 +1,101 @@
+//! Applies a node's calls to sync(2) and syncfs(2) to its simulated disk. The kernel forwards them
+//! only to FUSE mounts that have a block device, so a seccomp filter reports them instead.
+
+use std::{
+    fs, io,
+    os::fd::OwnedFd,
+    path::PathBuf,
+    process::Command,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use super::{disk_state::DiskState, seccomp::is_descriptor_below};
+use crate::{
+    clock::NodeClock,
+    sync::lock,
+    sys::{self, Syscall, SyscallReply},
+};
+
+/// The handler for the sync calls of one node.
+pub(super) struct SyncCalls {
+    /// The canonical path of the mount point.
+    path: PathBuf,
+    state: Arc<Mutex<DiskState>>,
+    is_served: AtomicBool,
+}
+
+impl SyncCalls {
+    pub(super) fn new(path: PathBuf, state: Arc<Mutex<DiskState>>) -> Self {
+        let is_served = AtomicBool::new(false);
+        Self {
+            path,
+            state,
+            is_served,
+        }
+    }
+
+    /// Returns true if a process has installed the filter. That fails if a container runtime has
+    /// already installed a listener.
+    pub(super) fn is_served(&self) -> bool {
+        self.is_served.load(Relaxed)
+    }
+
+    /// Adds the filter to `command`. It also reports exec calls to `clock`, if there is one.
+    pub(super) fn intercept(
+        self: &Arc<Self>,
+        command: &mut Command,
+        clock: Option<Arc<NodeClock>>,
+    ) -> io::Result<()> {
+        if !sys::can_filter_calls() {
+            return Ok(());
+        }
+        let mut calls = vec![libc::SYS_sync, libc::SYS_syncfs];
+        calls.extend(clock.iter().flat_map(|_| sys::EXEC_CALLS));
+        let this = Arc::clone(self);
+        let serve = move |listener: &OwnedFd| this.serve(listener, clock.as_deref());
+        let socket = sys::spawn_listener("sync calls".to_owned(), serve)?;
+        sys::try_filter_before_exec(command, &calls, socket);
+        Ok(())
+    }
+
+    /// Makes the kernel send the dirty pages of memory-mapped files to the volume.
+    pub(super) fn write_mapped_pages(&self) -> io::Result<()> {
+        Ok(nix::unistd::syncfs(fs::File::open(&self.path)?)?)
+    }
+
+    fn serve(&self, listener: &OwnedFd, clock: Option<&NodeClock>) {
+        self.is_served.store(true, Relaxed);
+        while let Ok(call) = sys::receive_syscall(listener, None) {
+            let Some(call) = call else { continue };
+            match clock.filter(|_| sys::EXEC_CALLS.contains(&call.number)) {
+                Some(clock) => clock.follow(listener, &call),
+                // The reply fails only if the caller has exited.
+                None => drop(sys::reply_to_syscall(listener, call.id, self.sync(&call))),
+            }
+        }
+    }
+
+    fn sync(&self, call: &Syscall) -> SyscallReply {
+        let is_syncfs = call.number == libc::SYS_syncfs;
+        if is_syncfs && !is_descriptor_below(&self.path, call) {
+            return SyscallReply::Continue;
+        }
+        let power = lock(&self.state).power;
+        let is_written = self.write_mapped_pages().is_ok();
+        let verdict = lock(&self.state).sync();
+        std::thread::sleep(verdict.delay);
+        let mut state = lock(&self.state);
+        if !verdict.fails && !verdict.fakes_success && state.power == power {
+            state.volume.sync_all();
+        }
+        // sync(2) cannot report an error.
+        if is_syncfs && (verdict.fails || !is_written) {
+            SyscallReply::Errno(libc::EIO)
+        } else {
+            SyscallReply::FakeSuccess
+        }
+    }
+}
