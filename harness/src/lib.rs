@@ -11,6 +11,7 @@
 mod alias;
 mod args;
 mod campaign;
+mod capacity;
 mod clock;
 mod command;
 mod compat;

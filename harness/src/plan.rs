@@ -13,6 +13,7 @@
 //! A campaign identifies each run by a hash of its stored plan. Any change to the stored text of an
 //! existing plan therefore makes a resumed campaign repeat finished runs.
 
+mod disk;
 mod draft;
 mod error;
 mod header;
@@ -25,6 +26,7 @@ mod stored;
 mod worker;
 mod workload;
 
+pub(crate) use disk::DiskSetting;
 pub(crate) use draft::{Draft, read};
 pub(crate) use error::PlanError;
 pub(crate) use layer::over;
@@ -35,10 +37,11 @@ pub(crate) use scenario::Scenario;
 pub(crate) use worker::Worker;
 
 use self::schedule::ExcludedFaults;
+use crate::capacity::Capacity;
 use crate::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, Times};
-use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
+use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, Node, PlannedFault, Schedule};
@@ -75,7 +78,12 @@ pub(crate) struct Plan {
     pub(crate) network_used: Option<String>,
     /// The requested disk fault backend.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) disk: DiskBackendPreference,
+    pub(crate) disk: DiskSetting,
+    /// The capacity of each disk, if it differs from the target's or the default.
+    pub(crate) disk_capacity: Option<Capacity>,
+    /// Whether faults begin while the installation is still new, and has not been flushed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) crash_first_start: bool,
     /// The disk fault backend that was selected, and the reason. Set after probing the machine.
     pub(crate) disk_used: Option<String>,
     /// The duration of the main phase, during which faults are injected and healed.

@@ -1,7 +1,7 @@
 //! Executes one run, from starting the nodes to writing the last evidence.
 //!
 //! ```text
-//!   start ─▶ first write ─▶ warm-up ─▶ main ──────────────▶ recovery ─▶ final reads ─▶ stop
+//!   start ─▶ all serving ─▶ warm-up ─▶ main ──────────────▶ recovery ─▶ final reads ─▶ stop
 //!                           clients … … … … … … … … … … ┤   every node    every node
 //!                                      └ faults injected, then healed   ┘
 //! ```
@@ -22,6 +22,7 @@ mod runner;
 mod audit;
 mod backoff;
 mod deployment;
+mod disks;
 mod load_monitor;
 mod namespace;
 mod observer;
@@ -52,6 +53,7 @@ mod recovery;
 mod steps;
 
 pub(crate) use check::{attach_operations, check_run, restore_values, unplanned_deaths};
+pub(crate) use disks::DiskKind;
 pub(crate) use error::RunError;
 pub(crate) use finished::open_with_verdict;
 pub(crate) use inspection::{InspectionResult, inspect};
@@ -63,7 +65,6 @@ use crate::evidence::{Evidence, Rerun};
 use crate::plan::Plan;
 use crate::store::RunDirectory;
 use crate::target::Target;
-use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::workload::Workload;
@@ -84,8 +85,8 @@ pub(crate) struct RunSetting {
     pub(crate) sandbox: Sandbox,
     /// The network backend.
     pub(crate) backend: Backend,
-    /// The disk backend, if the plan has disk faults.
-    pub(crate) disks: Option<DiskBackend>,
+    /// The disk backend, if the plan has disk faults or asks for a real file system.
+    pub(crate) disks: Option<DiskKind>,
     /// The request to stop early, made by Ctrl-C or another signal.
     pub(crate) interrupt: Interrupt,
     /// The first definite violation, if the plan stops on one.
@@ -107,6 +108,7 @@ async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> 
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
         runner.first_write().await?;
+        runner.await_members().await?;
         runner.warm_up().await?;
         runner.main_phase().await?;
         runner.recover().await?;

@@ -7,8 +7,8 @@ use crate::clock::RunClock;
 use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
-use crate::plan::{self, Plan, PlanError};
-use crate::run::{self, FirstViolation, Interrupt, RunError, RunSetting, on_signals};
+use crate::plan::{self, DiskSetting, Plan, PlanError};
+use crate::run::{self, DiskKind, FirstViolation, Interrupt, RunError, RunSetting, on_signals};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -16,7 +16,6 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
 use ordeal_checker::render::counted;
-use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::doctor::{Row, choose, choose_disk};
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::{self, Sandbox, SandboxError};
@@ -277,16 +276,15 @@ fn select_backends(
     plan: &mut Plan,
     is_generated: bool,
     sandbox: &Sandbox,
-) -> Result<(Backend, Option<DiskBackend>), Failure> {
+) -> Result<(Backend, Option<DiskKind>), Failure> {
     loop {
         let (network, mut rows) = choose(sandbox, plan.network, &plan.faults());
-        let (disks, disk_rows) = choose_disk(sandbox, plan.disk, &plan.faults());
+        let (disks, disk_rows) = select_disks(plan, sandbox)?;
         rows.extend(disk_rows);
         let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
         if missing.is_empty() {
             plan.network_used = Some(network.to_string());
-            plan.disk_used = disks.as_ref().map(ToString::to_string);
-            return Ok((network.backend, disks.map(|choice| choice.backend)));
+            return Ok((network.backend, disks));
         }
         if !is_generated || !plan.exclude_unavailable(&missing)? {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
@@ -294,6 +292,26 @@ fn select_backends(
                 "this machine does not support all faults in the plan (see `ordeal doctor`):\n{}",
                 missing.join("\n")
             )));
+        }
+    }
+}
+
+/// Selects the disk backend and records it in `plan`. Also returns the results of its probes.
+fn select_disks(
+    plan: &mut Plan,
+    sandbox: &Sandbox,
+) -> Result<(Option<DiskKind>, Vec<Row>), Failure> {
+    match plan.disk {
+        DiskSetting::Backend(preference) => {
+            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults());
+            plan.disk_used = choice.as_ref().map(ToString::to_string);
+            Ok((choice.map(|choice| choice.backend.into()), rows))
+        }
+        DiskSetting::Real(real) => {
+            let unavailable = |error| Failure::usage(format!("cannot use --disk {real}: {error}"));
+            real.check(sandbox).map_err(unavailable)?;
+            plan.disk_used = Some(format!("{real}: as requested"));
+            Ok((Some(DiskKind::Real(real)), Vec::new()))
         }
     }
 }

@@ -7,15 +7,16 @@ use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
 use super::worker::default_rate;
 use super::workload::check_stop_on_violation;
-use super::{FORMAT, Plan, PlanError, recipe};
+use super::{DiskSetting, FORMAT, Plan, PlanError, recipe};
 use crate::alias::{Alias, HiddenKeys, Spellings};
+use crate::capacity::Capacity;
 use crate::names;
 use crate::span::Span;
 use crate::target::system::{self, Description};
 use crate::target::{System, Target, Targets};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
-use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
+use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
@@ -79,10 +80,18 @@ pub(crate) struct Draft {
     /// it supports all planned faults]
     #[arg(long, value_name = "NAME")]
     pub(crate) network: Option<String>,
-    /// Disk fault backend: auto, fuse or seccomp. seccomp needs no /dev/fuse, but cannot simulate
-    /// power loss or corruption [default: auto, which uses fuse if it is available]
+    /// Disk backend: auto, fuse (a simulated disk), seccomp (no power loss or corruption), or a
+    /// real ext4 or xfs on a loop device, which needs root [default: auto, which uses fuse if it is
+    /// available]
     #[arg(long, value_name = "NAME")]
     pub(crate) disk: Option<String>,
+    /// Capacity of each node's disk, with the fuse, ext4 and xfs backends [default: 4GiB]
+    #[arg(long, value_name = "SIZE")]
+    pub(crate) disk_capacity: Option<Capacity>,
+    /// Cut power to all nodes right after the first acknowledged write, instead of waiting for all
+    /// nodes and flushing their new installation
+    #[arg(long, num_args = 0, default_missing_value = "true")]
+    pub(crate) crash_first_start: Option<bool>,
     /// Duration of the fault injection phase [default: 30s]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) time: Option<Span>,
@@ -298,7 +307,7 @@ impl Draft {
         let (workload, load) = self.select_workload(target)?;
         let nemesis = self.nemesis()?;
         let network = self.network.as_deref().map(BackendPreference::from_str);
-        let disk = self.disk.as_deref().map(DiskBackendPreference::from_str);
+        let disk = self.disk.as_deref().map(DiskSetting::from_str);
         let node_binary = self.binary()?;
         let min_nodes = self.min_nodes();
         let nodes = self.nodes.unwrap_or(min_nodes.max(5));
@@ -322,7 +331,12 @@ impl Draft {
             nodes: u16::try_from(nodes).expect("the node count is within NODES"),
             network: network.transpose()?.unwrap_or_default(),
             network_used: None,
-            disk: disk.transpose()?.unwrap_or_default(),
+            disk: disk
+                .transpose()
+                .map_err(PlanError::Invalid)?
+                .unwrap_or_default(),
+            disk_capacity: self.disk_capacity,
+            crash_first_start: self.crash_first_start.unwrap_or(false),
             disk_used: None,
             time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
             warm_up: within("warm_up", self.warm_up.unwrap_or(secs(1)), WARM_UP)?,

@@ -3,7 +3,6 @@
 use super::FORMAT;
 use crate::names::UnknownName;
 use crate::target::SystemError;
-use ordeal_nemesis::disk::DiskNameError;
 use ordeal_nemesis::network::NetworkNameError;
 use ordeal_nemesis::planner;
 use ordeal_nemesis::schedule::ScheduleError;
@@ -62,9 +61,6 @@ pub(crate) enum PlanError {
     /// The network backend is unknown.
     #[error(transparent)]
     Network(#[from] NetworkNameError),
-    /// The disk fault backend is unknown.
-    #[error(transparent)]
-    Disk(#[from] DiskNameError),
     /// The planner cannot generate a schedule.
     #[error(transparent)]
     Planner(#[from] planner::PlanError),

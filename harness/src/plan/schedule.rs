@@ -4,7 +4,7 @@
 //! the machine or the target does not support, and the plan records each with the reason. An
 //! unsupported class that the user requested by name is an error.
 
-use super::{Plan, PlanError};
+use super::{DiskSetting, Plan, PlanError};
 use crate::target::Target;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
@@ -175,7 +175,9 @@ impl Plan {
         let is_required = |row: &&&Row| match row.fault {
             // These classes define the nemesis, so they cannot be excluded.
             FaultClass::Kill | FaultClass::Pause | FaultClass::Partition => true,
-            class => class.needs_disk() && self.disk == DiskBackendPreference::Fuse,
+            class => {
+                class.needs_disk() && self.disk == DiskSetting::Backend(DiskBackendPreference::Fuse)
+            }
         };
         if !self.nemesis.is_combined() || missing.iter().any(|row| is_required(&row)) {
             return Ok(false);

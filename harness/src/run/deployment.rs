@@ -3,6 +3,7 @@
 use super::RunSetting;
 use super::administration::Administration;
 use super::backoff;
+use super::disks::DiskKind;
 use super::error::RunError;
 use super::guard::disk_full_error;
 use super::live::Live;
@@ -13,10 +14,10 @@ use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, FaultBackends};
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
-use ordeal_nemesis::disk::{DiskBackend, Disks, FuseDisks, SeccompDisks};
+use ordeal_nemesis::disk::Disks;
 use ordeal_nemesis::network::Network;
 use ordeal_nemesis::process::{
-    Lifecycle, NodeCommand, Prepare, Processes, SpawnOptions, State, UnexpectedExit,
+    Lifecycle, NodeCommand, Processes, SpawnOptions, State, UnexpectedExit,
 };
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
@@ -24,7 +25,6 @@ use rand::Rng;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub(super) struct Deployment {
     pub(super) network: Arc<dyn Network>,
     pub(super) processes: Arc<Processes>,
     /// The backend for disk faults, if the plan has any.
-    disks: Option<Arc<dyn Disks>>,
+    pub(super) disks: Option<Arc<dyn Disks>>,
     /// The backend for clock faults, if the plan has any.
     pub(super) clocks: Option<Arc<VdsoClocks>>,
     /// The backend for admin commands, if the target supports any.
@@ -68,7 +68,11 @@ impl Deployment {
         prepared.map_err(RunError::Unfit)?;
         let commands = commands(plan, setting, &addresses)?;
         let clocks = clocks(plan);
-        let (disks, prepare) = disks(plan, setting, clocks.as_ref())?;
+        let create = |kind: DiskKind| {
+            kind.create(plan, &setting.sandbox, &setting.directory, clocks.clone())
+        };
+        let (disks, prepare) = setting.disks.map(create).transpose()?.unzip();
+        let prepare = prepare.flatten();
         let deaths = Deaths::default();
         let (clock, died) = (setting.clock, deaths.clone());
         let (directory, disk_backend) = (setting.directory.clone(), setting.disks);
@@ -125,11 +129,9 @@ impl Deployment {
         } else {
             "unbounded; the delay after each partition is measured".to_owned()
         };
-        let disks = match setting.disks {
-            Some(DiskBackend::Fuse) => "simulated with FUSE",
-            Some(DiskBackend::Seccomp) => "real, with a seccomp filter",
-            None => "real",
-        };
+        let disks = setting
+            .disks
+            .map_or("real".to_owned(), |kind| kind.to_string());
         let clocks = match self.clocks {
             Some(_) => "simulated in the vDSO of each process",
             None => "real",
@@ -143,7 +145,7 @@ impl Deployment {
             ("network", Some(self.network.mechanism())),
             ("TCP back-off", Some(backoff)),
             ("processes", Some("signals, sent through pidfds".to_owned())),
-            ("disks", Some(disks.to_owned())),
+            ("disks", Some(disks)),
             ("clocks", Some(clocks.to_owned())),
             (
                 "leader",
@@ -216,40 +218,6 @@ impl Deployment {
         }
         Ok(())
     }
-}
-
-/// The disk fault backend, and the hook that attaches it to a node's command.
-type FaultyDisks = (Option<Arc<dyn Disks>>, Option<Prepare>);
-
-/// Creates the disk fault backend, if the plan has disk faults.
-fn disks(
-    plan: &Plan,
-    setting: &RunSetting,
-    clocks: Option<&Arc<VdsoClocks>>,
-) -> Result<FaultyDisks, RunError> {
-    let Some(disk_backend) = setting.disks else {
-        return Ok((None, None));
-    };
-    let mut paths = BTreeMap::new();
-    for node in Node::first(plan.processes()) {
-        paths.insert(node, setting.directory.node_data(node)?);
-    }
-    Ok(match disk_backend {
-        DiskBackend::Fuse => {
-            let disks = FuseDisks::mount(&setting.sandbox, paths, plan.directories)?;
-            (Some(Arc::new(disks)), None)
-        }
-        DiskBackend::Seccomp => {
-            let disks = SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?;
-            let disks = Arc::new(match clocks {
-                Some(clocks) => disks.with_clocks(clocks.clone()),
-                None => disks,
-            });
-            let filter = disks.clone();
-            let prepare = move |node, command: &mut Command| filter.filter(node, command);
-            (Some(disks), Some(Arc::new(prepare)))
-        }
-    })
 }
 
 /// Creates the clock fault backend, if the plan has clock faults. Otherwise, no code is injected

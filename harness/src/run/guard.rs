@@ -2,9 +2,9 @@
 //! recorded, and nodes that run out of disk space would be blamed for it.
 
 use super::RunSetting;
+use super::disks::DiskKind;
 use super::error::RunError;
 use crate::store::{RunDirectory, StoreError};
-use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::process::UnexpectedExit;
 use std::io;
 use std::time::Duration;
@@ -55,13 +55,13 @@ pub(super) async fn while_writable<T>(
 /// fault. Returns `None` if an injected fault may have simulated the full disk.
 pub(super) fn disk_full_error(
     death: &UnexpectedExit,
-    backend: Option<DiskBackend>,
+    backend: Option<DiskKind>,
     directory: &RunDirectory,
 ) -> Option<StoreError> {
     let is_real = match backend {
-        // With FUSE, the node's data is on a simulated disk, so the error was injected.
-        Some(DiskBackend::Fuse) => false,
-        Some(DiskBackend::Seccomp) => directory
+        // The node has a disk of its own, which a fault or the node itself has filled.
+        Some(DiskKind::Fuse | DiskKind::Real(_)) => false,
+        Some(DiskKind::Seccomp) => directory
             .free_space()
             .is_some_and(|free_space| free_space < LOW_SPACE_BYTES),
         None => true,
@@ -117,7 +117,7 @@ mod tests {
             message.contains("nodes/n2/data") && message.contains("1.wal"),
             "{message}"
         );
-        assert!(disk_full_error(&full, Some(DiskBackend::Fuse), &directory).is_none());
+        assert!(disk_full_error(&full, Some(DiskKind::Fuse), &directory).is_none());
         assert!(disk_full_error(&death("term 28 is over"), None, &directory).is_none());
     }
 }

@@ -18,6 +18,7 @@ use crate::clock::RunClock;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::{Client, ClientError, Reply, Target};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
+use ordeal_nemesis::Node;
 use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Request};
 use serde_json::{Value, json};
@@ -113,6 +114,11 @@ impl ClientSession {
             node,
             client: None,
         }
+    }
+
+    /// Returns the node to which this session sends its operations.
+    pub(super) fn node(&self) -> Node {
+        Node(u16::try_from(self.node + 1).expect("at most 50 nodes"))
     }
 
     /// Creates the client before the first operation, because starting a client process takes time.

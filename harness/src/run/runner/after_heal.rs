@@ -119,7 +119,7 @@ impl Runner<'_> {
     /// Runs `work` concurrently on the probe session of every node, and returns the results in node
     /// order. The second argument of `work` reports whether the node has exited; nodes are not
     /// restarted after the last heal.
-    async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
+    pub(super) async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,
         F: Future<Output = (ClientSession, Result<T, ClientError>)> + Send + 'static,

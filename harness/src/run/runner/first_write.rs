@@ -1,5 +1,5 @@
-//! The startup phase, which ends with the first acknowledged write. It establishes that the cluster
-//! works before any fault is injected.
+//! The startup phase, which ends when every node has acknowledged a write. It establishes that the
+//! cluster works before any fault is injected.
 
 use super::{Runner, next_probe};
 use crate::evidence::NodeDeath;
@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep};
 
 /// The delay between two attempts to find a leader or to write.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
+/// The delay between two writes to a node that has not joined yet.
+const JOIN_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The delay between two attempts to set up the cluster.
 const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -50,6 +52,42 @@ impl Runner<'_> {
         }
         let logs = self.logs();
         Err(RunError::NeverServed { within, last, logs })
+    }
+
+    /// Waits until every node answers status polls and has acknowledged a write, so that faults hit
+    /// a complete cluster. A node that does not join in time is left to the recovery check.
+    pub(in crate::run) async fn await_members(&mut self) -> Result<(), RunError> {
+        if self.plan.crash_first_start {
+            return Ok(());
+        }
+        let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
+        let (cluster, interrupt) = (self.cluster.clone(), self.setting.interrupt.clone());
+        let deadline = Instant::now() + self.setting.target.times().serve;
+        let joined = self.on_every_node(move |mut session, has_died| {
+            let (workload, probes) = (workload.clone(), probes.clone());
+            let (cluster, interrupt) = (cluster.clone(), interrupt.clone());
+            async move {
+                let mut joined = Ok(false);
+                while matches!(joined, Ok(false))
+                    && !(has_died() || interrupt.is_requested() || Instant::now() >= deadline)
+                {
+                    if cluster.view(session.node()).is_some() {
+                        let [write, _] = workload.probes(next_probe(&probes));
+                        let outcome = session.invoke(&write, RunPhase::WarmUp).await;
+                        joined = outcome.map(|outcome| outcome.ok().is_some());
+                    }
+                    sleep(JOIN_RETRY_DELAY).await;
+                }
+                (session, joined)
+            }
+        });
+        for (number, has_joined) in (1..).zip(joined.await?) {
+            if !has_joined && !self.setting.interrupt.is_requested() {
+                let warning = format!("n{number} has not joined the cluster; starting without it");
+                self.live.log("warning", warning);
+            }
+        }
+        Ok(())
     }
 
     /// Sends the setup request to each node in turn until one succeeds.

@@ -27,6 +27,11 @@ impl Runner<'_> {
             () = sleep(self.plan.warm_up.0) => {}
             () = self.setting.interrupt.requested() => {}
         }
+        // A real cluster's installation is durable long before its first crash.
+        let disks = self.deployment.disks.clone();
+        if let Some(disks) = disks.filter(|_| !self.plan.crash_first_start) {
+            tokio::task::spawn_blocking(move || disks.flush()).await??;
+        }
         self.control.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
         Ok(())

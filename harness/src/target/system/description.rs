@@ -14,6 +14,7 @@ mod timeouts;
 use super::SystemError;
 use super::template;
 use crate::alias::{Alias, HiddenKeys, Spellings};
+use crate::capacity::Capacity;
 use crate::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use files::build_command;
@@ -74,6 +75,8 @@ pub(crate) struct Description {
     /// Whether another node takes over if `n1` is unavailable.
     #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub(crate) failover: bool,
+    /// The capacity of each node's disk, if the default is too small.
+    pub(crate) disk_capacity: Option<Capacity>,
     /// The command that runs one node.
     pub(crate) command: Vec<String>,
     /// The signal that makes a node shut down gracefully.

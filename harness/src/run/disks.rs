@@ -1,0 +1,82 @@
+//! Creates the disks of a run.
+
+use super::error::RunError;
+use crate::plan::Plan;
+use crate::store::RunDirectory;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::clock::VdsoClocks;
+use ordeal_nemesis::disk::{DiskBackend, Disks, FileSystem, FuseDisks, LoopDisks, SeccompDisks};
+use ordeal_nemesis::process::Prepare;
+use ordeal_nemesis::sandbox::Sandbox;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::process::Command;
+use std::sync::Arc;
+
+/// The disk backend that a run uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DiskKind {
+    Fuse,
+    Seccomp,
+    Real(FileSystem),
+}
+
+impl From<DiskBackend> for DiskKind {
+    fn from(backend: DiskBackend) -> Self {
+        match backend {
+            DiskBackend::Fuse => DiskKind::Fuse,
+            DiskBackend::Seccomp => DiskKind::Seccomp,
+        }
+    }
+}
+
+impl fmt::Display for DiskKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DiskKind::Fuse => f.write_str("simulated with FUSE"),
+            DiskKind::Seccomp => f.write_str("real, with a seccomp filter"),
+            DiskKind::Real(file_system) => write!(f, "{file_system} on a loop device"),
+        }
+    }
+}
+
+impl DiskKind {
+    /// Creates the backend, and the hook that attaches it to a node's command.
+    pub(super) fn create(
+        self,
+        plan: &Plan,
+        sandbox: &Sandbox,
+        directory: &RunDirectory,
+        clocks: Option<Arc<VdsoClocks>>,
+    ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
+        let mut paths = BTreeMap::new();
+        for node in Node::first(plan.processes()) {
+            paths.insert(node, directory.node_data(node)?);
+        }
+        Ok(match self {
+            DiskKind::Fuse => {
+                let disks = FuseDisks::mount(sandbox, paths, plan.directories)?;
+                let disks = Arc::new(disks.with_capacity(plan.disk_bytes()));
+                let shared = disks.clone();
+                let prepare = move |node, command: &mut Command| {
+                    shared.intercept_syncs(node, command, clocks.as_deref())
+                };
+                (disks, Some(Arc::new(prepare)))
+            }
+            DiskKind::Seccomp => {
+                let disks = SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?;
+                let disks = Arc::new(match clocks {
+                    Some(clocks) => disks.with_clocks(clocks),
+                    None => disks,
+                });
+                let shared = disks.clone();
+                let prepare = move |node, command: &mut Command| shared.filter(node, command);
+                (disks, Some(Arc::new(prepare)))
+            }
+            DiskKind::Real(file_system) => {
+                let disks = LoopDisks::mount(sandbox, paths, file_system, plan.disk_bytes())?;
+                (Arc::new(disks), None)
+            }
+        })
+    }
+}
