@@ -8,12 +8,13 @@ mod progress;
 mod trace;
 
 pub(crate) use coverage::{
-    ClassCount, ClusterActivity, FaultCoverage, FaultOutcome, MissedRate, Period, RateCause,
-    ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, Shortfall, UnconfirmedFault,
+    ClassCount, ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, MissedRate,
+    NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome,
+    ShortTime, Shortfall, UnconfirmedFault,
 };
 pub(crate) use progress::{
-    Crashes, Expectations, FailedOperation, NoRecovery, NodeCrash, NodeDiagnosis, NodeOutput,
-    NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,
+    Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
+    NodeOutput, NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,
 };
 pub(crate) use trace::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
 

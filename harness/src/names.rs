@@ -136,6 +136,19 @@ pub(crate) fn nemesis(name: &str) -> Result<Nemesis, UnknownName> {
     Ok(name.parse().expect("the name is known"))
 }
 
+/// Expands each prefix in a comma-separated list of nemeses.
+///
+/// # Errors
+/// If a prefix matches no name or several names.
+pub(crate) fn expand_nemeses(list: &str) -> Result<String, UnknownName> {
+    let names = list.split(',').map(|word| match word.trim() {
+        // Validating the plan reports this, with the whole list.
+        "" => Ok(""),
+        word => meant("nemesis", word, nemeses()),
+    });
+    Ok(names.collect::<Result<Vec<_>, _>>()?.join(","))
+}
+
 /// Returns the names of all workloads.
 pub(crate) fn workloads() -> impl Iterator<Item = &'static str> {
     WorkloadName::all().map(WorkloadName::as_str)
@@ -163,6 +176,7 @@ mod tests {
     fn unique_prefix_resolves_and_exact_name_wins() {
         assert_eq!(resolve("client"), Ok("client-cut"));
         assert_eq!(resolve("kill"), Ok("kill"));
+        assert_eq!(expand_nemeses("kill, part").unwrap(), "kill,partition");
         let ambiguous = resolve("pause-").unwrap_err();
         assert!(ambiguous.is_ambiguous);
         assert_eq!(ambiguous.likely, ["pause-leader", "pause-all"]);

@@ -18,10 +18,12 @@ mod error;
 mod header;
 mod layer;
 mod library;
+mod nemeses;
 mod recipe;
 mod scenario;
 mod schedule;
 mod stored;
+mod timing;
 mod worker;
 mod workload;
 
@@ -34,13 +36,14 @@ pub(crate) use library::{scenario, summaries};
 pub(crate) use scenario::Scenario;
 pub(crate) use worker::Worker;
 
+use self::nemeses::Nemeses;
 use self::schedule::ExcludedFaults;
+use self::timing::FaultTiming;
 use crate::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, Times};
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
-use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, Node, PlannedFault, Schedule};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
@@ -65,8 +68,8 @@ pub(crate) struct Plan {
     pub(crate) target: String,
     /// The name of the workload that clients run.
     pub(crate) workload: WorkloadName,
-    /// The nemesis, which determines the kinds of faults in a generated schedule.
-    pub(crate) nemesis: Nemesis,
+    /// The nemeses, which determine the kinds of faults in a generated schedule.
+    pub(crate) nemesis: Nemeses,
     /// The number of nodes in the initial cluster.
     pub(crate) nodes: u16,
     /// The requested network backend.
@@ -80,6 +83,9 @@ pub(crate) struct Plan {
     pub(crate) disk_used: Option<String>,
     /// The duration of the main phase, during which faults are injected and healed.
     pub(crate) time: Span,
+    /// The durations of the faults and the gaps between them.
+    #[serde(flatten)]
+    pub(crate) timing: FaultTiming,
     /// The time that clients run before the main phase starts.
     pub(crate) warm_up: Span,
     /// The total request rate of all workers, in operations per second.

@@ -10,6 +10,7 @@
 //! - `swarm` first picks a random subset of the kinds, an intensity for each, and narrower ranges
 //!   for intervals and durations. Omitting some kinds lets the others interact more (Groce et al.,
 //!   "Swarm Testing", ISSTA 2012).
+//! - A list of nemeses starts with one fault of each member.
 //! - `flip-flop` picks one duration, and alternates faults and fault-free intervals of that length.
 //!
 //! Every schedule satisfies these constraints:
@@ -33,9 +34,13 @@ pub mod atlas;
 mod background;
 mod commands;
 mod compound;
+#[doc(hidden)]
+pub mod internal;
+mod nearby;
 mod nemesis;
 mod pace;
 mod queue;
+mod selection;
 mod spec;
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
@@ -54,16 +59,16 @@ pub use crate::compat::{plan_with_compositions, with_everyday_trouble, with_orde
 
 use self::{
     nemesis::at_leader,
-    pace::{MEMBERSHIP_REST_MS, Pace, REST_MS, rest_ms},
-    queue::{first_of_its_class, one_of_each_class_first},
-    spec::{FINAL_IDLE_MS, Stream, check_range},
+    pace::{MEMBERSHIP_REST_MS, Pace, REST_MS, Spacing, rest_ms},
+    queue::{first_of_its_class, one_of_each_class_first, one_of_each_member_first},
+    spec::{FINAL_IDLE_MS, Stream},
 };
 use crate::{
     fault::{
         Fault, FaultClass,
-        generator::{BlastRadius, ClusterView, Draw, DurationRule, Generator, Strength},
+        generator::{ClusterView, Draw, DurationRule, Generator, Strength},
     },
-    node::{NODES_MAX, Node},
+    node::Node,
     schedule::{PlannedFault, Schedule, missing},
 };
 
@@ -74,50 +79,7 @@ use crate::{
 /// Fails if the nemesis does not support the cluster size, if no fault fits into the main phase, or
 /// if a range in `spec` is invalid.
 pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
-    check_range("interval_ms", &spec.interval_ms)?;
-    check_range("duration_ms", &spec.duration_ms)?;
-    let PlanSpec {
-        nodes,
-        nemesis,
-        time_ms,
-        ..
-    } = *spec;
-    let all = nemesis.generators();
-    let mut generators = all.clone();
-    generators.retain(|generator| (generator.nodes_min..=generator.nodes_max).contains(&nodes));
-    if nemesis.is_combined() {
-        generators.retain(|generator| !spec.without.contains(&generator.class));
-    }
-    // This cluster cannot afford to lose a disk, as a failed fsync and a later power loss could do.
-    if atlas::max_expendable(nodes) == 0 && generators.iter().any(Generator::takes_power) {
-        generators.retain(|generator| generator.blast_radius != BlastRadius::Unsyncable);
-    }
-    if nodes == 0 || nodes > NODES_MAX || (generators.is_empty() && !all.is_empty()) {
-        let least = all
-            .iter()
-            .map(|generator| generator.nodes_min)
-            .min()
-            .unwrap_or(1);
-        let most = all.iter().map(|generator| generator.nodes_max).max();
-        return Err(PlanError::Nodes {
-            nemesis,
-            least,
-            most: most.unwrap_or(NODES_MAX),
-            nodes,
-        });
-    }
-    if generators.is_empty() {
-        return Ok(Schedule::default());
-    }
-    let least_ms = spec.least_ms();
-    if time_ms < least_ms {
-        return Err(PlanError::Time {
-            nemesis,
-            least_ms,
-            time_ms,
-        });
-    }
-    Ok(ScheduleBuilder::new(spec, generators).schedule())
+    internal::plan_list(spec, &[spec.nemesis], Spacing::Overlapping)
 }
 
 /// The delay from isolating a leader to hitting its successor. At that point the old leader may
@@ -136,6 +98,7 @@ const STARTUP_MS: u64 = 2000;
 struct ScheduleBuilder<'a> {
     spec: &'a PlanSpec,
     pace: Pace,
+    spacing: Spacing,
     strength: Strength,
     rng: ChaCha8Rng,
     generators: Vec<Generator>,
@@ -162,20 +125,25 @@ struct ScheduleBuilder<'a> {
 }
 
 impl<'a> ScheduleBuilder<'a> {
-    fn new(spec: &'a PlanSpec, mut generators: Vec<Generator>) -> Self {
+    fn new(spec: &'a PlanSpec, members: &[Vec<Generator>], spacing: Spacing) -> Self {
+        let mut generators = members.concat();
         let mut rng = spec.rng(Stream::Faults);
         if spec.nemesis == Nemesis::Swarm {
             generators.shuffle(&mut rng);
             generators.truncate(rng.random_range(1..=generators.len()));
         }
-        let pace = Pace::draw(spec, &mut rng);
+        let pace = Pace::draw(spec, spacing, &mut rng);
         let strength = match spec.nemesis {
             Nemesis::Swarm => Strength::Swarm(spec.seed),
             _ => Strength::Preset,
         };
-        let mut queue = generators.clone();
-        queue.shuffle(&mut rng);
-        let mut queue = one_of_each_class_first(queue);
+        let mut queue = if members.len() > 1 {
+            one_of_each_member_first(members, &mut rng)
+        } else {
+            let mut queue = generators.clone();
+            queue.shuffle(&mut rng);
+            one_of_each_class_first(queue)
+        };
         if spec.nemesis == Nemesis::Mixed {
             // Prefer a disk fault that stops no process. It never has to wait for nodes, so every
             // class occurs early even in a small cluster.
@@ -198,6 +166,7 @@ impl<'a> ScheduleBuilder<'a> {
         Self {
             spec,
             pace,
+            spacing,
             strength,
             rng,
             generators,
@@ -235,7 +204,11 @@ impl<'a> ScheduleBuilder<'a> {
                 at_ms = until_ms.expect("a blocked generator waits for a constraint that expires");
                 continue;
             };
-            self.add(&generator, at_ms, end_ms);
+            let heal_ms = self.add(&generator, at_ms, end_ms);
+            if self.spacing == Spacing::Sequential && generator.duration != DurationRule::Throughout
+            {
+                at_ms = heal_ms;
+            }
             let interval_ms = if self.is_succession {
                 SUCCESSION_MS
             } else {
@@ -315,10 +288,12 @@ impl<'a> ScheduleBuilder<'a> {
         nemesis == Nemesis::Mixed
             && nodes >= SUCCESSION_NODES_MIN
             && has_default_pace
+            && self.spacing == Spacing::Overlapping
             && at_ms.saturating_add(SUCCESSION_ISOLATION_MS) <= end_ms
     }
 
-    fn add(&mut self, generator: &Generator, at_ms: u64, end_ms: u64) {
+    /// Adds a fault from `generator` at `at_ms`, and returns its healing time.
+    fn add(&mut self, generator: &Generator, at_ms: u64, end_ms: u64) -> u64 {
         let fault = (generator.draw)(&mut Draw {
             view: &self.view(at_ms),
             strength: self.strength,
@@ -364,6 +339,7 @@ impl<'a> ScheduleBuilder<'a> {
             for_ms,
             fault,
         });
+        heal_ms
     }
 
     /// Returns the planned state of the cluster at `at_ms`.

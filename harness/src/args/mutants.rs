@@ -2,7 +2,7 @@
 
 use super::RESULTS;
 use crate::span::Span;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 
 /// Flags of `ordeal mutants`.
@@ -26,6 +26,12 @@ pub(crate) struct MutantsArgs {
     /// Number of seeds for each defect, and for the control runs without a defect
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub(crate) seeds: u64,
+    /// Whether the bundled node writes the trace that is checked for broken invariants
+    #[arg(long, value_enum, default_value_t = TraceMode::On)]
+    trace: TraceMode,
+    /// Skip a defect's remaining runs once one has found it
+    #[arg(long)]
+    pub(crate) until_found: bool,
     /// The first seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) first_seed: u64,
@@ -40,7 +46,8 @@ pub(crate) struct MutantsArgs {
         value_parser = clap::value_parser!(u16).range(1..=64)
     )]
     pub(crate) jobs: u16,
-    /// Exit with code 1 if less than this percentage of the defects is found
+    /// Exit with code 1 if less than this percentage of the defects is found; with `--trace both`,
+    /// without the trace
     #[arg(
         long,
         value_name = "PERCENT",
@@ -57,4 +64,26 @@ pub(crate) struct MutantsArgs {
     /// Directory for the journal, the table and the plans
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
+}
+
+/// The values of `--trace`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum TraceMode {
+    /// Also check the trace
+    On,
+    /// Use only what clients saw and process exits, as for any other system
+    Off,
+    /// Measure both, and report the figure without the trace first
+    Both,
+}
+
+impl MutantsArgs {
+    /// Returns, for each measurement in the order of reporting, whether the trace is off.
+    pub(crate) fn black_box_modes(&self) -> &'static [bool] {
+        match self.trace {
+            TraceMode::On => &[false],
+            TraceMode::Off => &[true],
+            TraceMode::Both => &[true, false],
+        }
+    }
 }

@@ -286,7 +286,7 @@ impl Case {
         // Include `none` too, to distinguish the runs with and without a defect.
         parts.extend(choice[3].cloned());
         parts.push(plan.seed.to_string());
-        let text = plan.to_toml();
+        let text = plan.identity();
         Case {
             entry: CaseEntry {
                 case: parts.join("-"),

@@ -18,12 +18,15 @@ use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
 use crate::plan::{self, Draft};
-use crate::target::{DefectNotes, Targets};
+use crate::target::{DefectNotes, Raft, Target as _, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
+
+/// The node flag that turns off the bundled node's trace.
+const NO_TRACE: &str = "--trace=/dev/null";
 
 /// One line of the journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,6 +34,9 @@ struct MutantOutcome {
     /// The defect, or `None` for a control run.
     defect: Option<String>,
     seed: u64,
+    /// Whether the nodes' trace was off.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    black_box: bool,
     /// The planned length of the main phase, in milliseconds.
     time_ms: u64,
     /// The exit code of the run.
@@ -52,6 +58,7 @@ impl MutantOutcome {
 
     fn is_of(&self, run: &MutantRun, time_ms: u64) -> bool {
         (&self.defect, self.seed, self.time_ms) == (&run.defect, run.seed, time_ms)
+            && self.black_box == run.black_box
     }
 }
 
@@ -60,6 +67,45 @@ impl MutantOutcome {
 struct MutantRun {
     defect: Option<String>,
     seed: u64,
+    black_box: bool,
+}
+
+/// Returns the runs of `defects` and the control runs, grouped into jobs. A job's runs execute in
+/// order until one reports a violation.
+fn jobs(args: &MutantsArgs, defects: &[&str]) -> Vec<Vec<MutantRun>> {
+    let seeds = args.first_seed..args.first_seed.saturating_add(args.seeds);
+    let mut jobs = Vec::new();
+    for name in [None].into_iter().chain(defects.iter().copied().map(Some)) {
+        let runs = args.black_box_modes().iter().flat_map(|&black_box| {
+            seeds.clone().map(move |seed| MutantRun {
+                defect: name.map(str::to_owned),
+                seed,
+                black_box,
+            })
+        });
+        if args.until_found && name.is_some() {
+            jobs.push(runs.collect());
+        } else {
+            jobs.extend(runs.map(|run| vec![run]));
+        }
+    }
+    jobs
+}
+
+/// Returns the runs of `job` that are still needed, given the outcomes in `done`. A hit with the
+/// trace on says nothing about the runs without it.
+fn remaining(job: &[MutantRun], done: &[MutantOutcome], time_ms: u64) -> Vec<MutantRun> {
+    let outcome = |run: &MutantRun| done.iter().find(|outcome| outcome.is_of(run, time_ms));
+    let hits: Vec<_> = job
+        .iter()
+        .filter_map(outcome)
+        .filter(|one| one.has_found())
+        .collect();
+    let is_settled = |run: &MutantRun| hits.iter().any(|hit| hit.black_box || !run.black_box);
+    let open = job
+        .iter()
+        .filter(|run| outcome(run).is_none() && !is_settled(run));
+    open.cloned().collect()
 }
 
 /// Runs every defect with every seed, and prints the table of results.
@@ -114,6 +160,11 @@ fn measure(
         let why = format!("target {name} has no seeded defects; see `ordeal list`");
         return Err(Failure::usage(why));
     };
+    if args.black_box_modes().contains(&true) && args.target != Raft.name() {
+        let name = &args.target;
+        let why = format!("cannot turn off the trace of target {name}; remove --trace");
+        return Err(Failure::usage(why));
+    }
     let all = target.defects();
     for name in &args.defects {
         names::exact("defect", name, all.iter().map(|(name, _)| *name))?;
@@ -128,15 +179,8 @@ fn measure(
         notes: target.defect_notes(name),
     };
     let defects: Vec<Mutant> = defects.map(mutant).collect();
-    let seeds = args.first_seed..args.first_seed.saturating_add(args.seeds);
-    let seeded = defects.iter().map(|mutant| Some(mutant.name));
-    let mut runs = Vec::new();
-    for name in [None].into_iter().chain(seeded) {
-        for seed in seeds.clone() {
-            let defect = name.map(str::to_owned);
-            runs.push(MutantRun { defect, seed });
-        }
-    }
+    let names: Vec<&str> = defects.iter().map(|mutant| mutant.name).collect();
+    let jobs = jobs(args, &names);
     let directory = args.results.join("mutants");
     let _held = campaign::claim(&directory)?;
     let path = args.results.join("mutants.jsonl");
@@ -148,7 +192,8 @@ fn measure(
         pool: RunPool::new(None),
         journal: Journal::open(path.clone()).map_err(Failure::writing(&path))?,
     };
-    runner.work(&runs)?;
+    runner.work(&jobs)?;
+    let runs = jobs.concat();
     let mut outcomes = runner.journal.done();
     outcomes.retain(|outcome| runs.iter().any(|run| outcome.is_of(run, runner.time_ms)));
     Ok((outcomes, defects))
@@ -167,21 +212,23 @@ struct MutantRunner<'a> {
 
 impl MutantRunner<'_> {
     /// Executes the runs that are not in the journal. Stops at the first error.
-    fn work(&self, runs: &[MutantRun]) -> Result<(), Failure> {
+    fn work(&self, jobs: &[Vec<MutantRun>]) -> Result<(), Failure> {
         let done = self.journal.done();
-        let is_open =
-            |run: &&MutantRun| !done.iter().any(|outcome| outcome.is_of(run, self.time_ms));
-        let open: Vec<MutantRun> = runs.iter().filter(is_open).cloned().collect();
-        if open.len() < runs.len() {
+        let open = jobs.iter().map(|job| remaining(job, &done, self.time_ms));
+        let open: Vec<_> = open.filter(|job| !job.is_empty()).collect();
+        let runs = jobs.concat();
+        let is_done = |run: &&MutantRun| done.iter().any(|one| one.is_of(run, self.time_ms));
+        let reused = runs.iter().filter(is_done).count();
+        if reused > 0 {
             print_error_line(format_args!(
-                "ordeal: reusing {} of {} runs from {}; delete that file to measure a new build",
-                runs.len() - open.len(),
+                "ordeal: reusing {reused} of {} runs from {}; delete that file to measure a new \
+                 build",
                 runs.len(),
                 self.journal.path().display()
             ));
         }
         let parallelism = Parallelism::new(Some(self.args.jobs));
-        let work = || self.pool.work(open, parallelism, |run| self.run(&run));
+        let work = || self.pool.work(open, parallelism, |job| self.advance(&job));
         let worked = self.pool.listening(work);
         worked.map_err(campaign::not_started)??;
         match self.pool.signal() {
@@ -206,22 +253,41 @@ impl MutantRunner<'_> {
         let made = plan::over(draft, Draft::default(), self.targets, || run.seed)?;
         let (mut plan, is_generated) = made;
         plan.defects.extend(run.defect.clone());
+        plan.node_flags
+            .extend(run.black_box.then(|| NO_TRACE.to_owned()));
         Ok((plan.to_toml(), is_generated))
     }
 
-    fn run(&self, run: &MutantRun) -> Result<JobResult<MutantRun>, Failure> {
+    /// Executes the first run of `job`, and requeues those that are still needed.
+    fn advance(&self, job: &[MutantRun]) -> Result<JobResult<Vec<MutantRun>>, Failure> {
+        let Some(outcome) = self.run(&job[0])? else {
+            return Ok(JobResult::default());
+        };
+        let rest = remaining(job, std::slice::from_ref(&outcome), self.time_ms);
+        print_error_line(table::line(&outcome));
+        let noted = self.journal.record(outcome);
+        noted.map_err(Failure::writing(self.journal.path()))?;
+        Ok(JobResult {
+            again: (!rest.is_empty()).then_some(rest),
+            ..JobResult::default()
+        })
+    }
+
+    /// Executes `run`. Returns `None` if it was interrupted.
+    fn run(&self, run: &MutantRun) -> Result<Option<MutantOutcome>, Failure> {
         let name = run.defect.as_deref().unwrap_or("none");
         // The name includes the length, so that runs of other lengths are not overwritten.
-        let directory = format!("{name}-{}-{}ms", run.seed, self.time_ms);
+        let mode = if run.black_box { "-no-trace" } else { "" };
+        let directory = format!("{name}-{}-{}ms{mode}", run.seed, self.time_ms);
         let directory = self.directory.join(directory);
         let (plan, is_generated) = self.plan(run)?;
         let verdict = match campaign::run(&self.pool, &plan, is_generated, &directory)? {
             ChildRun::Checked(checked) => checked.1,
-            ChildRun::Interrupted => return Ok(JobResult::default()),
+            ChildRun::Interrupted => return Ok(None),
             ChildRun::Failed(summary, _) => return Err(campaign::no_verdict(&summary, &directory)),
         };
         if verdict.signal.is_some() {
-            return Ok(JobResult::default());
+            return Ok(None);
         }
         // Keep the files of a control run that is not valid, because the false alarm may not recur.
         let is_suspect = run.defect.is_none() && verdict.exit() != Exit::Valid;
@@ -234,9 +300,10 @@ impl MutantRunner<'_> {
             .all_axes()
             .find(|(_, result)| result.validity == Validity::Unknown);
         let unknown_summary = unknown.map(|(_, result)| result.summary.clone());
-        let outcome = MutantOutcome {
+        Ok(Some(MutantOutcome {
             defect: run.defect.clone(),
             seed: run.seed,
+            black_box: run.black_box,
             time_ms: self.time_ms,
             exit: verdict.exit().code(),
             by,
@@ -246,11 +313,7 @@ impl MutantRunner<'_> {
                 .next()
                 .or(unknown_summary)
                 .unwrap_or_default(),
-        };
-        print_error_line(table::line(&outcome));
-        let noted = self.journal.record(outcome);
-        noted.map_err(Failure::writing(self.journal.path()))?;
-        Ok(JobResult::default())
+        }))
     }
 }
 

@@ -1,7 +1,7 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::facts::{ActiveFaults, Unhealed};
+use crate::facts::{ActiveFaults, MemberDoubt, Unhealed};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
@@ -30,6 +30,12 @@ pub(crate) struct RunRecord {
     pub(crate) phases: Milestones,
     /// The outcome of each planned fault.
     pub(crate) faults: Vec<FaultRecord>,
+    /// The ids of the faults for which no time was left after waiting for the system.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unstarted: Vec<u32>,
+    /// Set if a node failed the recovery probe and a membership fault may be the cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) member_doubt: Option<MemberDoubt>,
     /// The node processes that exited without being stopped by the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) deaths: Vec<NodeDeath>,

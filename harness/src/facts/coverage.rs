@@ -12,6 +12,39 @@ pub(crate) struct FaultCoverage {
     pub(crate) classes: BTreeMap<FaultClass, ClassCount>,
     #[serde(flatten)]
     pub(crate) outcome: FaultOutcome,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) short_time: Option<ShortTime>,
+}
+
+/// The faults that did not start, because waiting for the system used up the main phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ShortTime {
+    pub(crate) unstarted: usize,
+    /// The main phase in which this system would get through as many faults as were planned.
+    pub(crate) suggested_s: u64,
+}
+
+/// The result of the `failover` check, which is reported only if the leader never changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct NoFailover {
+    /// The number of confirmed faults that took out the leader.
+    pub(crate) faults: usize,
+    /// The duration of the longest of them.
+    pub(crate) longest_ms: u64,
+    #[serde(flatten)]
+    pub(crate) remedy: FailoverRemedy,
+}
+
+/// The setting that ended the faults before the leader changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum FailoverRemedy {
+    /// The faults had fixed durations.
+    FaultDuration,
+    /// The main phase ended before the election timeout.
+    Time { suggested_s: u64 },
+    /// The election timeout passed.
+    ElectionTimeout { timeout_ms: u64 },
 }
 
 /// The number of planned and confirmed faults of one class.

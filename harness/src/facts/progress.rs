@@ -4,7 +4,7 @@ use super::{FailedStep, Overload, Unhealed};
 use ordeal_checker::history::{EventError, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::process::UnexpectedExit;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// The result of the `recovery` check.
@@ -39,6 +39,21 @@ pub(crate) enum RecoveryOutcome {
     ProcessExited { failed: Vec<Node> },
     /// No node was probed, because a fault was still active.
     Skipped { unhealed: Unhealed },
+    /// The nodes in `failed` missed the bound, possibly because of a membership fault.
+    MembersInDoubt {
+        failed: Vec<Node>,
+        members: MemberDoubt,
+    },
+}
+
+/// The reason to doubt that the cluster had its original members during the recovery probe.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum MemberDoubt {
+    /// The leader reported these `voters`.
+    Changed { voters: Vec<Node> },
+    /// The voters could not be read after a change that may still have taken effect.
+    Unreadable,
 }
 
 /// Whether one node met the recovery bound.

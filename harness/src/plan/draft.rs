@@ -3,8 +3,10 @@
 #[cfg(test)]
 mod tests;
 
+use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
+use super::timing::SpanRange;
 use super::worker::default_rate;
 use super::workload::check_stop_on_violation;
 use super::{FORMAT, Plan, PlanError, recipe};
@@ -66,12 +68,21 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) target: Option<String>,
     /// Workload to run: a name from `ordeal list`, or the path of a workload mix file [default:
-    /// mixed, if the target supports it]
+    /// mixed, if the target supports it; register with --node-binary]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) workload: Option<String>,
-    /// Kinds of faults to inject: a nemesis from `ordeal list` [default: mixed]
+    /// Kinds of faults to inject: a nemesis from `ordeal list`, or several, such as kill,partition
+    /// [default: mixed]
     #[arg(long, value_name = "NAME")]
     pub(crate) nemesis: Option<String>,
+    /// Duration of each fault, such as 5s or 2s..8s. Faults then do not overlap [default: 1s..5s;
+    /// a fault that takes out the leader also lasts until there is a new one]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
+    pub(crate) fault_duration: Option<SpanRange>,
+    /// Time from one fault's heal to the next fault, such as 5s or 2s..8s [default: faults start
+    /// every 1s..5s, and wait for the cluster to recover unless they overlap]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
+    pub(crate) fault_interval: Option<SpanRange>,
     /// Number of nodes [default: 5]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
@@ -171,6 +182,10 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(rename(serialize = "whole_read_timeout"))]
     pub(crate) full_read_timeout: Option<Span>,
+    #[arg(skip)]
+    pub(crate) await_elections: Option<bool>,
+    #[arg(skip)]
+    pub(crate) await_recovery: Option<bool>,
     /// An explicit fault schedule. If absent, one is generated.
     #[arg(skip)]
     pub(crate) fault: Option<Vec<PlannedFault>>,
@@ -281,7 +296,12 @@ impl Draft {
         let mut draft = recipe::apply(self, &defects)?;
         draft.target = Some(target.name().to_owned());
         let has_random_flags = draft.node_flags.is_none();
+        let is_generated = draft.fault.is_none() && draft.scenario.is_none();
+        let waits = [draft.await_elections, draft.await_recovery];
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
+        if is_generated {
+            plan.follow_target(&*target, waits);
+        }
         if has_random_flags && plan.schedule.classes().contains(&FaultClass::Memory) {
             plan.node_flags.retain(|flag| !target.saves_memory(flag));
         }
@@ -296,7 +316,6 @@ impl Draft {
     ) -> Result<Plan, PlanError> {
         let seed = self.seed.unwrap_or_else(fresh_seed);
         let (workload, load) = self.select_workload(target)?;
-        let nemesis = self.nemesis()?;
         let network = self.network.as_deref().map(BackendPreference::from_str);
         let disk = self.disk.as_deref().map(DiskBackendPreference::from_str);
         let node_binary = self.binary()?;
@@ -318,13 +337,14 @@ impl Draft {
             format: FORMAT,
             target: target.name().to_owned(),
             workload,
-            nemesis,
+            nemesis: self.nemesis()?,
             nodes: u16::try_from(nodes).expect("the node count is within NODES"),
             network: network.transpose()?.unwrap_or_default(),
             network_used: None,
             disk: disk.transpose()?.unwrap_or_default(),
             disk_used: None,
             time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
+            timing: self.timing(),
             warm_up: within("warm_up", self.warm_up.unwrap_or(secs(1)), WARM_UP)?,
             rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
             concurrency,
@@ -414,11 +434,11 @@ impl Draft {
         }
     }
 
-    fn nemesis(&self) -> Result<Nemesis, PlanError> {
+    fn nemesis(&self) -> Result<Nemeses, PlanError> {
         Ok(match &self.nemesis {
-            Some(name) => names::nemesis(name)?,
-            None if self.scenario.is_some() => Nemesis::None,
-            None => Nemesis::Mixed,
+            Some(name) => name.parse()?,
+            None if self.scenario.is_some() => Nemesis::None.into(),
+            None => Nemesis::Mixed.into(),
         })
     }
 

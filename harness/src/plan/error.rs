@@ -1,6 +1,7 @@
 //! The reasons why a plan is rejected.
 
 use super::FORMAT;
+use super::nemeses::ListProblem;
 use crate::names::UnknownName;
 use crate::target::SystemError;
 use ordeal_nemesis::disk::DiskNameError;
@@ -56,6 +57,9 @@ pub(crate) enum PlanError {
     /// A target, workload, nemesis or defect name is unknown.
     #[error(transparent)]
     Name(#[from] UnknownName),
+    /// A list of nemeses is invalid.
+    #[error("invalid nemesis list {list:?}: {problem}")]
+    NemesisList { list: String, problem: ListProblem },
     /// The target description is unreadable or invalid.
     #[error(transparent)]
     Target(SystemError),

@@ -32,6 +32,7 @@ pub(crate) fn over(
         return Ok((plan, is_generated));
     };
     file_faults.check_nemesis(&flags, &file)?;
+    file_faults.check_timing(&flags, &file)?;
     let result = flags.clone().or(file.clone()).validate(targets, fresh_seed);
     match result {
         Ok(plan) => Ok((plan, false)),
@@ -69,11 +70,35 @@ impl FileFaults {
         }
     }
 
-    fn check_nemesis(&self, flags: &Draft, file: &Draft) -> Result<(), PlanError> {
-        let reason = match self {
+    fn reason(&self) -> String {
+        match self {
             FileFaults::Faults(count) => format!("it already lists {}", counted(count, "fault")),
             FileFaults::Steps => "it has a scenario".to_owned(),
-        };
+        }
+    }
+
+    /// Rejects a duration or interval other than the one with which the faults were generated.
+    fn check_timing(&self, flags: &Draft, file: &Draft) -> Result<(), PlanError> {
+        for (flag, requested, stored) in [
+            (
+                "--fault-duration",
+                flags.fault_duration,
+                file.fault_duration,
+            ),
+            (
+                "--fault-interval",
+                flags.fault_interval,
+                file.fault_interval,
+            ),
+        ] {
+            if let Some(range) = requested.filter(|_| requested != stored) {
+                return Err(self.conflict(format!("{flag} {range}"), self.reason()));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_nemesis(&self, flags: &Draft, file: &Draft) -> Result<(), PlanError> {
         let none = Nemesis::None.name();
         match &flags.nemesis {
             None => Ok(()),
@@ -82,7 +107,7 @@ impl FileFaults {
             Some(requested) if file.nemesis.as_ref() == Some(requested) && requested != none => {
                 Ok(())
             }
-            Some(requested) => Err(self.conflict(format!("--nemesis {requested}"), reason)),
+            Some(requested) => Err(self.conflict(format!("--nemesis {requested}"), self.reason())),
         }
     }
 

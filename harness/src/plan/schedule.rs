@@ -4,11 +4,14 @@
 //! the machine or the target does not support, and the plan records each with the reason. An
 //! unsupported class that the user requested by name is an error.
 
+use super::nemeses::ListProblem;
+use super::timing::SpanRange;
 use super::{Plan, PlanError};
 use crate::target::Target;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
 use ordeal_nemesis::doctor::Row;
+use ordeal_nemesis::planner::internal::{Spacing, classes, plan_list};
 use ordeal_nemesis::planner::{self, Nemesis, PlanSpec, atlas};
 use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
 use ordeal_workloads::seed;
@@ -30,9 +33,17 @@ pub(super) fn assign(
         plan.excluded_faults = excluded_faults.unwrap_or_default();
         return Ok(());
     }
+    if plan.nemesis == Nemesis::FlipFlop
+        && let Some(interval) = plan.timing.fault_interval
+    {
+        return Err(PlanError::Invalid(format!(
+            "--fault-interval {interval} conflicts with nemesis flip-flop, whose intervals are as \
+             long as its faults; use --fault-duration"
+        )));
+    }
     let unsupported = target.without();
-    plan.excluded_faults = match plan.nemesis {
-        Nemesis::Swarm | Nemesis::FlipFlop => unsupported_admin_classes(plan, target),
+    plan.excluded_faults = match plan.nemesis.members() {
+        [Nemesis::Swarm | Nemesis::FlipFlop] => unsupported_admin_classes(plan, target),
         _ => ExcludedFaults::new(),
     };
     if plan.nemesis.is_combined() {
@@ -82,7 +93,8 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 }
 
 /// Returns true if admin commands are generated between the faults. This requires the `mixed`
-/// nemesis and a target that supports commands for elections and membership changes.
+/// nemesis with its default timing, and a target that supports commands for elections and
+/// membership changes.
 fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
     let supported = target.orders(&plan.node_flags);
     let needed = [
@@ -91,7 +103,7 @@ fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
         AdminCommandKind::StepDown,
         AdminCommandKind::Membership,
     ];
-    plan.nemesis == Nemesis::Mixed && needed.iter().all(|kind| supported.contains(kind))
+    has_extra_faults(plan) && needed.iter().all(|kind| supported.contains(kind))
 }
 
 fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError> {
@@ -100,23 +112,51 @@ fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError
     if plan.nemesis == Nemesis::Mixed && !plan.admin_commands {
         without.extend([FaultClass::Admin, FaultClass::Membership]);
     }
+    let (members, timing) = (plan.nemesis.members(), plan.timing);
+    let default = PlanSpec::new(members[0], plan.nodes, time_ms, seed);
+    let or = |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
     let spec = PlanSpec {
         without,
-        ..PlanSpec::new(plan.nemesis, plan.nodes, time_ms, seed)
+        duration_ms: or(timing.fault_duration, default.duration_ms),
+        interval_ms: or(timing.fault_interval, default.interval_ms),
+        ..default
     };
-    let schedule = match (planner::plan_with_compound_faults(&spec)?, plan.nemesis) {
-        (schedule, Nemesis::Mixed) => planner::with_background_faults(schedule, &spec),
-        (schedule, _) => schedule,
-    };
-    let schedule = if plan.admin_commands {
-        planner::with_admin_commands(schedule, &spec)
-    } else {
-        schedule
-    };
-    if detects_corruption && plan.nemesis == Nemesis::Mixed {
-        validate(plan, planner::with_bit_rot(schedule, &spec))
-    } else {
-        validate(plan, schedule)
+    if !has_extra_faults(plan) {
+        let spacing = if timing.is_custom() {
+            Spacing::Sequential
+        } else {
+            Spacing::Overlapping
+        };
+        let schedule = plan_list(&spec, members, spacing)?;
+        check_members(plan, &schedule)?;
+        return validate(plan, schedule);
+    }
+    let schedule = planner::plan_with_compound_faults(&spec)?;
+    let mut schedule = planner::with_background_faults(schedule, &spec);
+    if plan.admin_commands {
+        schedule = planner::with_admin_commands(schedule, &spec);
+    }
+    if detects_corruption {
+        schedule = planner::with_bit_rot(schedule, &spec);
+    }
+    validate(plan, schedule)
+}
+
+/// Returns true if the schedule has faults with fixed timing in addition to the random ones.
+fn has_extra_faults(plan: &Plan) -> bool {
+    plan.nemesis == Nemesis::Mixed && !plan.timing.is_custom()
+}
+
+/// Checks that `schedule` has a fault class of every member of a list of nemeses.
+fn check_members(plan: &Plan, schedule: &Schedule) -> Result<(), PlanError> {
+    let (members, planned) = (plan.nemesis.members(), schedule.classes());
+    let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
+    match members.iter().find(is_absent) {
+        Some(member) if members.len() > 1 => Err(PlanError::NemesisList {
+            list: plan.nemesis.to_string(),
+            problem: ListProblem::NoTime(*member),
+        }),
+        _ => Ok(()),
     }
 }
 

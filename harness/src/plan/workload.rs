@@ -12,7 +12,7 @@ use std::path::PathBuf;
 impl Draft {
     /// Returns the requested workload, or else the first of `mixed`, `register` and the target's
     /// own workloads that the target supports. For `mixed`, also stores the mix in the draft.
-    /// A scenario never defaults to `mixed`.
+    /// A scenario or a custom node binary never defaults to `mixed`.
     pub(super) fn select_workload(
         &mut self,
         target: &dyn Target,
@@ -20,7 +20,9 @@ impl Draft {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
         // Scenarios are written for `register` unless they name a workload.
-        let mixed = (self.scenario.is_none()).then_some(WorkloadName::MIXED);
+        // A node binary may have only the first release's HTTP API, which `mixed` exceeds.
+        let allows_mixed = self.scenario.is_none() && self.node_binary.is_none();
+        let mixed = allows_mixed.then_some(WorkloadName::MIXED);
         let mut default = mixed.into_iter().chain([WorkloadName::REGISTER]);
         let default = default.find(|workload| workload.is_served(&served));
         let default = default.or(served.first().copied());

@@ -2,8 +2,9 @@
 
 use super::{duration, fault_list, list};
 use crate::facts::{
-    ClusterActivity, FaultCoverage, FaultOutcome, MissedRate, Period, RateCause, ScenarioOutcome,
-    ScenarioProgress, Service, ServiceOutcome, Shortfall, UnconfirmedFault,
+    ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, MissedRate, NoFailover, Period,
+    RateCause, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, Shortfall,
+    UnconfirmedFault,
 };
 use ordeal_checker::render::{counted, grouped};
 use ordeal_nemesis::Effect;
@@ -33,6 +34,42 @@ impl Display for FaultCoverage {
                 list(missing)
             ),
             FaultOutcome::NotHealed { unhealed } => unhealed.fmt(f),
+        }?;
+        self.short_time.map_or(Ok(()), |short| {
+            write!(
+                f,
+                "; `--time` was too short for this system, so {} did not start (try `--time {}s`)",
+                counted(short.unstarted, "fault"),
+                short.suggested_s
+            )
+        })
+    }
+}
+
+impl Display for NoFailover {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (faults, longest) = (counted(self.faults, "fault"), duration(self.longest_ms));
+        write!(
+            f,
+            "{faults} took out the leader for up to {longest}, but no other node led; "
+        )?;
+        match self.remedy {
+            FailoverRemedy::FaultDuration => f.write_str(
+                "use a longer `--fault-duration` or, in a plan that lists its faults, a longer \
+                 `for_ms` or `await_elections = true`",
+            ),
+            FailoverRemedy::Time { suggested_s } => {
+                write!(
+                    f,
+                    "`--time` was too short for this system (try `--time {suggested_s}s`)"
+                )
+            }
+            FailoverRemedy::ElectionTimeout { timeout_ms } => write!(
+                f,
+                "raise the target's `timeouts.election` from {}, or set `failover = false` if it \
+                 has none",
+                duration(timeout_ms)
+            ),
         }
     }
 }

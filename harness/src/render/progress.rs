@@ -2,8 +2,8 @@
 
 use super::{duration, list, timestamp};
 use crate::facts::{
-    Crashes, Expectations, FailedOperation, NoRecovery, NodeCrash, NodeOutput, NodeReport,
-    Overload, Promptness, RecoveryOutcome, RecoverySummary,
+    Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeOutput,
+    NodeReport, Overload, Promptness, RecoveryOutcome, RecoverySummary,
 };
 use ordeal_checker::render::counted;
 use std::fmt::{self, Display};
@@ -39,6 +39,17 @@ impl Display for RecoverySummary {
             }
             RecoveryOutcome::Skipped { unhealed } => {
                 write!(f, "recovery was not checked because {unhealed}")
+            }
+            RecoveryOutcome::MembersInDoubt { failed, members } => {
+                write!(f, "{} did not recover, but ", list(failed))?;
+                match members {
+                    MemberDoubt::Changed { voters } => {
+                        write!(f, "a membership fault left the voters {}", list(voters))
+                    }
+                    MemberDoubt::Unreadable => {
+                        f.write_str("a membership fault has an unknown outcome")
+                    }
+                }
             }
         }?;
         write_overload(f, self.overload)?;

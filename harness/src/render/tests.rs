@@ -72,7 +72,11 @@ fn fault_findings() {
         not_healed(5),
     ] {
         let classes = classes.into();
-        cases.add(&FaultCoverage { classes, outcome });
+        cases.add(&FaultCoverage {
+            classes,
+            outcome,
+            short_time: None,
+        });
     }
     for (effect, healed) in [
         (Effect::Skipped("there is no leader".into()), true),
@@ -182,6 +186,47 @@ fn scenario_findings() {
             failed,
             first: (failed > 0).then(failed_step),
             overload,
+        });
+    }
+    insta::assert_snapshot!(cases.0);
+}
+
+#[test]
+fn timing_and_membership_findings() {
+    let mut cases = Cases::default();
+    let count = ClassCount {
+        planned: 9,
+        confirmed: 2,
+    };
+    cases.add(&FaultCoverage {
+        classes: [(FaultClass::Kill, count)].into(),
+        outcome: FaultOutcome::Confirmed,
+        short_time: Some(ShortTime {
+            unstarted: 7,
+            suggested_s: 120,
+        }),
+    });
+    for remedy in [
+        FailoverRemedy::FaultDuration,
+        FailoverRemedy::Time { suggested_s: 60 },
+        FailoverRemedy::ElectionTimeout { timeout_ms: 4000 },
+    ] {
+        cases.add(&NoFailover {
+            faults: 2,
+            longest_ms: 4500,
+            remedy,
+        });
+    }
+    let voters = vec![Node(1), Node(2)];
+    for members in [MemberDoubt::Changed { voters }, MemberDoubt::Unreadable] {
+        let failed = vec![Node(3)];
+        cases.add(&RecoverySummary {
+            nodes: 3,
+            bound_ms: 15_000,
+            outcome: RecoveryOutcome::MembersInDoubt { failed, members },
+            untested: Vec::new(),
+            tcp_backoff_ms: None,
+            overload: None,
         });
     }
     insta::assert_snapshot!(cases.0);

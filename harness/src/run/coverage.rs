@@ -6,6 +6,7 @@ mod majority;
 mod rate;
 mod request;
 mod service;
+mod timing;
 
 use super::steps;
 use crate::evidence::Evidence;
@@ -24,6 +25,7 @@ use request::TimedRequest;
 use serde_json::json;
 use service::ServiceCoverage;
 use std::collections::BTreeMap;
+use timing::Unreached;
 
 /// The state of all coverage checks during one pass over a run's history.
 pub(super) struct Coverage<'a> {
@@ -75,8 +77,10 @@ impl<'a> Coverage<'a> {
             record.interrupted.is_some(),
             record.unhealed(),
             evidence.plan.admin_commands,
+            &Unreached::of(evidence),
         );
         let mut findings = vec![faults, self.service.finding()];
+        findings.extend(timing::check_failover(evidence));
         findings.extend(steps::check_completion(evidence));
         let rate = self.request_rate.finding(evidence);
         findings.extend(rate.clone());
@@ -97,12 +101,14 @@ impl<'a> Coverage<'a> {
 ///
 /// An `unhealed` fault invalidates coverage, because it overlapped every later fault and so the run
 /// did not follow its plan. If `has_admin_commands`, the planner added admin commands between the
-/// faults. Their classes need no confirmation as long as some other fault was confirmed.
+/// faults. Their classes need no confirmation as long as some other fault was confirmed, and
+/// neither do the optional classes of `unreached`.
 fn check_faults(
     records: &[FaultRecord],
     interrupted: bool,
     unhealed: Option<Unhealed>,
     has_admin_commands: bool,
+    unreached: &Unreached,
 ) -> Finding {
     let mut classes: BTreeMap<FaultClass, ClassCount> = BTreeMap::new();
     let mut anomalies = Vec::new();
@@ -110,13 +116,16 @@ fn check_faults(
         let count = classes.entry(record.planned.fault.class()).or_default();
         count.planned += 1;
         count.confirmed += usize::from(record.effect.is_installed());
-        if !record.effect.is_installed() || !record.healed {
+        let has_started = !unreached.unstarted.contains(&record.planned.id);
+        if has_started && (!record.effect.is_installed() || !record.healed) {
             anomalies.push(fault_anomaly(record));
         }
     }
     let is_any_confirmed = classes.values().any(|count| count.confirmed > 0);
-    let is_optional =
-        |class: FaultClass| has_admin_commands && is_any_confirmed && class.uses_admin_commands();
+    let is_optional = |class: FaultClass| {
+        let is_extra = has_admin_commands && class.uses_admin_commands();
+        is_any_confirmed && (is_extra || unreached.optional.contains(&class))
+    };
     let missing: Vec<FaultClass> = classes
         .iter()
         .filter(|(class, count)| count.confirmed == 0 && !is_optional(**class))
@@ -137,7 +146,11 @@ fn check_faults(
     } else {
         (Validity::Invalid, FaultOutcome::Unconfirmed { missing })
     };
-    let facts = FaultCoverage { classes, outcome };
+    let facts = FaultCoverage {
+        classes,
+        outcome,
+        short_time: unreached.short_time,
+    };
     let mut finding = Finding::new("faults", validity, &facts);
     finding.anomalies = anomalies;
     for (class, count) in facts.classes {
@@ -175,6 +188,23 @@ mod tests {
     use ordeal_nemesis::{Fault, Node, PlannedFault, Proof};
     use ordeal_workloads::WorkloadName;
     use std::path::Path;
+
+    /// Checks the faults of a run that reached all of them.
+    fn check_faults(
+        records: &[FaultRecord],
+        interrupted: bool,
+        unhealed: Option<Unhealed>,
+        has_admin_commands: bool,
+    ) -> Finding {
+        let unreached = Unreached::default();
+        super::check_faults(
+            records,
+            interrupted,
+            unhealed,
+            has_admin_commands,
+            &unreached,
+        )
+    }
 
     /// Returns the record of a confirmed fault in a cluster of at most five nodes.
     pub(super) fn record(fault: &str, window_ns: (u64, u64)) -> FaultRecord {

@@ -11,7 +11,8 @@ use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
 use ordeal_nemesis::backend::FaultBackends;
-use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts};
+use ordeal_nemesis::injector::internal::{PacedRun, Pacing, run_paced};
+use ordeal_nemesis::injector::{FaultEvent, FaultPhase, Injector, Stop, Timeouts};
 use ordeal_nemesis::scenario::FaultState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 /// A handle to the thread that runs the plan's schedule or scenario.
 pub(super) struct Injection {
     stop: Stop,
-    records: oneshot::Receiver<Vec<FaultRecord>>,
+    records: oneshot::Receiver<PacedRun>,
     /// Cancelled when the scenario has no more steps.
     ended: CancellationToken,
 }
@@ -43,7 +44,7 @@ pub(super) struct InjectionContext {
 
 impl InjectionContext {
     /// Runs the plan's schedule or scenario until it finishes or `stop` is requested.
-    fn inject(&self, stop: &Stop, ended: &CancellationToken) -> Vec<FaultRecord> {
+    fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
         let sink = |event: FaultEvent| {
             self.live
@@ -71,7 +72,15 @@ impl InjectionContext {
             },
         };
         let Some(scenario) = &plan.scenario else {
-            return injector.run(&plan.schedule);
+            let has_leader = plan.has_visible_failover() && self.cluster.reports_leader();
+            let pacing = Pacing {
+                awaits_elections: plan.timing.await_elections && has_leader,
+                awaits_recovery: plan.timing.await_recovery,
+                has_leader,
+                time: plan.time.0,
+                writes: &|| self.counters.ok_writes(),
+            };
+            return run_paced(injector, &plan.schedule, &pacing);
         };
         if let Some(disks) = &self.backends.disks {
             disks.remember();
@@ -82,7 +91,10 @@ impl InjectionContext {
             fault_states,
             start: Instant::now(),
         };
-        runner.play(&scenario.script, || ended.cancel())
+        PacedRun {
+            records: runner.play(&scenario.script, || ended.cancel()),
+            unstarted: Vec::new(),
+        }
     }
 }
 
@@ -111,7 +123,7 @@ impl Injection {
 
     /// Heals all active faults, waits for the thread to finish, and returns the outcome of each
     /// fault.
-    pub(super) async fn heal(self) -> Result<Vec<FaultRecord>, RunError> {
+    pub(super) async fn heal(self) -> Result<PacedRun, RunError> {
         self.stop.request();
         self.records.await.map_err(|_| RunError::NemesisPanicked)
     }

@@ -4,6 +4,8 @@
 use crate::store::{RunDirectory, StoreError};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::Node;
+use ordeal_workloads::Kind;
+use ordeal_workloads::catalogue::kind_of;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -157,6 +159,7 @@ pub(crate) struct Counters {
     ok: AtomicU64,
     fail: AtomicU64,
     info: AtomicU64,
+    ok_writes: AtomicU64,
     /// The number of successful operations on each node.
     ok_at: Mutex<BTreeMap<String, u64>>,
 }
@@ -171,6 +174,9 @@ impl Counters {
             EventKind::Info => &self.info,
         }
         .fetch_add(1, Relaxed);
+        if event.kind == EventKind::Ok && kind_of(&event.f, &event.value) == Kind::Write {
+            self.ok_writes.fetch_add(1, Relaxed);
+        }
         if let (EventKind::Ok, Some(node)) = (event.kind, &event.node) {
             let mut ok_at = self.ok_at.lock();
             match ok_at.get_mut(node) {
@@ -187,6 +193,11 @@ impl Counters {
             .get(&node.to_string())
             .copied()
             .unwrap_or(0)
+    }
+
+    /// Returns the number of acknowledged writes so far.
+    pub(crate) fn ok_writes(&self) -> u64 {
+        self.ok_writes.load(Relaxed)
     }
 
     /// Returns the number of operations in flight.
@@ -266,6 +277,7 @@ mod tests {
         assert_eq!(recorder.counters.read(), [1, 0, 0]);
         assert_eq!(recorder.counters.ok_at(Node(1)), 1);
         assert_eq!(recorder.counters.in_flight(), 0);
+        assert_eq!(recorder.counters.ok_writes(), 0, "a read is no write");
         drop(recorder);
         let history = crate::store::HistoryFile::of(&directory, recording.finish().unwrap());
         assert_eq!(history.len(), 2);

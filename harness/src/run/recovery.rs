@@ -17,7 +17,8 @@ pub(crate) use tracker::{ProbedKind, RecoveryTracker};
 
 use crate::clock::millis;
 use crate::facts::{
-    NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary, Unhealed,
+    MemberDoubt, NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary,
+    Unhealed,
 };
 use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -42,6 +43,8 @@ pub(crate) struct Recovery {
     pub(crate) backoff_ms: Option<u64>,
     /// The faults that were still active. If there are any, no node was probed.
     pub(crate) unhealed: Option<Unhealed>,
+    /// Set if a membership fault may explain why a node failed the probe.
+    pub(crate) member_doubt: Option<MemberDoubt>,
     /// One entry per node, starting with n1.
     pub(crate) diagnoses: Vec<NodeDiagnosis>,
 }
@@ -126,6 +129,10 @@ impl Recovery {
                 let within_ms = millis(after);
                 (Validity::Valid, RecoveryOutcome::Recovered { within_ms })
             }
+            _ if let Some(members) = self.member_doubt.clone() => (
+                Validity::Unknown,
+                RecoveryOutcome::MembersInDoubt { failed, members },
+            ),
             _ if has_exited => (Validity::Invalid, RecoveryOutcome::ProcessExited { failed }),
             _ => (Validity::Invalid, RecoveryOutcome::NotRecovered { failed }),
         };
@@ -285,5 +292,13 @@ mod tests {
         assert_eq!(finding.validity, Validity::Invalid);
         assert_eq!(finding.details["type"], "process_exited");
         assert_eq!(finding.anomalies[0].details["type"], "exited");
+    }
+
+    #[test]
+    fn membership_in_doubt_makes_a_failed_probe_unknown() {
+        let mut recovery = recovery(&[(10, Promptness::InTime), (10, Promptness::Relapsed)]);
+        assert_eq!(recovery.finding(None).validity, Validity::Invalid);
+        recovery.member_doubt = Some(MemberDoubt::Unreadable);
+        assert_eq!(recovery.finding(None).validity, Validity::Unknown);
     }
 }

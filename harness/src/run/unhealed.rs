@@ -3,9 +3,12 @@
 //! The history of such a run is still checked. Recovery is not, because the remaining fault would
 //! be blamed on the target.
 
-use crate::facts::ActiveFaults;
-use ordeal_nemesis::FaultClass;
+use crate::facts::{ActiveFaults, MemberDoubt};
+use ordeal_nemesis::backend::NodeStatus;
 use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::injector::internal::may_change_members;
+use ordeal_nemesis::{FaultClass, Node};
+use std::collections::BTreeSet;
 
 /// Returns true if a backend reports an `active` fault, or if a heal failed and the target cannot
 /// have caused the failure.
@@ -23,10 +26,36 @@ fn target_can_block_heal(record: &FaultRecord) -> bool {
     )
 }
 
+/// Returns the reason to suspect that a membership fault left a cluster of `nodes` nodes with other
+/// members. `statuses` returns the status of each node that responds.
+///
+/// Without a leader, the members count as original if all of them agree, so that a cluster that
+/// cannot elect is still reported.
+pub(super) fn member_doubt(
+    records: &[FaultRecord],
+    nodes: u16,
+    statuses: impl FnOnce() -> Vec<NodeStatus>,
+) -> Option<MemberDoubt> {
+    let is_change = |record: &&FaultRecord| record.planned.fault.class() == FaultClass::Membership;
+    let mut changes = records.iter().filter(is_change);
+    // A change that was committed and undone supersedes the earlier ones.
+    let last =
+        changes.rfind(|record| record.effect.is_installed() || may_change_members(record))?;
+    let (statuses, original): (_, BTreeSet<Node>) = (statuses(), Node::first(nodes).collect());
+    let leaders = statuses.iter().filter(|status| status.leads);
+    if let Some(leader) = leaders.max_by_key(|status| status.term) {
+        let voters = leader.voters.iter().copied().collect();
+        return (leader.voters != original).then_some(MemberDoubt::Changed { voters });
+    }
+    let agreeing = statuses.iter().filter(|status| status.voters == original);
+    (may_change_members(last) && agreeing.count() < original.len())
+        .then_some(MemberDoubt::Unreadable)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::{Effect, Node, PlannedFault};
+    use ordeal_nemesis::{Effect, PlannedFault};
 
     fn record(id: u32, fault: &str, healed: bool) -> FaultRecord {
         FaultRecord {
@@ -68,5 +97,28 @@ mod tests {
             ..ActiveFaults::default()
         };
         assert!(has_remaining_fault(&blocked, &down), "n1 was not restarted");
+    }
+
+    #[test]
+    fn indeterminate_removal_puts_the_members_in_doubt() {
+        let status = |leads, voters| NodeStatus {
+            leads,
+            voters: Node::first(voters).collect(),
+            ..NodeStatus::default()
+        };
+        let doubt = |fault, statuses| member_doubt(&[record(1, fault, true)], 3, || statuses);
+        let voters = vec![Node(1), Node(2)];
+        let shrunk = vec![status(false, 3), status(true, 2)];
+        assert_eq!(
+            doubt("shrink n3", shrunk),
+            Some(MemberDoubt::Changed { voters })
+        );
+        assert_eq!(
+            doubt("shrink n3", vec![status(false, 3)]),
+            Some(MemberDoubt::Unreadable)
+        );
+        assert_eq!(doubt("shrink n3", vec![status(true, 3)]), None);
+        assert_eq!(doubt("shrink n3", vec![status(false, 3); 3]), None);
+        assert_eq!(doubt("kill n3", Vec::new()), None);
     }
 }

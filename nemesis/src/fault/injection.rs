@@ -1,6 +1,7 @@
 //! The lifecycle that all faults share, from injection to the final record.
 
 mod cause;
+pub(crate) mod election;
 mod outcome;
 mod record;
 mod reservation;
@@ -15,7 +16,7 @@ use std::{
 use rand::{Rng, SeedableRng, rngs::ChaCha8Rng};
 
 pub use self::record::{FaultEvent, FaultPhase, FaultRecord};
-use self::stimulus::StimulusSchedule;
+use self::{election::Election, stimulus::StimulusSchedule};
 pub(crate) use self::{
     outcome::{
         Abort, Failures, FaultResult, at_least_one, at_least_one_ended, each, each_in_parallel,
@@ -96,6 +97,8 @@ pub(crate) struct Injection<'a> {
     pub(crate) planned: &'a PlannedFault,
     /// The nodes reserved by the faults of the same schedule, or `None` outside a schedule.
     pub(crate) reservations: Option<&'a NodeReservations>,
+    /// The election that must end before the fault is healed, if there is one.
+    pub(crate) election: Option<&'a Election<'a>>,
     /// The scheduled injection time.
     pub(crate) due: Instant,
     /// The time at which to heal the fault.
@@ -128,6 +131,7 @@ impl<'a> Injection<'a> {
             injector,
             planned,
             reservations: None,
+            election: None,
             due: start + Duration::from_millis(planned.at_ms),
             heal_at: start + Duration::from_millis(planned.heal_ms()),
             role_holders: Vec::new(),
@@ -245,6 +249,7 @@ impl<'a> Injection<'a> {
 
     /// Waits until it is time to heal, then emits the `healing` event.
     pub(crate) fn await_healing(&mut self) {
+        self.await_election();
         self.injector.stop.wait_until(self.heal_at);
         self.healing();
     }

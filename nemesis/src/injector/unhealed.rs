@@ -1,6 +1,6 @@
 //! Retries failed heals at the end of a run.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{FaultEvent, FaultPhase, FaultRecord, Injector};
 use crate::{
@@ -51,25 +51,41 @@ impl Injector<'_> {
         remaining
     }
 
-    /// Restores the original members once the network is healthy. This also rechecks changes sent
-    /// to an isolated leader: if that node was reelected after healing, its change may have been
-    /// committed since.
+    /// Restores the original members once the network is healthy. A change that seemed to be undone
+    /// can take effect later: a command without a response may still arrive, and an isolated leader
+    /// may be reelected and commit its change. So the voters are read again after any change.
     fn heal_members(&self, records: &mut [FaultRecord]) {
-        let needs_retry = |record: &&mut FaultRecord| {
-            let was_isolated = matches!(record.effect, Effect::Installed(Proof::AskedAlone { .. }));
-            (!record.healed || was_isolated)
+        let is_change = |record: &&mut FaultRecord| {
+            (!record.healed || record.window_ns.is_some())
                 && record.planned.fault.class() == FaultClass::Membership
         };
-        let mut pending: Vec<&mut FaultRecord> = records.iter_mut().filter(needs_retry).collect();
-        let (Some(admin), Some(first)) = (self.levers.admin.as_deref(), pending.first()) else {
+        let mut pending: Vec<&mut FaultRecord> = records.iter_mut().filter(is_change).collect();
+        let (Some(admin), Some(last)) = (self.levers.admin.as_deref(), pending.last()) else {
             return;
         };
-        let planned = first.planned.clone();
+        let planned = last.planned.clone();
         let injection = Injection::new(self, &planned, Instant::now());
-        if pending.iter().all(|record| record.healed) && !injection.has_other_voters(admin) {
+        // A node gets as long to act on a late command as it gets to react to a damaged disk.
+        let watch = match last.effect {
+            Effect::Indeterminate(_) => self.patience.refusal,
+            _ => Duration::ZERO,
+        };
+        let is_healed = pending.iter().all(|record| record.healed);
+        if is_healed && !injection.sees_other_voters(admin, watch) {
             return;
         }
         let restored = injection.restore_members(admin);
+        if pending.iter().any(|record| may_change_members(record)) {
+            pending.retain(|record| may_change_members(record));
+        } else {
+            pending.drain(..pending.len() - 1);
+        }
+        // The time for recovery starts only now.
+        if restored.is_ok()
+            && let Some((_, end)) = pending.last_mut().and_then(|last| last.window_ns.as_mut())
+        {
+            *end = (self.clock)();
+        }
         for record in &mut pending {
             record.healed = restored.is_ok();
             let message = match &restored {
@@ -96,6 +112,15 @@ impl Injector<'_> {
             message,
         });
     }
+}
+
+/// Returns true if `record` is of a membership change that may take effect after it was healed.
+pub fn may_change_members(record: &FaultRecord) -> bool {
+    let is_open = matches!(
+        record.effect,
+        Effect::Indeterminate(_) | Effect::Installed(Proof::AskedAlone { .. })
+    );
+    record.planned.fault.class() == FaultClass::Membership && (is_open || !record.healed)
 }
 
 fn is_clean(network: &dyn Network) -> bool {

@@ -50,7 +50,7 @@
 //! reasonably be required of a cluster, and do not imply that every protocol meets it. They apply
 //! to planned times, so a node that recovers more slowly than planned shortens the margin.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use super::spec::{PlanSpec, Stream};
 #[allow(deprecated, reason = "re-exported at its released path")]
@@ -110,7 +110,7 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
 
 /// Returns true if `fault` affects neither replication nor leadership, so that it may overlap disk
 /// damage.
-pub(super) fn is_damage_safe(fault: &Fault) -> bool {
+pub(crate) fn is_damage_safe(fault: &Fault) -> bool {
     match fault {
         Fault::Partition(Shape::ClientCut(_)) => true,
         Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
@@ -124,27 +124,34 @@ pub(super) fn is_damage_safe(fault: &Fault) -> bool {
 /// lose stored data, and the second may prevent other nodes from having a copy of that data.
 pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &PlannedFault)> {
     let faults = &schedule.faults;
+    let is_lie = |planned: &&PlannedFault| {
+        let kind = planned.fault.disk_fault_kind();
+        kind.is_some_and(DiskFaultKind::is_silent_loss)
+    };
+    let lies: Vec<&PlannedFault> = faults.iter().filter(is_lie).collect();
     let loses_data = |planned: &PlannedFault| match &planned.fault {
         Fault::Damage(_) => true,
         Fault::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
         Fault::PowerLoss(_) => {
             let powered_off = planned.fault.possible_targets(count);
-            faults.iter().any(|lie| {
-                lie.fault
-                    .disk_fault_kind()
-                    .is_some_and(DiskFaultKind::is_silent_loss)
-                    && lie.at_ms <= planned.heal_ms()
+            lies.iter().any(|lie| {
+                lie.at_ms <= planned.heal_ms()
                     && !lie.fault.possible_targets(count).is_disjoint(&powered_off)
             })
         }
         _ => false,
     };
     let recovered_ms = |planned: &PlannedFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
+    // The faults are sorted, so one that is too early for a loss is too early for all later ones.
+    let mut others = faults.as_slice();
     faults.iter().filter(|one| loses_data(one)).find_map(|one| {
-        let close = faults.iter().find(|other| {
-            let overlap = other.at_ms < recovered_ms(one) && one.at_ms < recovered_ms(other);
-            other.id != one.id && overlap && !is_damage_safe(&other.fault)
-        });
+        let is_near =
+            |other: &PlannedFault| one.at_ms < recovered_ms(other) && !is_damage_safe(&other.fault);
+        others = &others[others.iter().take_while(|other| !is_near(other)).count()..];
+        let mut started = others
+            .iter()
+            .take_while(|other| other.at_ms < recovered_ms(one));
+        let close = started.find(|other| other.id != one.id && is_near(other));
         close.map(|other| (one, other))
     })
 }
@@ -155,15 +162,26 @@ pub fn max_destroyed(schedule: &Schedule, count: u16) -> usize {
     let (mut named, mut unnamed) = (Schedule::default(), 0);
     // The named nodes with fsync errors, and how many of them lose power afterward.
     let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
-    for (index, planned) in schedule.faults.iter().enumerate() {
+    let faults = schedule.faults.iter().map(|planned| &planned.fault);
+    let mut later_losses: VecDeque<&Fault> = faults
+        .filter(|fault| matches!(fault, Fault::PowerLoss(_)))
+        .collect();
+    for planned in &schedule.faults {
         let fault = &planned.fault;
+        if matches!(fault, Fault::PowerLoss(_)) {
+            later_losses.pop_front();
+        }
         match (fault, fault.targets()) {
             (Fault::Damage(_), Some(Targets::Nodes(_))) => named.faults.push(planned.clone()),
             (Fault::Damage(_), Some(targets)) => unnamed += targets.max_nodes(count),
             (Fault::Disk(disk), Some(targets)) if disk.ailment == DiskFaultKind::FsyncError => {
-                let later = schedule.faults[index..].iter();
-                let taken = later.map(|later| max_powered_off(fault, &later.fault, count));
-                let taken = targets.max_nodes(count).min(taken.sum());
+                let (most, mut taken) = (targets.max_nodes(count), 0);
+                for loss in &later_losses {
+                    taken = most.min(taken + max_powered_off(fault, loss, count));
+                    if taken == most {
+                        break;
+                    }
+                }
                 match targets {
                     Targets::Nodes(nodes) => {
                         failing.extend(nodes);

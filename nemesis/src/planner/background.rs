@@ -18,6 +18,7 @@ use rand::{RngExt, rngs::ChaCha8Rng, seq::IndexedRandom};
 
 use super::{
     commands::{blocks_removal, numbered, planned},
+    nearby::NearbyFaults,
     pace::MEMBERSHIP_REST_MS,
     spec::{FINAL_IDLE_MS, PlanSpec, Stream},
 };
@@ -78,6 +79,7 @@ pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
 /// needs a leader.
 fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
     let mut at_ms = rng.random_range(PARTITION_INTERVAL_MS) / 2;
+    let (mut nearby, mut added) = (NearbyFaults::new(faults), Vec::new());
     while at_ms + 2 * PARTITION_MS.end() <= end_ms {
         let first_ms = rng.random_range(PARTITION_MS);
         let second_ms = if rng.random_ratio(1, 2) {
@@ -86,7 +88,7 @@ fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut C
             OVERLAP_MS
         };
         let for_ms = first_ms - OVERLAP_MS + second_ms;
-        let has_conflict = faults.iter().any(|fault| {
+        let has_conflict = nearby.at(at_ms).any(|fault| {
             let class = fault.fault.class();
             // Restoring the members only starts at the planned healing time.
             let rest_ms = match class {
@@ -110,12 +112,13 @@ fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut C
         }
         let isolation =
             |at_ms, for_ms| planned(at_ms, for_ms, Fault::Partition(Shape::IsolateLeader));
-        faults.push(isolation(at_ms, first_ms));
+        added.push(isolation(at_ms, first_ms));
         if second_ms > OVERLAP_MS {
-            faults.push(isolation(at_ms + first_ms - OVERLAP_MS, second_ms));
+            added.push(isolation(at_ms + first_ms - OVERLAP_MS, second_ms));
         }
         at_ms += for_ms + rng.random_range(PARTITION_INTERVAL_MS);
     }
+    faults.extend(added);
 }
 
 /// Adds a graceful restart in the first suitable interval after a random time.
@@ -126,8 +129,9 @@ fn add_restart(faults: &mut Vec<PlannedFault>, nodes: u16, end_ms: u64, rng: &mu
         Targets::one(Node(rng.random_range(1..=nodes)))
     };
     let mut at_ms = rng.random_range(0..=end_ms / 2);
+    let mut nearby = NearbyFaults::new(faults);
     while at_ms + RESTART_MS <= end_ms {
-        if !faults.iter().any(|fault| blocks_removal(fault, at_ms)) {
+        if !nearby.at(at_ms).any(|fault| blocks_removal(fault, at_ms)) {
             return faults.push(planned(at_ms, RESTART_MS, Fault::Restart(targets)));
         }
         at_ms += STEP_MS;

@@ -11,6 +11,7 @@
 use rand::{RngExt, rngs::ChaCha8Rng};
 
 use super::{
+    nearby::NearbyFaults,
     pace::rest_ms,
     spec::{FINAL_IDLE_MS, PlanSpec, Stream},
 };
@@ -41,19 +42,20 @@ pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     let mut faults = schedule.faults;
     let mut commands: Vec<PlannedFault> = Vec::new();
     let mut at_ms = rng.random_range(INTERVAL_MS);
+    let (mut nearby, mut is_first) = (NearbyFaults::new(&faults), true);
     while spec.nodes > 1 && at_ms + FOR_MS + FINAL_IDLE_MS <= spec.time_ms {
-        let busy = faults.iter().filter(|fault| blocks_command(fault, at_ms));
+        let busy = nearby
+            .at(at_ms)
+            .filter(|fault| blocks_command(fault, at_ms));
         if let Some(over_ms) = busy.map(|fault| fault.heal_ms() + REST_MS).max() {
             at_ms = over_ms.max(at_ms + 1);
             continue;
         }
         let may_leave =
             spec.nodes >= MEMBERS_MIN && at_ms + AWAY_MS + FINAL_IDLE_MS <= spec.time_ms;
-        let is_quiet = !faults.iter().any(|fault| blocks_removal(fault, at_ms));
-        let is_first = !commands
-            .iter()
-            .any(|command| matches!(command.fault, Fault::Member(_)));
+        let is_quiet = !nearby.at(at_ms).any(|fault| blocks_removal(fault, at_ms));
         let for_ms = if may_leave && is_quiet && (is_first || rng.random_ratio(1, 3)) {
+            is_first = false;
             commands.push(planned(
                 at_ms,
                 AWAY_MS,

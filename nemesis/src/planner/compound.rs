@@ -9,7 +9,6 @@
 //! Compound faults run one after another in the first three fifths of a run, or four fifths if the
 //! target supports admin commands, which most of them use. Only the first 60 s of a run count
 //! toward this share. Random faults fill the rest.
-//! target supports admin commands, which most of them use. Random faults fill the rest.
 //!
 //! A step may start later than planned. It waits for a leader if it targets `leader`, for the node
 //! to serve if it hits a process, and for any admin command that was planned to end before it.

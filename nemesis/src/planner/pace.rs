@@ -34,6 +34,28 @@ pub(super) fn rest_ms(fault: &Fault) -> u64 {
     }
 }
 
+/// The latest start of the first fault of a sequential schedule.
+const SEQUENTIAL_FIRST_MS: u64 = 1000;
+
+/// The meaning of the interval between two faults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Spacing {
+    /// It starts when the earlier fault is injected, so faults may overlap.
+    Overlapping,
+    /// It starts when the earlier fault is healed.
+    Sequential,
+}
+
+impl Spacing {
+    /// Returns the latest injection time of the first fault.
+    pub(super) fn first_ms(self, interval_ms: &RangeInclusive<u64>) -> u64 {
+        match self {
+            Self::Overlapping => *interval_ms.start(),
+            Self::Sequential => SEQUENTIAL_FIRST_MS,
+        }
+    }
+}
+
 /// The ranges for the interval between injections and for the duration of a fault.
 pub(super) struct Pace {
     /// The latest injection time of the first fault.
@@ -43,7 +65,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn draw(spec: &PlanSpec, rng: &mut ChaCha8Rng) -> Self {
+    pub(super) fn draw(spec: &PlanSpec, spacing: Spacing, rng: &mut ChaCha8Rng) -> Self {
         let mut within = |range: &RangeInclusive<u64>, max: u64| {
             let max = max.max(*range.start());
             let ends = [0; 2].map(|_: u8| rng.random_range(*range.start()..=max.min(*range.end())));
@@ -51,18 +73,22 @@ impl Pace {
         };
         let (mut interval_ms, mut duration_ms) =
             (spec.interval_ms.clone(), spec.duration_ms.clone());
-        let mut first_ms = *interval_ms.start();
+        let mut first_ms = spacing.first_ms(&interval_ms);
         // Bound the random ranges so that at least one fault fits into the run.
         let available_ms = spec.time_ms - FINAL_IDLE_MS;
         match spec.nemesis {
             Nemesis::Swarm => {
                 interval_ms = within(&interval_ms, available_ms - duration_ms.start());
-                first_ms = *interval_ms.start();
+                first_ms = spacing.first_ms(&interval_ms);
                 duration_ms = within(&duration_ms, available_ms - first_ms);
             }
             Nemesis::FlipFlop => {
                 let length_ms = *within(&duration_ms, available_ms - first_ms).end();
-                interval_ms = length_ms.saturating_mul(2)..=length_ms.saturating_mul(2);
+                let period_ms = match spacing {
+                    Spacing::Overlapping => length_ms.saturating_mul(2),
+                    Spacing::Sequential => length_ms,
+                };
+                interval_ms = period_ms..=period_ms;
                 duration_ms = length_ms..=length_ms;
             }
             _ => {}

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use rand::{rngs::ChaCha8Rng, seq::SliceRandom};
+
 use crate::fault::generator::Generator;
 
 /// Makes the first generator that matches `predicate` the earliest of its fault class in `queue`,
@@ -21,5 +23,21 @@ pub(super) fn one_of_each_class_first(queue: Vec<Generator>) -> Vec<Generator> {
     let (first, rest): (Vec<_>, _) = queue
         .into_iter()
         .partition(|generator| seen.insert(generator.class));
+    [first, rest].concat()
+}
+
+/// Returns the generators of all `members` in random order, starting with one of each member.
+pub(super) fn one_of_each_member_first(
+    members: &[Vec<Generator>],
+    rng: &mut ChaCha8Rng,
+) -> Vec<Generator> {
+    let (mut first, mut rest) = (Vec::new(), Vec::new());
+    for mut generators in members.iter().cloned() {
+        generators.shuffle(rng);
+        first.extend(generators.pop());
+        rest.append(&mut generators);
+    }
+    first.shuffle(rng);
+    rest.shuffle(rng);
     [first, rest].concat()
 }

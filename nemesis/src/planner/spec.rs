@@ -102,9 +102,11 @@ impl PlanSpec {
 
     /// Returns the shortest main phase that is certain to fit one fault: the latest start of the
     /// first fault, the shortest duration, and the final fault-free interval.
-    pub(super) fn least_ms(&self) -> u64 {
-        let (first, shortest) = (*self.interval_ms.start(), *self.duration_ms.start());
-        first.saturating_add(shortest).saturating_add(FINAL_IDLE_MS)
+    pub(super) fn least_ms(&self, first_ms: u64) -> u64 {
+        let shortest = *self.duration_ms.start();
+        first_ms
+            .saturating_add(shortest)
+            .saturating_add(FINAL_IDLE_MS)
     }
 }
 

@@ -387,3 +387,23 @@ fn later_fault_waits_for_slow_command() {
     let [(_, ordered_ns), (cut_ns, _)] = [0, 1].map(|of| records[of].window_ns.unwrap());
     assert!(ordered_ns <= cut_ns, "{records:?}");
 }
+
+#[test]
+fn removal_that_takes_effect_after_its_heal_is_undone() {
+    let (silent, fixture) = (FakeAdmin::new(Behavior::NeverResponds), Fixture::default());
+    let mut records = run(&silent, &fixture, &["0+20 shrink n1"]);
+    assert!(matches!(records[0].effect, Effect::Indeterminate(_)) && records[0].healed);
+    for (behavior, is_restored) in [(Behavior::Accepts, true), (Behavior::Rejects, false)] {
+        let late = FakeAdmin::new(behavior);
+        late.state.lock().unwrap().voters.remove(&Node(1));
+        let backends = FaultBackends {
+            admin: Some(late.clone()),
+            ..fixture.backends()
+        };
+        fixture.with_injector(3, &backends, &[], |injector, _| {
+            injector.retry_failed_heals(&mut records);
+        });
+        assert_eq!(late.voters() == first(), is_restored);
+        assert_eq!(records[0].healed, is_restored);
+    }
+}

@@ -5,6 +5,7 @@ mod admin;
 mod backend_failure;
 mod clock;
 mod fakes;
+mod pacing;
 mod reservation;
 mod restart;
 mod shaping;
@@ -60,12 +61,25 @@ impl Fixture {
 
     /// Runs `faults` in a cluster that has `nodes` members.
     fn run_among(&self, nodes: u16, backends: &FaultBackends, faults: &[&str]) -> Vec<FaultRecord> {
+        self.with_injector(nodes, backends, faults, |injector, schedule| {
+            injector.run(schedule)
+        })
+    }
+
+    /// Calls `run` with an injector and the schedule of `faults`.
+    fn with_injector<T>(
+        &self,
+        nodes: u16,
+        backends: &FaultBackends,
+        faults: &[&str],
+        run: impl FnOnce(&Injector<'_>, &Schedule) -> T,
+    ) -> T {
         let began = Instant::now();
         let faults: Vec<_> = (1..)
             .zip(faults)
             .map(|(id, text)| planned(id, text))
             .collect();
-        Injector {
+        let injector = Injector {
             nodes,
             spares: u16::from(backends.admin.is_some()),
             levers: backends,
@@ -80,8 +94,8 @@ impl Fixture {
                 refusal: Duration::from_millis(10),
                 members: Duration::from_millis(200),
             },
-        }
-        .run(&Schedule { faults })
+        };
+        run(&injector, &Schedule { faults })
     }
 
     fn steps(&self) -> Vec<FaultPhase> {

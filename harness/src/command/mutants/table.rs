@@ -13,6 +13,8 @@ pub(super) struct Table {
 /// Formats the progress line for a finished run.
 pub(super) fn line(outcome: &MutantOutcome) -> String {
     let name = outcome.defect.as_deref().unwrap_or("no defect");
+    let mode = if outcome.black_box { ", no trace" } else { "" };
+    let name = format!("{name}{mode}");
     let seconds = seconds(outcome.took_ms);
     let MutantOutcome {
         seed, by, summary, ..
@@ -27,9 +29,48 @@ pub(super) fn line(outcome: &MutantOutcome) -> String {
     }
 }
 
+/// Formats the figures of every measurement, followed by their tables. `--at-least` applies to the
+/// first measurement.
 pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &MutantsArgs) -> Table {
+    let modes = args.black_box_modes();
+    let (mut figures, mut tables, mut is_enough) = (Vec::new(), String::new(), true);
+    for &black_box in modes {
+        // `--until-found` does not repeat with the trace what was found without it.
+        let is_implied = |one: &MutantOutcome| {
+            args.until_found && one.black_box && one.defect.is_some() && one.has_found()
+        };
+        let outcomes = outcomes
+            .iter()
+            .filter(|one| one.black_box == black_box || is_implied(one));
+        let part = measurement(&outcomes.collect::<Vec<_>>(), defects, args);
+        let title = match (black_box, modes.len()) {
+            (true, _) => "**Black box, with the nodes' trace off.**\n",
+            (false, 1) => "",
+            (false, _) => "**With the nodes' trace.**\n",
+        };
+        let needed = usize::from(args.at_least) * defects.len();
+        is_enough &= !part.has_false_alarm && (!figures.is_empty() || part.found * 100 >= needed);
+        figures.push(format!("{title}{}", part.figures));
+        if modes.len() > 1 {
+            let _ = write!(tables, "\n{title}");
+        }
+        tables.push_str(&part.tables);
+    }
+    let text = figures.join("\n") + &tables;
+    Table { text, is_enough }
+}
+
+/// The results of the runs with the trace on, or of those with it off.
+struct Measurement {
+    figures: String,
+    tables: String,
+    found: usize,
+    has_false_alarm: bool,
+}
+
+fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsArgs) -> Measurement {
     let of = |defect: Option<&str>| -> Vec<&MutantOutcome> {
-        let all = outcomes.iter();
+        let all = outcomes.iter().copied();
         all.filter(|outcome| outcome.defect.as_deref() == defect)
             .collect()
     };
@@ -37,12 +78,8 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
     let mut missed = String::new();
     // For each detected defect: whether it is in tier 1, and the median time to detection.
     let mut found = Vec::new();
-    for Mutant {
-        name,
-        summary,
-        notes,
-    } in defects
-    {
+    for mutant in defects {
+        let (name, summary, notes) = (mutant.name, mutant.summary, mutant.notes);
         let (tier, origin) = (2 - u8::from(notes.is_tier_1), notes.origin.unwrap_or("–"));
         let row = format!("| `{name}` | {tier} | {summary} | {origin} |");
         let runs = of(Some(name));
@@ -56,8 +93,10 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
         let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
     }
     let (all, count, seeds, time) = (defects.len(), found.len(), args.seeds, args.time);
-    let mut text =
-        format!("{count} of {all} defects were found, with {seeds} runs of {time} per defect.\n");
+    let limit = if args.until_found { "up to " } else { "" };
+    let mut text = format!(
+        "{count} of {all} defects were found, with {limit}{seeds} runs of {time} per defect.\n"
+    );
     found.retain(|(is_tier_1, _)| *is_tier_1);
     if let Some(ms) = median(found.iter().map(|(_, ms)| *ms).collect()) {
         let all = defects.iter().filter(|one| one.notes.is_tier_1).count();
@@ -73,6 +112,7 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
          {undecided} were undecided.",
         controls.len()
     );
+    let mut tables = String::new();
     for (head, rows) in [
         (
             "| found | tier | bug | seen in | runs | detected by | median time |",
@@ -82,11 +122,15 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
     ] {
         if !rows.is_empty() {
             let rule = "---|".repeat(head.matches(" |").count());
-            let _ = write!(text, "\n{head}\n|{rule}\n{rows}");
+            let _ = write!(tables, "\n{head}\n|{rule}\n{rows}");
         }
     }
-    let is_enough = false_alarms == 0 && count * 100 >= usize::from(args.at_least) * all;
-    Table { text, is_enough }
+    Measurement {
+        figures: text,
+        tables,
+        found: count,
+        has_false_alarm: false_alarms > 0,
+    }
 }
 
 /// Returns `page` with `table` between the markers. Fails if a marker is missing.
@@ -124,6 +168,7 @@ fn seconds(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command::mutants::{jobs, remaining};
     use clap::Parser;
 
     #[derive(Parser)]
@@ -136,6 +181,7 @@ mod tests {
         MutantOutcome {
             defect: defect.map(str::to_owned),
             seed: 1,
+            black_box: false,
             time_ms: 30_000,
             exit,
             by: by.iter().map(|&by| by.to_owned()).collect(),
@@ -186,5 +232,39 @@ mod tests {
     fn false_alarm_in_a_control_run_fails() {
         let outcomes = [outcome(None, 1, &["trace"], 5)];
         assert!(!table_of(&outcomes, &[]).is_enough);
+    }
+
+    fn black_box(defect: &str, exit: u8) -> MutantOutcome {
+        MutantOutcome {
+            black_box: true,
+            ..outcome(Some(defect), exit, &["consistency"], 9_000)
+        }
+    }
+
+    #[test]
+    fn black_box_figure_comes_first_and_decides() {
+        let traced = outcome(Some("b"), 1, &["trace"], 2_000);
+        let outcomes = [black_box("a", 1), black_box("b", 0), traced];
+        let flags = ["--trace=both", "--until-found", "--at-least=51"];
+        let table = table_of(&outcomes, &flags);
+        insta::assert_snapshot!(table.text);
+        assert!(!table.is_enough);
+    }
+
+    #[test]
+    fn until_found_skips_only_the_runs_that_add_nothing() {
+        let args = Line::parse_from(["mutants", "--trace=both", "--until-found", "--seeds=2"]).args;
+        let jobs = jobs(&args, &["a"]);
+        assert_eq!(jobs.len(), 5, "four control runs and one defect");
+        let left = |done: MutantOutcome| -> Vec<(bool, u64)> {
+            let runs = remaining(&jobs[4], &[done], 30_000);
+            runs.iter().map(|run| (run.black_box, run.seed)).collect()
+        };
+        assert_eq!(left(black_box("a", 1)), []);
+        assert_eq!(left(black_box("a", 0)), [(true, 2), (false, 1), (false, 2)]);
+        assert_eq!(
+            left(outcome(Some("a"), 1, &["trace"], 5)),
+            [(true, 1), (true, 2)]
+        );
     }
 }

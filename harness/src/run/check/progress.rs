@@ -53,6 +53,7 @@ impl<'a> ProgressChecker<'a> {
             diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
             backoff_ms: record.faults.iter().filter_map(recovery::backoff_ms).max(),
             unhealed: record.unhealed(),
+            member_doubt: record.member_doubt.clone(),
             ..self.recovery.finish(&record.served).probed_for(probed_for)
         };
         (axis(self.evidence, &recovery), recovery.all_after())

@@ -27,11 +27,11 @@ const TRACE_STATISTICS: [&str; 5] = [
 ];
 
 /// A period in which a node reported itself as leader at every status poll.
-struct Leadership<'a> {
-    node: &'a str,
+pub(super) struct Leadership<'a> {
+    pub(super) node: &'a str,
     /// The leader's term, or 0 if the target has no terms.
     term: u64,
-    during: Range<Time>,
+    pub(super) during: Range<Time>,
 }
 
 /// The state of the `activity` check during one pass over the history.
@@ -100,7 +100,7 @@ fn length_ns(time: &Range<Time>) -> u64 {
 
 /// Returns all leaderships, sorted by start time. Those that were never seen to end last until
 /// `end`.
-fn leaderships(cluster: &[Observation], end: Time) -> Vec<Leadership<'_>> {
+pub(super) fn leaderships(cluster: &[Observation], end: Time) -> Vec<Leadership<'_>> {
     let mut next = BTreeMap::new();
     let mut all = Vec::new();
     for observation in cluster.iter().rev() {

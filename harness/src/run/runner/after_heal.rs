@@ -4,6 +4,7 @@ use super::{Runner, next_probe};
 use crate::clock::{RunClock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
+use crate::run::unhealed::member_doubt;
 use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};
@@ -15,6 +16,7 @@ use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 /// The delay before a failed request of the recovery probe is retried.
@@ -37,6 +39,15 @@ impl Runner<'_> {
             self.record.statuses = nodes.map(|node| self.status(node)).collect();
         }
         self.record.phases.recovered = self.setting.clock.now();
+        if self.record.served.contains(&None)
+            && let Some(admin) = self.deployment.fault_backends().admin
+        {
+            let (faults, nodes) = (self.record.faults.clone(), self.plan.nodes);
+            let all = Node::first(self.plan.processes());
+            let statuses = move || all.filter_map(|node| admin.standing(node).ok()).collect();
+            let doubt = spawn_blocking(move || member_doubt(&faults, nodes, statuses));
+            self.record.member_doubt = doubt.await?;
+        }
         Ok(())
     }
 

@@ -74,7 +74,9 @@ impl Runner<'_> {
                 Some(format!("stopped at the first violation: {violation}"))
             }
         };
-        let records = injection.heal().await?;
+        let run = injection.heal().await?;
+        let records = run.records;
+        self.record.unstarted = run.unstarted;
         let active = self.deployment.active_faults();
         if has_remaining_fault(&records, &active) {
             let unhealed = Unhealed::new(&records, active);

@@ -149,10 +149,25 @@ impl Injection<'_> {
         Node::first(self.injector.nodes).collect()
     }
 
-    /// Returns true if there is a leader and its voters differ from the original members.
-    pub(crate) fn has_other_voters(&self, admin: &dyn Admin) -> bool {
-        self.leader_status(admin)
-            .is_ok_and(|(_, status)| status.voters != self.original_members())
+    /// Returns true if, within `time`, a leader reports voters other than the original members or
+    /// a change in progress. While no leader responds, waits for at most the leader timeout.
+    pub(crate) fn sees_other_voters(&self, admin: &dyn Admin, time: Duration) -> bool {
+        let started = Instant::now();
+        loop {
+            let limit = match self.leader_status(admin) {
+                Ok((_, status))
+                    if status.is_settled && status.voters == self.original_members() =>
+                {
+                    time
+                }
+                Ok(_) => return true,
+                Err(_) => time.max(self.injector.patience.leader),
+            };
+            if started.elapsed() >= limit {
+                return false;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
     }
 
     /// Restores the original members through the current leader. The timeout is longer than a

@@ -1,0 +1,242 @@
+//! The timing of a plan's faults: fixed by the user, or following the system under test.
+
+use super::{Draft, Plan};
+use crate::span::Span;
+use crate::target::{Raft, Target};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+/// The smallest cluster that has a majority without its leader.
+const FAILOVER_NODES_MIN: u16 = 3;
+
+/// The plan keys that determine when faults start and end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FaultTiming {
+    /// The duration of each generated fault, if the user set it.
+    pub(crate) fault_duration: Option<SpanRange>,
+    /// The time from one generated fault's heal to the next fault, if the user set it.
+    pub(crate) fault_interval: Option<SpanRange>,
+    /// Whether a fault that takes out the leader lasts until there is a new one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) await_elections: bool,
+    /// Whether a fault after a fault-free interval waits until the cluster has recovered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) await_recovery: bool,
+}
+
+impl FaultTiming {
+    /// Returns true if the user set the duration or the interval of generated faults.
+    pub(super) fn is_custom(&self) -> bool {
+        self.fault_duration.is_some() || self.fault_interval.is_some()
+    }
+}
+
+impl Draft {
+    /// Returns the timing as written, in which waiting is off by default.
+    pub(super) fn timing(&self) -> FaultTiming {
+        FaultTiming {
+            fault_duration: self.fault_duration,
+            fault_interval: self.fault_interval,
+            await_elections: self.await_elections.unwrap_or(false),
+            await_recovery: self.await_recovery.unwrap_or(false),
+        }
+    }
+}
+
+impl Plan {
+    /// Makes a generated schedule follow `target`, unless the user chose otherwise. `written` holds
+    /// the draft's `await_elections` and `await_recovery`. The bundled node is fast enough for the
+    /// planned times.
+    pub(super) fn follow_target(&mut self, target: &dyn Target, written: [Option<bool>; 2]) {
+        let is_bundled = self.has_bundled_api() && self.node_binary.is_none();
+        let default = !is_bundled && !self.schedule.faults.is_empty();
+        let [elections, recovery] = written.map(|key| key.unwrap_or(default));
+        let elects = self.has_visible_failover() && target.tells_leader();
+        let timing = &mut self.timing;
+        timing.await_elections = elections && elects && timing.fault_duration.is_none();
+        timing.await_recovery = recovery && timing.fault_interval.is_none();
+    }
+
+    fn has_bundled_api(&self) -> bool {
+        self.system.is_none() && self.target == Raft.name()
+    }
+
+    /// Returns true if the cluster can replace its leader, and reports which node leads.
+    pub(crate) fn has_visible_failover(&self) -> bool {
+        let is_other_mode =
+            |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
+        let needs_promotion = self.has_bundled_api() && self.node_flags.iter().any(is_other_mode);
+        self.nodes >= FAILOVER_NODES_MIN
+            && self.reports_leader()
+            && self.fixed_primary().is_none()
+            && (!needs_promotion || self.promote_after.is_some())
+    }
+
+    /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for
+    /// waiting, which the campaigns of earlier releases do not have.
+    pub(crate) fn identity(&self) -> String {
+        let mut plan = self.clone();
+        (plan.timing.await_elections, plan.timing.await_recovery) = (false, false);
+        plan.to_toml()
+    }
+}
+
+/// A duration such as `5s`, or an inclusive range such as `2s..8s`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(crate) struct SpanRange {
+    min: Span,
+    max: Span,
+}
+
+/// The error for an invalid [`SpanRange`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid duration {0:?}: expected at least 1ms with a unit, such as 5s, or an ascending range \
+     such as 2s..8s"
+)]
+pub(crate) struct ParseRangeError(String);
+
+impl SpanRange {
+    pub(super) fn as_millis(self) -> RangeInclusive<u64> {
+        self.min.as_millis()..=self.max.as_millis()
+    }
+}
+
+impl FromStr for SpanRange {
+    type Err = ParseRangeError;
+
+    fn from_str(text: &str) -> Result<Self, ParseRangeError> {
+        let (min, max) = text.split_once("..").unwrap_or((text, text));
+        match [min, max].map(|end| end.trim().parse::<Span>()) {
+            [Ok(min), Ok(max)] if min.as_millis() > 0 && min <= max => Ok(SpanRange { min, max }),
+            _ => Err(ParseRangeError(text.to_owned())),
+        }
+    }
+}
+
+impl fmt::Display for SpanRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.min == self.max {
+            write!(f, "{}", self.min)
+        } else {
+            write!(f, "{}..{}", self.min, self.max)
+        }
+    }
+}
+
+impl TryFrom<String> for SpanRange {
+    type Error = ParseRangeError;
+
+    fn try_from(text: String) -> Result<Self, ParseRangeError> {
+        text.parse()
+    }
+}
+
+impl From<SpanRange> for String {
+    fn from(range: SpanRange) -> Self {
+        range.to_string()
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::plan::{PlanError, over};
+    use crate::target::Targets;
+    use ordeal_workloads::WorkloadName;
+
+    fn draft(text: &str) -> Draft {
+        toml::from_str(&text.replace("; ", "\n")).unwrap()
+    }
+
+    /// Validates a plan whose lines are separated by semicolons.
+    pub(in crate::plan) fn plan(text: &str) -> Result<Plan, PlanError> {
+        draft(text).validate(&Targets::default(), || 7)
+    }
+
+    const LISTED: &str = "fault = [{ id = 1, at_ms = 0, for_ms = 900, fault = 'kill leader' }]";
+
+    #[test]
+    fn only_generated_schedules_wait_by_default() {
+        for (text, expected) in [
+            ("", (false, false)),
+            ("node_binary = '/bin/sh'", (true, true)),
+            (
+                "node_binary = '/bin/sh'; node_flags = ['--replication=async']",
+                (false, true),
+            ),
+            ("target = 'etcd'", (true, true)),
+            ("target = 'etcd'; nodes = 1", (false, true)),
+            ("target = 'postgres'", (false, true)),
+            ("target = 'etcd'; await_recovery = false", (true, false)),
+            ("target = 'etcd'; fault_duration = '2s..3s'", (false, true)),
+            ("target = 'etcd'; fault_interval = '2s'", (true, false)),
+            (&format!("target = 'etcd'; {LISTED}"), (false, false)),
+            (&format!("await_elections = true; {LISTED}"), (true, false)),
+        ] {
+            let plan = plan(text).unwrap();
+            let timing = plan.timing;
+            assert_eq!(
+                (timing.await_elections, timing.await_recovery),
+                expected,
+                "{text}"
+            );
+            let stored: Draft = toml::from_str(&plan.to_toml()).unwrap();
+            assert_eq!(stored.validate(&Targets::default(), || 0).unwrap(), plan);
+            assert_eq!(toml::from_str::<Plan>(&plan.to_toml()).unwrap(), plan);
+        }
+    }
+
+    #[test]
+    fn waiting_does_not_change_a_plans_identity() {
+        let waiting = plan("target = 'etcd'").unwrap();
+        let fixed = plan("target = 'etcd'; await_elections = false; await_recovery = false");
+        assert_eq!(waiting.identity(), fixed.unwrap().to_toml());
+    }
+
+    #[test]
+    fn custom_duration_and_interval_apply_to_every_fault() {
+        for nemesis in ["mixed", "swarm", "isolate-leader", "kill,partition"] {
+            let timing = "time = '2m'; fault_duration = '6s..8s'; fault_interval = '10s'";
+            let plan = plan(&format!("nemesis = '{nemesis}'; {timing}")).unwrap();
+            let faults = &plan.schedule.faults;
+            assert!(faults.len() >= 6, "{}", plan.schedule);
+            assert!(faults.iter().all(|one| (6000..=8000).contains(&one.for_ms)));
+            let mut gaps = faults.windows(2).map(|two| two[1].at_ms - two[0].heal_ms());
+            assert!(gaps.all(|gap| gap == 10_000), "{}", plan.schedule);
+        }
+    }
+
+    #[test]
+    fn invalid_timing_is_rejected() {
+        for text in ["0s", "5", "3s..2s", "1s..", "1s..2s..3s"] {
+            assert!(text.parse::<SpanRange>().is_err(), "{text}");
+        }
+        for key in ["fault_duration", "fault_interval"] {
+            let flags = draft(&format!("{key} = '2s'"));
+            let result = over(flags, draft(LISTED), &Targets::default(), || 7);
+            assert!(
+                matches!(result, Err(PlanError::FlagConflict { .. })),
+                "{key}"
+            );
+        }
+        assert!(matches!(
+            plan("fault_duration = '1m'"),
+            Err(PlanError::Planner(_))
+        ));
+        assert!(plan("nemesis = 'flip-flop'; fault_interval = '2s'").is_err());
+    }
+
+    #[test]
+    fn node_binary_defaults_to_the_register_workload() {
+        let workload = |text| plan(text).unwrap().workload;
+        assert_eq!(workload("node_binary = '/bin/sh'"), WorkloadName::REGISTER);
+        assert_eq!(
+            workload("node_binary = '/bin/sh'; workload = 'mixed'"),
+            WorkloadName::MIXED
+        );
+    }
+}

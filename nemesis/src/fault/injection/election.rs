@@ -1,0 +1,89 @@
+//! Keeps a fault that took out the leader active until the cluster has replaced that leader.
+//!
+//! ```text
+//!   planned   ├ election ┼── rest ──┤
+//!   actual    ├ election ───────────────── new leader, first write ┼── rest ──┤
+//! ```
+
+use std::{
+    sync::OnceLock,
+    time::{Duration, Instant},
+};
+
+use super::Injection;
+use crate::{
+    fault::{Fault, PlannedFault, Shape, Targets},
+    node::Node,
+};
+
+/// The time that a schedule allows for an election, at the start of the fault that causes it.
+const PLANNED_ELECTION_MS: u64 = 400;
+
+/// The longest wait for an acknowledged write after an election. Clients may first have to time
+/// out on the old leader.
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns true if `fault` is aimed at the leader and keeps it from leading until it is healed.
+pub fn takes_out_leader(fault: &Fault) -> bool {
+    match fault {
+        Fault::Partition(shape) => matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders),
+        Fault::Kill(_) | Fault::Pause(_) | Fault::Stop(_) | Fault::PowerLoss(_) => {
+            fault.targets() == Some(&Targets::Leader)
+        }
+        _ => false,
+    }
+}
+
+/// Returns the time in the schedule by which the election that `planned` causes should be over.
+pub(crate) fn planned_election_end_ms(planned: &PlannedFault) -> u64 {
+    let election_ms = planned.for_ms.min(PLANNED_ELECTION_MS);
+    planned.at_ms.saturating_add(election_ms)
+}
+
+/// The election that one fault waits for.
+pub(crate) struct Election<'a> {
+    /// A function that returns the number of writes acknowledged so far.
+    pub(crate) writes: &'a (dyn Fn() -> u64 + Sync),
+    /// The time at which the wait ended, and whether there was a new leader.
+    pub(crate) outcome: OnceLock<(Instant, bool)>,
+}
+
+impl Injection<'_> {
+    /// Waits for a new leader and for a write after it, and postpones the heal by the time that
+    /// this took longer than planned. Does nothing if the fault awaits no election.
+    pub(super) fn await_election(&mut self) {
+        let Some(election) = self.election else {
+            return;
+        };
+        let is_elected = self.await_new_leader();
+        let (writes, until) = ((election.writes)(), Instant::now() + FIRST_WRITE_TIMEOUT);
+        while is_elected && (election.writes)() == writes && Instant::now() < until {
+            if self.wait_to_poll() {
+                break;
+            }
+        }
+        let (ended, _) = *election
+            .outcome
+            .get_or_init(|| (Instant::now(), is_elected));
+        let rest_ms = self.planned.heal_ms() - planned_election_end_ms(self.planned);
+        self.heal_at = self.heal_at.max(ended + Duration::from_millis(rest_ms));
+    }
+
+    /// Returns true once an unaffected node has become the leader, or false after the leader
+    /// timeout or a stop. A claim that predates the fault does not count, because it is stale.
+    fn await_new_leader(&self) -> bool {
+        let until = Instant::now() + self.injector.patience.leader;
+        let mut stale = self.leaders.clone();
+        loop {
+            let leaders = self.injector.observer.leaders();
+            stale.retain(|node| leaders.contains(node));
+            let is_new = |node: &Node| !stale.contains(node) && !self.nodes.contains(node);
+            if leaders.iter().any(is_new) {
+                return true;
+            }
+            if Instant::now() >= until || self.wait_to_poll() {
+                return false;
+            }
+        }
+    }
+}

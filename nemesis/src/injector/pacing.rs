@@ -1,0 +1,239 @@
+//! Delays a schedule to follow the system under test.
+//!
+//! ```text
+//!   planned   ├ kill leader ┤  ├ isolate n2 ┤
+//!   actual    ├ kill leader ──── elected ───┤ recovered ├ isolate n2 ┤
+//! ```
+//!
+//! A delay shifts all later faults by the same amount, so they keep their distances. Faults that
+//! are already active heal on time.
+
+use std::{
+    sync::OnceLock,
+    time::{Duration, Instant},
+};
+
+use super::{Injector, POLL_INTERVAL};
+use crate::{
+    fault::{
+        DiskFaultKind, FaultClass, PlannedFault,
+        injection::election::{Election, planned_election_end_ms, takes_out_leader},
+    },
+    planner::atlas::{CATCH_UP_MS, is_damage_safe},
+};
+
+/// The time that a fault needs to take effect, unless its planned duration is shorter.
+const EFFECT_MS: u64 = 1000;
+
+/// The conditions that a schedule waits for.
+#[derive(Clone, Copy)]
+pub struct Pacing<'a> {
+    /// Whether a fault that takes out the leader lasts until there is a new one.
+    pub awaits_elections: bool,
+    /// Whether a fault after a fault-free interval waits until the cluster has recovered.
+    pub awaits_recovery: bool,
+    /// Whether a recovered cluster has a leader.
+    pub has_leader: bool,
+    /// The time after which the caller stops the schedule.
+    pub time: Duration,
+    /// A function that returns the number of writes acknowledged so far.
+    pub writes: &'a (dyn Fn() -> u64 + Sync),
+}
+
+impl Pacing<'_> {
+    /// The pacing of a schedule that runs as written.
+    pub(super) const NONE: Pacing<'static> = Pacing {
+        awaits_elections: false,
+        awaits_recovery: false,
+        has_leader: false,
+        time: Duration::MAX,
+        writes: &|| 0,
+    };
+
+    pub(super) fn is_on(&self) -> bool {
+        self.awaits_elections || self.awaits_recovery
+    }
+}
+
+/// The progress of one fault, which its thread reports to the [`Pacer`].
+pub(super) struct Progress<'a> {
+    pub(super) planned: &'a PlannedFault,
+    pub(super) election: Option<Election<'a>>,
+    end: OnceLock<FaultEnd>,
+}
+
+#[derive(Clone, Copy)]
+struct FaultEnd {
+    time: Instant,
+    /// The number of writes acknowledged by then.
+    writes: u64,
+}
+
+impl<'a> Progress<'a> {
+    pub(super) fn new(planned: &'a PlannedFault, pacing: &Pacing<'a>) -> Self {
+        let has_election = pacing.awaits_elections && takes_out_leader(&planned.fault);
+        Self {
+            planned,
+            election: has_election.then(|| Election {
+                writes: pacing.writes,
+                outcome: OnceLock::new(),
+            }),
+            end: OnceLock::new(),
+        }
+    }
+
+    /// Records that the fault has finished.
+    pub(super) fn finish(&self, pacing: &Pacing<'_>) {
+        self.end.get_or_init(|| FaultEnd {
+            time: Instant::now(),
+            writes: (pacing.writes)(),
+        });
+    }
+
+    /// Returns true if this fault keeps `next` from starting now, because `next` is planned after
+    /// its election, or because one of the two is disk damage and the nodes must catch up.
+    fn holds_up(&self, next: &PlannedFault) -> bool {
+        let is_within = |since: Instant, ms| since.elapsed() < Duration::from_millis(ms);
+        let end = self.end.get();
+        let after_election_ms = next
+            .at_ms
+            .checked_sub(planned_election_end_ms(self.planned));
+        let is_electing = self.election.as_ref().zip(after_election_ms);
+        let is_electing = is_electing.is_some_and(|(election, ms)| {
+            let outcome = election.outcome.get();
+            outcome.map_or(end.is_none(), |(ended, _)| is_within(*ended, ms))
+        });
+        let endangers = |one: &PlannedFault, other: &PlannedFault| {
+            one.fault.class() == FaultClass::Damage && !is_damage_safe(&other.fault)
+        };
+        let needs_gap = endangers(self.planned, next) || endangers(next, self.planned);
+        let gap_ms = next.at_ms.checked_sub(self.planned.heal_ms());
+        let is_catching_up = gap_ms
+            .filter(|_| needs_gap)
+            .is_some_and(|ms| end.is_none_or(|end| is_within(end.time, ms.min(CATCH_UP_MS))));
+        is_electing || is_catching_up
+    }
+
+    fn has_elected(&self) -> bool {
+        let outcome = self.election.as_ref().and_then(|one| one.outcome.get());
+        outcome.is_some_and(|(_, is_elected)| *is_elected)
+    }
+}
+
+/// Decides when each fault of a schedule may start. Faults must be passed in schedule order.
+pub(super) struct Pacer<'a> {
+    injector: &'a Injector<'a>,
+    pacing: &'a Pacing<'a>,
+    started: Instant,
+    /// The started faults that may still delay another one.
+    recent: Vec<&'a Progress<'a>>,
+    /// The latest planned healing time of the started faults.
+    busy_until_ms: u64,
+    /// Whether any fault has led to a new leader.
+    has_elected: bool,
+}
+
+impl<'a> Pacer<'a> {
+    pub(super) fn new(injector: &'a Injector<'a>, pacing: &'a Pacing<'a>) -> Self {
+        Self {
+            injector,
+            pacing,
+            started: Instant::now(),
+            recent: Vec::new(),
+            busy_until_ms: 0,
+            has_elected: false,
+        }
+    }
+
+    /// Waits until `next`, which is due, may start, or until a stop is requested. Returns true if
+    /// it had to wait.
+    pub(super) fn wait(&mut self, next: &PlannedFault) -> bool {
+        let awaits_recovery = self.pacing.awaits_recovery && self.busy_until_ms <= next.at_ms;
+        let is_held_up = || {
+            self.recent.iter().any(|earlier| earlier.holds_up(next))
+                || (awaits_recovery && self.is_recovering())
+        };
+        let has_to_wait = is_held_up();
+        while is_held_up() && !self.injector.stop.wait_for(POLL_INTERVAL) {}
+        self.has_elected |= self.recent.iter().any(|earlier| earlier.has_elected());
+        has_to_wait
+    }
+
+    /// Returns true if a fault is still running, or if the cluster has yet to recover from the last
+    /// one and still has time to do so.
+    fn is_recovering(&self) -> bool {
+        let ends = self.recent.iter().map(|fault| fault.end.get());
+        let Some(ends) = ends.collect::<Option<Vec<_>>>() else {
+            return true;
+        };
+        let timeouts = &self.injector.patience;
+        let last = ends.into_iter().max_by_key(|end| end.time);
+        last.is_some_and(|last| {
+            let lacks_leader = self.pacing.has_leader && self.injector.observer.leader().is_none();
+            (lacks_leader || (self.pacing.writes)() <= last.writes)
+                && last.time.elapsed() < timeouts.leader.max(timeouts.serving)
+        })
+    }
+
+    /// Returns true if a fault that starts at `due` can take effect before the time is up. Until
+    /// some fault has changed the leader, one that awaits an election needs time for it, up to half
+    /// of the run.
+    pub(super) fn has_time_for(&self, next: &Progress<'_>, due: Instant) -> bool {
+        if !self.pacing.is_on() {
+            return true;
+        }
+        let mut needed = Duration::from_millis(next.planned.for_ms.min(EFFECT_MS));
+        if next.election.is_some() && !self.has_elected {
+            needed = needed.max(self.injector.patience.leader.min(self.pacing.time / 2));
+        }
+        due.saturating_duration_since(self.started) + needed <= self.pacing.time
+    }
+
+    /// Records the start of `fault`. Nothing waits for a fault that is meant to last for the whole
+    /// run.
+    pub(super) fn start(&mut self, fault: &'a Progress<'a>) {
+        let planned = fault.planned;
+        let disk_fault = planned.fault.disk_fault_kind();
+        if !self.pacing.is_on()
+            || planned.fault.is_background_latency()
+            || disk_fault.is_some_and(DiskFaultKind::is_silent_loss)
+        {
+            return;
+        }
+        let is_recent = |end: &FaultEnd| end.time.elapsed() < Duration::from_millis(CATCH_UP_MS);
+        self.recent
+            .retain(|earlier| earlier.end.get().is_none_or(is_recent));
+        self.recent.push(fault);
+        self.busy_until_ms = self.busy_until_ms.max(planned.heal_ms());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn planned(at_ms: u64, fault: &str) -> PlannedFault {
+        PlannedFault {
+            id: 1,
+            at_ms,
+            for_ms: 1000,
+            fault: fault.parse().unwrap(),
+        }
+    }
+
+    #[test]
+    fn gap_around_damage_counts_from_the_actual_heal() {
+        for (first, second, needs_gap) in [
+            ("kill n1", "damage n2: wipe", true),
+            ("damage n2: wipe", "kill n1", true),
+            ("damage n2: wipe", "clients n1", false),
+            ("kill n1", "kill n2", false),
+        ] {
+            let (first, second) = (planned(0, first), planned(5000, second));
+            let progress = Progress::new(&first, &Pacing::NONE);
+            assert_eq!(progress.holds_up(&second), needs_gap, "{second}");
+            progress.finish(&Pacing::NONE);
+            assert_eq!(progress.holds_up(&second), needs_gap, "{second}");
+        }
+    }
+}
