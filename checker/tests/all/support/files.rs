@@ -25,6 +25,9 @@ pub(crate) fn within(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
+/// The extensions of history files. The directory also has notes, results and archives.
+const EXTENSIONS: [&str; 5] = ["edn", "json", "jsonl", "log", "txt"];
+
 /// Returns every history file, recursively, or nothing if the directory does not exist.
 pub(crate) fn all() -> Vec<PathBuf> {
     let mut directories: Vec<PathBuf> = directory().into_iter().collect();
@@ -33,7 +36,10 @@ pub(crate) fn all() -> Vec<PathBuf> {
         for path in within(&directory) {
             if path.is_dir() {
                 directories.push(path);
-            } else if !path.ends_with("EXPECTED") && !path.ends_with("README.md") {
+            } else if EXTENSIONS
+                .iter()
+                .any(|known| path.extension() == Some(known.as_ref()))
+            {
                 files.push(path);
             }
         }
