@@ -6,12 +6,16 @@ use std::time::Duration;
 /// far the search got.
 ///
 /// Explaining a violation uses the remaining budget, up to about two seconds of work and 48 MiB per
-/// key. If that is not enough, the explanation is not minimal and is marked as such.
+/// key. If that is not enough, the explanation is not minimal and is marked as such. Finding the
+/// operations to blame for it in a file or a run has the same limits.
 ///
 /// Without a wall-clock limit, the same input always gives the same verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     /// The maximum number of search configurations to visit.
+    ///
+    /// If there are several keys, each first gets 1/16 of this limit, but at least a million. Keys
+    /// that need more are checked again in order, until two of them have exhausted the full budget.
     pub states_max: u64,
     /// The maximum memory of the search, in bytes. The estimate covers visited configurations and
     /// the tables of the near-linear algorithms, but not the history.

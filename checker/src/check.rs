@@ -41,6 +41,7 @@ mod keys;
 mod level;
 mod lines;
 mod look_ahead;
+mod mistakes;
 mod model_name;
 mod models;
 mod object;

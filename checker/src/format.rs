@@ -64,6 +64,7 @@ mod json;
 mod line;
 mod reading;
 pub(crate) mod steps;
+mod survey;
 
 use std::fmt;
 use std::io::BufRead;
@@ -77,6 +78,7 @@ pub use edn::{EdnLines, write_edn};
 pub(crate) use jepsen::Stamp;
 use jepsen::{EventStream, Reader};
 pub use reading::EventReader;
+pub(crate) use survey::{FieldSurvey, UnknownField};
 
 #[allow(deprecated)]
 pub use crate::compat::format::Reading;

@@ -101,7 +101,7 @@ pub(crate) use class::mix;
 pub use evidence::{
     BlockedOperation, Contradiction, EarlyOperations, OperationSummary, OrderStep, Prefix,
 };
-pub(crate) use explain::SHOWN_MAX;
+pub(crate) use explain::{Repair, SHOWN_MAX, repair};
 pub(crate) use finding::{KeyContext, KeyReport, explanation, merge, totals};
 pub(crate) use meter::Meter;
 pub use monitor::{Monitor, MonitorError};
@@ -186,9 +186,13 @@ pub fn check<M: Model>(
     }
 }
 
-/// The number of shares into which the memory budget is divided when keys are checked in parallel.
+/// The number of shares into which the budget is divided when keys are checked in parallel.
 /// Total memory stays within the budget on machines with up to this many cores.
-const MEMORY_SHARES: u64 = 16;
+const SHARES: u64 = 16;
+
+/// The number of keys that may exhaust the full budget. Later keys get only their share, so that the
+/// work spent on keys that stay undecided does not grow by a full budget with each of them.
+const EXHAUSTED_KEYS_MAX: usize = 2;
 
 /// A function that checks the key at an index. It also returns whether the key is undecided because
 /// the search ran out of memory.
@@ -196,10 +200,10 @@ type KeyChecker<'j> = dyn Fn(usize, &Meter) -> (KeyVerdict, bool) + Sync + 'j;
 
 /// Checks the keys `0..count`, and returns the result of `reduce` for each.
 ///
-/// Keys are checked in parallel, each with a fixed share of the memory budget, so that results do
-/// not depend on the number of cores. A key that exceeds its share is checked again afterward,
-/// alone, with the full budget. A single key is checked on the calling thread, because waking
-/// another thread takes longer than checking a short history.
+/// Keys are checked in parallel, each with a fixed share of the budget, so that results do not
+/// depend on the number of cores. A key that exceeds its share is checked again afterward, alone,
+/// with the full budget (see [`EXHAUSTED_KEYS_MAX`]). A single key is checked on the calling thread,
+/// because waking another thread takes longer than checking a short history.
 fn check_keys<T: Send>(
     count: usize,
     budget: &Budget,
@@ -207,22 +211,33 @@ fn check_keys<T: Send>(
     reduce: &(dyn Fn(usize, KeyVerdict) -> T + Sync),
 ) -> Vec<T> {
     let meter = Meter::new(*budget, Instant::now());
-    let alone = |key: usize| {
-        let (verdict, _) = check_one(key, &meter);
+    let alone = |key: usize| check_one(key, &meter).0;
+    if count < 2 {
+        return (0..count).map(|key| reduce(key, alone(key))).collect();
+    }
+    let share = meter.share(SHARES);
+    let first = |key: usize| {
+        let (verdict, is_short_of_bytes) = check_one(key, &share);
+        let is_undecided = verdict.validity() == Validity::Unknown;
+        if is_short_of_bytes || is_undecided && share.withholds_states() {
+            Err(Box::new(verdict))
+        } else {
+            Ok(reduce(key, verdict))
+        }
+    };
+    let first: Vec<Result<T, _>> = (0..count).into_par_iter().map(first).collect();
+    let mut exhausted = 0;
+    let mut second = |key: usize, first: KeyVerdict| {
+        if exhausted == EXHAUSTED_KEYS_MAX {
+            return reduce(key, first);
+        }
+        let verdict = alone(key);
+        exhausted += usize::from(verdict.validity() == Validity::Unknown);
         reduce(key, verdict)
     };
-    if count < 2 {
-        return (0..count).map(alone).collect();
-    }
-    let share = meter.share(MEMORY_SHARES);
-    let first = |key: usize| match check_one(key, &share) {
-        (_, true) => None,
-        (verdict, false) => Some(reduce(key, verdict)),
-    };
-    let first: Vec<Option<T>> = (0..count).into_par_iter().map(first).collect();
     let results = first.into_iter().enumerate();
     results
-        .map(|(key, result)| result.unwrap_or_else(|| alone(key)))
+        .map(|(key, result)| result.unwrap_or_else(|first| second(key, *first)))
         .collect()
 }
 
@@ -299,4 +314,31 @@ fn check_key(key: Option<String>, object: &dyn Object, mut meter: Meter) -> (Key
         decision,
     };
     (verdict, is_undecided && meter.is_short_of_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+
+    #[test]
+    fn only_the_first_undecided_keys_get_the_full_budget() {
+        let full = Mutex::new(Vec::new());
+        let check_one = |key: usize, meter: &Meter| {
+            let is_full = !meter.withholds_states();
+            full.lock().unwrap().extend(is_full.then_some(key));
+            let object = Modelled::new(&crate::model::CasRegister, &[]);
+            let mut verdict = check_key(None, &object, meter.clone()).0;
+            // Key 0 is easy, key 1 needs the full budget, and no budget decides the others.
+            if key > usize::from(is_full) {
+                verdict.decision = Decision::Unknown(explain::prefix(&Problem::new(&object), &[]));
+            }
+            (verdict, false)
+        };
+        let is_valid = |_, verdict: KeyVerdict| verdict.validity() == Validity::Valid;
+        let results = check_keys(6, &Budget::default(), &check_one, &is_valid);
+        assert_eq!(results, [true, true, false, false, false, false]);
+        assert_eq!(full.into_inner().unwrap(), [1, 2, 3]);
+    }
 }

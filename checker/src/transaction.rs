@@ -140,7 +140,7 @@ mod violations;
 mod weak_levels;
 
 use crate::budget::Budget;
-use crate::finding::{Finding, Names, Validity};
+use crate::finding::{Finding, Names};
 use crate::history::History;
 use stages::analyze_levels;
 
@@ -173,18 +173,10 @@ pub fn check_strict(
     history: &History<Vec<Step>, Vec<Step>>,
     budget: &Budget,
 ) -> Finding {
-    let (analysis, level) = (
-        analyze_strict(kind, history, budget),
-        Level::StrictSerializable,
-    );
-    if history.is_empty() {
-        analysis.finding_with(level, Validity::Unknown)
-    } else {
-        analysis.finding(level)
-    }
+    analyze_strict(kind, history, budget).finding(Level::StrictSerializable)
 }
 
-/// Checks `history` at every isolation level.
+/// Checks `history` at every isolation level. All are unknown for an empty history.
 pub fn analyze(kind: Kind, history: &History<Vec<Step>, Vec<Step>>, budget: &Budget) -> Analysis {
     analyze_log(&TransactionLog::of(kind, history), Names::default(), budget)
 }

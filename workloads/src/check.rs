@@ -11,18 +11,18 @@ use ordeal_checker::history::{Event, MalformedHistory};
 use ordeal_checker::linearizability::MonitorError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::check::{
     Check, Effort, Judge, Judgement, Unjudgeable, Watch, judge_all, together,
 };
 
-/// The search limits that a run uses for each key: 20 million states, 1 GiB and 20 seconds.
+/// The search limits that a run uses for each key: 20 million states and 1 GiB. There is no time
+/// limit, so that a verdict does not depend on the speed of the machine.
 pub const DEFAULT_BUDGET: Budget = Budget {
     states_max: 20_000_000,
     bytes_max: 1 << 30,
-    wall_max: Some(Duration::from_secs(20)),
+    wall_max: None,
 };
 
 /// The category of a check. A verdict reports each category separately.

@@ -15,8 +15,9 @@ pub(crate) fn model_checker(model: ModelName, initial: Option<&str>) -> Box<dyn 
         options.initial = initial.parse().expect("built-in initial values are valid");
     }
     let inner = check::Checker::with_key_format(model, &options, |key| Some(format!("k{key}")));
+    let inner = inner.expect("every model supports its default options");
     let checker = Box::new(ModelChecker {
-        inner: inner.expect("every model supports its default options"),
+        inner: inner.without_initial_hint(),
         model,
         events: 0,
     });

@@ -62,6 +62,22 @@ pub struct Checker {
     has_completion: bool,
     /// True if some `ok` completion has a usable result.
     has_result: bool,
+    /// The number of reads that were invoked, or `None` once a read has returned a result.
+    unanswered_reads: Option<usize>,
+}
+
+/// Returns true if the purpose of the event's operation is to return stored values.
+pub(super) fn is_read(event: &Event) -> bool {
+    const READS: [&str; 7] = [
+        "contains", "dequeue", "drain", "get", "pop", "read", "read-set",
+    ];
+    READS.contains(&event.f.as_str())
+}
+
+/// Returns true if the event is a transaction with a step that reads.
+fn has_read_step(event: &Event) -> bool {
+    let mut steps = event.value.as_array().into_iter().flatten();
+    steps.any(|step| step[0] == "r")
 }
 
 impl Checker {
@@ -100,6 +116,7 @@ impl Checker {
                 _ => format_key,
             },
             initial,
+            suggests_initial: true,
             values,
             clients: ClientStates::default(),
             source: SourceFile::default(),
@@ -113,7 +130,16 @@ impl Checker {
             keys: ObjectKeys::new(true),
             has_completion: false,
             has_result: false,
+            unanswered_reads: Some(0),
         })
+    }
+
+    /// Declares that the initial values are certain, even if they are the model's defaults, so that
+    /// no finding suggests others.
+    #[must_use]
+    pub fn without_initial_hint(mut self) -> Self {
+        self.file.suggests_initial = false;
+        self
     }
 
     /// Adds `event`, which ends on `line` of its file. Each process's events must arrive in order.
@@ -139,7 +165,14 @@ impl Checker {
         self.keys.track(event);
         let is_ok = event.kind == EventKind::Ok;
         self.has_completion |= is_ok;
-        self.has_result |= is_ok && !(self.model == ModelName::Set && Set::lacks_result(event));
+        let has_result = is_ok && !(self.model == ModelName::Set && Set::lacks_result(event));
+        self.has_result |= has_result;
+        if let Some(reads) = self.unanswered_reads
+            && (is_read(event) || self.model.has_steps() && has_read_step(event))
+        {
+            let invoked = usize::from(event.kind == EventKind::Invoke);
+            self.unanswered_reads = (!has_result).then_some(reads + invoked);
+        }
         Ok(())
     }
 
@@ -153,6 +186,11 @@ impl Checker {
                 Undecided::NoCompletedOperations
             };
             reason.apply_to(&mut result.finding);
+        }
+        if let Some(reads @ 1..) = self.unanswered_reads
+            && result.finding.validity == Validity::Valid
+        {
+            Undecided::UnansweredReads { reads }.apply_to(&mut result.finding);
         }
         result
     }

@@ -48,6 +48,24 @@ pub enum Note {
         /// The lines of those two events, in `:index` order.
         lines: [usize; 2],
     },
+    /// No event has a time, but some have unknown fields that are named like one.
+    #[non_exhaustive]
+    IgnoredTimes {
+        /// The names of those fields.
+        fields: Vec<String>,
+        /// True if `:index` was used instead of line order.
+        by_index: bool,
+    },
+    /// The history is invalid, and a result differs from an argument only in its type or format.
+    #[non_exhaustive]
+    TypeMismatch {
+        /// The line of the first such result.
+        line: usize,
+        /// The value in the result, such as `"7"`.
+        read: Value,
+        /// The value in the argument, such as `7`.
+        written: Value,
+    },
     /// The file has only completions, so transactions of different clients have no real-time order.
     NoInvocations,
     /// The initial values name these keys, which no operation uses.
@@ -81,6 +99,10 @@ pub(crate) enum Undecided {
     OnlyNilReads,
     /// The file has additions and no successful read, so it could be of a set or a counter.
     NoReads,
+    /// Reads were invoked, but none of them completed with a result.
+    UnansweredReads { reads: usize },
+    /// No event has a key, but the unknown `field` may be one.
+    PossibleKey { field: String },
     /// The history is invalid only if its last line is complete, and that line may be truncated.
     TruncatedLastLine { line: usize },
     /// The times and the `:index` values contradict each other, and give different results.

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use super::facts::{Note, Undecided};
 use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
-use super::guess::similar_models;
+use super::guess::{similar_models, weaker_model};
 use super::keys::ObjectKeys;
 use super::look_ahead::{LookAhead, next_event};
+use super::mistakes::{ignored_times, possible_key, require_values, type_mismatch};
 use super::operations::OperationCollector;
 use super::{CheckError, CheckOptions, Checker, EventError, FileError, ModelName};
 use crate::finding::{Finding, Names, Validity};
@@ -119,17 +120,84 @@ impl Input<'_> {
         FileError::Format { path, source }
     }
 
-    fn event_error(&self, error: EventError, model: ModelName) -> FileError {
+    fn event_error(&self, error: EventError) -> FileError {
         match error {
-            EventError::Foreign(source) if self.options.model.is_none() => {
-                self.format_error(suggest_models(source, model))
-            }
             EventError::Foreign(source) => self.format_error(source),
             EventError::Malformed { line, source } => {
                 let path = self.path.to_owned();
                 FileError::Malformed { path, line, source }
             }
         }
+    }
+
+    fn feed(&self, model: ModelName, layout: Layout) -> Result<EventFeed, CheckError> {
+        let mut checker = Checker::new(model, self.options).map_err(|source| {
+            let path = self.path.to_owned();
+            CheckError::Unsupported { path, source }
+        })?;
+        checker.keys = ObjectKeys::new(layout.has_keys);
+        Ok(EventFeed::new(checker, layout.has_no_invocations))
+    }
+
+    /// Returns a feed for `model` that has received `events`, or `None` if it rejects them.
+    fn try_model(
+        &self,
+        model: ModelName,
+        layout: Layout,
+        events: &[StampedEvent],
+    ) -> Option<EventFeed> {
+        let mut feed = self.feed(model, layout).ok()?;
+        events.iter().try_for_each(|one| feed.push(one)).ok()?;
+        Some(feed)
+    }
+
+    /// Adds the similar models that accept `events` to `error`, if the model was only detected.
+    fn suggest_models(
+        &self,
+        mut error: EventError,
+        layout: Layout,
+        events: &[StampedEvent],
+    ) -> EventError {
+        if let (EventError::Foreign(error), None) = (&mut error, self.options.model) {
+            let detected = layout.model;
+            let others = similar_models(detected).iter();
+            let others = others.filter(|other| self.try_model(**other, layout, events).is_some());
+            let others = Vec::from_iter(others.map(ModelName::to_string)).join(", ");
+            if !others.is_empty() {
+                error.what += &format!(
+                    "; the model was detected as {detected}; if that is wrong, pass --model with \
+                     one of: {others}"
+                );
+            }
+        }
+        error
+    }
+
+    /// Returns notes on mistakes that may have caused a violation. `kept` has all events of a small
+    /// file.
+    fn violation_notes(
+        &self,
+        layout: Layout,
+        kept: Option<&[StampedEvent]>,
+    ) -> impl Iterator<Item = Note> {
+        let may_accept = |model: &ModelName| {
+            kept.is_none_or(|events| {
+                let feed = self.try_model(*model, layout, events);
+                let result = feed.and_then(|feed| feed.finish(&self.options.budget, &[]).ok());
+                result.is_some_and(|(result, _)| result.finding.validity != Validity::Invalid)
+            })
+        };
+        let alternative = weaker_model(layout.model)
+            .filter(|model| self.options.model.is_none() && may_accept(model));
+        let ambiguous = alternative.map(|alternative| Note::AmbiguousModel {
+            detected: layout.model,
+            alternative,
+        });
+        let mismatch = match kept {
+            Some(events) => type_mismatch(events.iter().cloned()),
+            None => self.reread(layout).and_then(type_mismatch),
+        };
+        ambiguous.into_iter().chain(mismatch)
     }
 
     fn check(&self, mut lines: EventReader) -> Result<FileResult, CheckError> {
@@ -142,21 +210,17 @@ impl Input<'_> {
             let torn = lines.into_torn().map(|source| self.format_error(source));
             return Err(torn.unwrap_or(FileError::Empty(path, format)).into());
         }
+        require_values(&ahead, lines.survey()).map_err(|source| self.format_error(source))?;
         let layout = self.detect_layout(&mut ahead, &mut lines);
         let layout = layout.map_err(|source| self.format_error(source))?;
         let layout = layout.ok_or_else(|| ahead.unknown_model(self.path))?;
         let model = layout.model;
-        let mut checker = Checker::new(model, options).map_err(|source| {
-            let path = path.clone();
-            CheckError::Unsupported { path, source }
-        })?;
-        checker.keys = ObjectKeys::new(layout.has_keys);
-        let mut feed = EventFeed::new(checker, layout.has_no_invocations);
-        let alternative = ahead.alternative(model).filter(|_| options.model.is_none());
-        let rejected = |error| self.event_error(error, model);
-        for stamped in &ahead.events {
-            feed.push(stamped).map_err(rejected)?;
-        }
+        let mut feed = self.feed(model, layout)?;
+        let times = ignored_times(&ahead, lines.survey());
+        let key = possible_key(&ahead, lines.survey(), layout.has_keys);
+        let rejected = |error| self.event_error(error);
+        let pushed = ahead.events.iter().try_for_each(|one| feed.push(one));
+        pushed.map_err(|error| rejected(self.suggest_models(error, layout, &ahead.events)))?;
         // Keep the events of a small file, and free a larger buffer before the search.
         let is_small = ahead.is_complete && layout.buffered < LOOK_AHEAD;
         let kept = Some(ahead.events).filter(|_| is_small);
@@ -165,11 +229,13 @@ impl Input<'_> {
         }
         let finished = feed.finish(&options.budget, lines.names());
         let (mut result, mut notes) = finished.map_err(rejected)?;
-        if result.finding.validity == Validity::Invalid {
-            notes.extend(alternative.map(|alternative| Note::AmbiguousModel {
-                detected: model,
-                alternative,
-            }));
+        notes.extend(times);
+        let is_invalid = result.finding.validity == Validity::Invalid;
+        if let Some(key) = key.filter(|key| !model.has_steps() && (key.is_likely || is_invalid)) {
+            Undecided::PossibleKey { field: key.field }.apply_to(&mut result.finding);
+            (result.finding.anomalies, result.explanation) = (Vec::new(), None);
+        } else if is_invalid {
+            notes.extend(self.violation_notes(layout, kept.as_deref()));
         }
         if layout.has_only_adds {
             Undecided::NoReads.apply_to(&mut result.finding);
@@ -252,19 +318,4 @@ impl Input<'_> {
         let rest = std::iter::from_fn(move || next_event(&mut lines).ok()?);
         Some(ahead.events.into_iter().chain(rest))
     }
-}
-
-/// Adds the names of other models to an error that may be caused by misdetecting the model.
-fn suggest_models(mut error: FormatError, detected: ModelName) -> FormatError {
-    let mut others = match similar_models(detected) {
-        [] => ModelName::ALL.iter().map(|(_, other)| *other).collect(),
-        similar => similar.to_vec(),
-    };
-    others.retain(|other| *other != detected);
-    let others = Vec::from_iter(others.iter().map(ModelName::to_string)).join(", ");
-    error.what += &format!(
-        "; the model was detected as {detected}; if that is wrong, pass --model with one of: \
-         {others}"
-    );
-    error
 }

@@ -15,6 +15,8 @@ pub(super) struct FileState {
     /// Formats a key for findings, or returns `None` to hide it.
     pub(super) format_key: fn(&str) -> Option<String>,
     pub(super) initial: Initial,
+    /// True if a finding may suggest other initial values.
+    pub(super) suggests_initial: bool,
     pub(super) values: Values,
     pub(super) clients: ClientStates,
     pub(super) source: SourceFile,

@@ -45,6 +45,16 @@ pub(super) fn similar_models(model: ModelName) -> &'static [ModelName] {
     all.find(|models| models.contains(&model)).unwrap_or(&[])
 }
 
+/// Returns another model that has the same operations as `detected`, and might accept a history
+/// that `detected` rejects.
+pub(super) fn weaker_model(detected: ModelName) -> Option<ModelName> {
+    match detected {
+        ModelName::Mutex => Some(ModelName::ReentrantLock),
+        ModelName::Queue => Some(ModelName::TotalQueue),
+        _ => None,
+    }
+}
+
 /// Returns the model that `events` fit, or `None` if they fit none or are ambiguous.
 pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<ModelName> {
     let mut names = FxHashSet::default();

@@ -108,7 +108,10 @@ impl ObjectKeys {
         if let Value::Array(pair) = event.value.take() {
             let mut pair = pair.into_iter();
             event.key = pair.next();
-            event.value = pair.next().unwrap_or_default();
+            event.value = match pair.len() {
+                0 | 1 => pair.next().unwrap_or_default(),
+                _ => pair.collect(),
+            };
         }
     }
 
@@ -179,6 +182,8 @@ fn key_in_value(model: ModelName, event: &Event) -> Option<&Value> {
     let (key, value) = match event.value.as_array()?.as_slice() {
         [key] if !is_completion && NO_ARGUMENT.contains(&f) => return Some(key),
         [key, value] => (key, value),
+        // Some clients flatten `[key [expected new]]`.
+        [key, _, _] if model == ModelName::Register && f == "cas" => return Some(key),
         _ => return None,
     };
     let is_boolean_result = is_completion && value.is_boolean();

@@ -113,19 +113,6 @@ impl LookAhead {
         Ok(detected.unwrap_or(true))
     }
 
-    /// Returns another model that fits the same operations as `detected`, and might accept a
-    /// history that `detected` rejects.
-    pub(super) fn alternative(&self, detected: ModelName) -> Option<ModelName> {
-        match detected {
-            ModelName::Mutex => Some(ModelName::ReentrantLock),
-            ModelName::Queue => Some(ModelName::TotalQueue),
-            ModelName::Bank if self.all().all(|event| event.f != "transfer") => {
-                Some(ModelName::Register)
-            }
-            _ => None,
-        }
-    }
-
     /// Sorts the events by `:index` if they are out of order and the whole file fits in the buffer.
     /// Leaves the order unchanged if an event has no index or two events have the same index.
     pub(super) fn sort_by_index(&mut self, lines: &mut EventReader) -> Result<(), FormatError> {

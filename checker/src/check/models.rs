@@ -82,11 +82,6 @@ pub(super) trait FileModel:
     /// operation in `all` can have caused.
     fn candidates(all: &[Operation<Self::Op, Self::Ret>]) -> Vec<Value>;
 
-    /// Parses the result of `op` if its invocation has a key and its completion does not.
-    fn ret_without_key(op: &Self::Op, event: &Event) -> Result<Self::Ret, ParseError> {
-        Self::ret(op, event)
-    }
-
     /// Returns true if an `ok` completion has no usable result, so that it counts as indeterminate.
     fn lacks_result(_: &Event) -> bool {
         false

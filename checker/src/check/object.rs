@@ -197,11 +197,7 @@ impl<M: FileModel> ObjectSink<M> {
                 format!("the completion is `{repeated}`, but the invocation is `{op}`").into(),
             );
         }
-        if event.key.is_none() && !pending.key.is_empty() {
-            M::ret_without_key(op, event).map(Some)
-        } else {
-            M::ret(op, event).map(Some)
-        }
+        M::ret(op, event).map(Some)
     }
 
     fn store(&mut self, pending: Pending<M::Op>, end: Option<&(SourcePosition, M::Ret)>) {

@@ -11,6 +11,7 @@
 //! Fields are separated by tabs or spaces, and have the same meaning as in EDN. Any text after the
 //! value is the error of the operation. All other lines of a log are ignored.
 
+use std::borrow::Cow;
 use std::io::BufRead;
 
 use serde_json::Value;
@@ -50,11 +51,10 @@ impl<R: BufRead> ConsoleEvents<R> {
             return Ok(None);
         };
         let number = line.number;
-        let Ok(text) = str::from_utf8(line.text) else {
-            return Err(FormatError::new(
-                number,
-                "expected UTF-8 text, found invalid bytes",
-            ));
+        // Stack traces and error messages may be in the system's code page.
+        let (text, is_lossy) = match str::from_utf8(line.text) {
+            Ok(text) => (Cow::Borrowed(text), false),
+            Err(_) => (String::from_utf8_lossy(line.text), true),
         };
         let text = text.trim_start();
         let log_message = log_message(text);
@@ -80,6 +80,14 @@ impl<R: BufRead> ConsoleEvents<R> {
         }
         let event = operation(message, reader);
         let event = event.map_err(|error| FormatError::new(number, error))?;
+        if is_lossy
+            && event
+                .as_ref()
+                .is_some_and(|event| is_garbled(message, event))
+        {
+            let message = "expected UTF-8 text, found invalid bytes";
+            return Err(FormatError::new(number, message));
+        }
         self.has_error = event.as_ref().is_none_or(|event| event.error.is_some());
         Ok(Some((number, event)))
     }
@@ -95,6 +103,13 @@ impl<R: BufRead> EventStream for ConsoleEvents<R> {
     }
 }
 
+/// Returns true if `message`, the text of `event`, has a replacement character before its error.
+fn is_garbled(message: &str, event: &Event) -> bool {
+    let error = event.error.as_ref().map_or("", |error| &error.message);
+    let operation = message.trim_end().strip_suffix(error).unwrap_or(message);
+    operation.contains(char::REPLACEMENT_CHARACTER)
+}
+
 fn not_an_operation(line: &str) -> String {
     let found = abbreviate(&line.trim_end().into());
     format!("expected process, type, function and value, as in `0 :invoke :write 3`, found {found}")
@@ -104,7 +119,7 @@ fn not_an_operation(line: &str) -> String {
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
 /// Returns the message of a log line if it comes from one of [`LOGGERS`].
-fn log_message(line: &str) -> Option<std::borrow::Cow<'_, str>> {
+fn log_message(line: &str) -> Option<Cow<'_, str>> {
     if line.starts_with('{') {
         let mut object: Value = serde_json::from_str(line).ok()?;
         let logger = object.get("logger_name")?.as_str()?;

@@ -18,7 +18,6 @@ use super::jepsen::{Field, Fields, Maps};
 use super::{EVENT_MAX, FormatError, too_long, too_many, values_max};
 use token::{ENDS_TOKEN, IS_SPACE, parse_token};
 
-use writer::sort_set;
 pub use writer::{EdnLines, write_edn};
 
 const DEPTH_MAX: usize = 64;
@@ -241,21 +240,32 @@ impl<R: BufRead> Forms<R> {
         }
     }
 
-    /// Parses an operation map into `fields`, and discards its unknown keys.
+    /// Parses an operation map into `fields`.
     fn fields(&mut self, fields: &mut Fields) -> Result<(), FormatError> {
         self.bump();
         loop {
             self.check_limits()?;
+            let mut unknown = None;
+            let mut field_of = |name: &[u8]| {
+                let field = Field::of(name);
+                if field.is_none() && !fields.skips_unknown {
+                    unknown = Some(String::from_utf8_lossy(name).into_owned());
+                }
+                field
+            };
             let field = if self.significant()? == Some(b':') {
-                self.token(|token| Field::of(&token[1..]))?
+                self.token(|token| field_of(&token[1..]))?
             } else {
                 match self.value(1)? {
-                    Some(Value::String(key)) => Field::of(key.as_bytes()),
+                    Some(Value::String(key)) => field_of(key.as_bytes()),
                     Some(_) => None,
                     None => return self.close(b'}'),
                 }
             };
-            self.field_value(field, fields)?;
+            match unknown {
+                Some(name) => fields.unknown.push((name, self.map_value(0)?)),
+                None => self.field_value(field, fields)?,
+            }
         }
     }
 
@@ -281,30 +291,6 @@ impl<R: BufRead> Forms<R> {
             fields.put(field, value);
         }
         Ok(())
-    }
-
-    /// Parses a form that starts with `#`: `#{set}`, `#_ ignored`, `##NaN` or `#tag form`.
-    fn dispatch(&mut self, depth: usize) -> Result<Option<Value>, FormatError> {
-        self.bump();
-        match self.peek()? {
-            Some(b'{') => {
-                let items = self.list(b'}', depth)?;
-                Ok(Some(Value::Array(sort_set(items))))
-            }
-            Some(b'_') => {
-                self.bump();
-                self.tagged(depth)?;
-                self.value(depth + 1)
-            }
-            Some(b'#') => {
-                self.bump();
-                self.atom().map(Some)
-            }
-            _ => {
-                self.token(|_| ())?;
-                self.tagged(depth)
-            }
-        }
     }
 
     /// Consumes the next token, and returns the result of calling `read` on it.

@@ -5,8 +5,8 @@ mod fields;
 use super::client::ClientNumbers;
 use super::diagnosis::{KIND, TIME};
 use super::steps::is_steps;
-use super::{FormatError, Line};
-use crate::history::{Event, Process, Time};
+use super::{FieldSurvey, FormatError, Line};
+use crate::history::{Event, EventKind, Process, Time};
 use fields::Parsed;
 pub(super) use fields::{Field, Fields, is_no_time};
 
@@ -39,6 +39,7 @@ pub(super) struct Reader {
     /// The greatest timestamp so far.
     latest: u64,
     pub(super) stamp: Stamp,
+    pub(super) survey: FieldSurvey,
     /// Whether a JSON Lines file that started in ordeal's format turned out to be Jepsen's.
     pub(super) is_jepsen: bool,
 }
@@ -57,6 +58,18 @@ impl Reader {
         self.clients.alias(event.process.0, event.kind)
     }
 
+    /// Adds `line`, an event of the type `kind` in ordeal's format, to the survey if that is open.
+    pub(super) fn survey_native(&mut self, kind: EventKind, line: &[u8]) {
+        if self.survey.is_open()
+            && let Ok(map) = serde_json::from_slice(line)
+        {
+            let mut fields = Fields::default();
+            fields.put_all(map);
+            fields.unknown.retain(|(name, _)| name != "log_index");
+            self.survey.record(kind, fields.has_value, fields.unknown);
+        }
+    }
+
     /// Returns the names of the named clients.
     pub(super) fn names(&self) -> &[String] {
         self.clients.names()
@@ -66,6 +79,7 @@ impl Reader {
     /// client.
     pub(super) fn event(&mut self) -> Result<Option<Event>, String> {
         let mut fields = std::mem::take(&mut self.fields);
+        self.fields.skips_unknown = !self.survey.is_open();
         fields.restore_results();
         let client = fields.client();
         let kind = match fields.kind {
@@ -80,6 +94,9 @@ impl Reader {
         else {
             return Ok(None);
         };
+        if self.survey.is_open() {
+            self.survey.record(kind, fields.has_value, fields.unknown);
+        }
         let index = self.index;
         let time = self.time(fields.time, fields.index)?;
         self.index += 1;

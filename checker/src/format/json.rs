@@ -48,6 +48,11 @@ impl<R: BufRead> JsonlEvents<R> {
             Ok(text) => serde_json::from_str::<Event>(text),
             Err(_) => serde_json::from_slice(line.text),
         };
+        if let Ok(event) = &native
+            && !reader.is_jepsen
+        {
+            reader.survey_native(event.kind, line.text);
+        }
         let parse_error = match native {
             Ok(event) if !self.is_guessed => return Ok(Some((number, Some(event)))),
             Ok(mut event) if !reader.is_jepsen => {

@@ -4,7 +4,7 @@ use std::io::{self, BufRead};
 
 use super::decoded::{BEGINNING, decoded, is_plain};
 use super::jepsen::{EventStream, Reader, Stamp};
-use super::{EVENT_MAX, Format, FormatError, Line, json, source};
+use super::{EVENT_MAX, FieldSurvey, Format, FormatError, Line, json, source};
 use crate::history::Process;
 
 /// An iterator over the events of a history file.
@@ -91,6 +91,11 @@ impl EventReader {
     /// Returns the client names, indexed by process number minus [`Process::NAMED`].
     pub(crate) fn names(&self) -> &[String] {
         self.reader.names()
+    }
+
+    /// Returns the unknown fields of the first events.
+    pub(crate) fn survey(&self) -> &FieldSurvey {
+        &self.reader.survey
     }
 
     /// Accepts a last line without a newline as complete, even in a console log, whose last value

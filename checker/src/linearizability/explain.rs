@@ -16,6 +16,7 @@ mod early;
 mod longest_order;
 mod projection;
 mod recheck;
+mod repair;
 
 use self::core::narrow;
 use self::early::set_aside;
@@ -28,6 +29,7 @@ use crate::history::Time;
 use crate::indirect::SortIndirectly;
 
 pub(super) use budget::ExplanationBudget;
+pub(crate) use repair::{Repair, repair};
 
 /// The maximum number of operations or steps that an explanation shows.
 pub(crate) const SHOWN_MAX: usize = 30;

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{Contradiction, OperationSummary};
 use crate::finding::{Names, Validity};
-use crate::history::{Process, Time};
+use crate::history::{OperationId, Process, Time};
 
 /// The place of an operation in its history.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -133,6 +133,22 @@ pub(crate) struct DeadEnd<'a> {
     pub(crate) stale_read: bool,
     /// The operations that were recorded as failed but would explain the violation.
     pub(crate) failed: &'a [CitedOperation],
+    /// The operations to blame, if they are known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) repair: Option<CitedRepair>,
+}
+
+/// A set of operations without which a key is linearizable.
+#[derive(Debug, Serialize)]
+pub(crate) struct CitedRepair {
+    pub(crate) operations: Vec<CitedOperation>,
+    /// True if no smaller set has that property.
+    pub(crate) smallest: bool,
+    #[serde(skip)]
+    pub(crate) ids: Vec<OperationId>,
+    /// True if the first operation is also the only blocked one.
+    #[serde(skip)]
+    pub(crate) starts_with_blocked: bool,
 }
 
 /// An operation at which the longest valid order ends.

@@ -8,9 +8,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::facts::{
-    Blocked, CitedOperation, DeadEnd, Explanation, Location, Locator, Moment, Totals, UndecidedKey,
+    Blocked, CitedOperation, CitedRepair, DeadEnd, Explanation, Location, Locator, Moment, Totals,
+    UndecidedKey,
 };
-use super::{Contradiction, Decision, KeyVerdict, Linearizability, OperationSummary, Prefix};
+use super::{
+    Contradiction, Decision, KeyVerdict, Linearizability, OperationSummary, Prefix, Repair,
+};
 use crate::finding::{Anomaly, Finding, Names, Validity};
 use crate::history::{OperationId, Time};
 use crate::indirect::SortIndirectly;
@@ -25,6 +28,8 @@ pub(crate) struct KeyContext<'a> {
     pub(crate) is_read: &'a dyn Fn(OperationId) -> bool,
     /// The operations that were recorded as failed but would explain the violation.
     pub(crate) failed: &'a [CitedOperation],
+    /// The operations to blame for the violation, if they are known.
+    pub(crate) repair: Option<&'a Repair>,
     /// True if the history has no other key, so that messages need not name this one.
     pub(crate) is_only_key: bool,
 }
@@ -86,6 +91,7 @@ impl Linearizability {
             moment: &|time| Some(Moment::Time(time)),
             is_read,
             failed: &[],
+            repair: None,
             // A monitor reports only the invalid key, even if the history has others.
             is_only_key: false,
         };
@@ -167,7 +173,11 @@ impl KeyVerdict {
         }
         let minimal = contradiction.map_or(&[][..], |found| &found.minimal);
         let anomaly = Anomaly::new(kind, &dead_end).with_key(self.key.clone());
-        report.anomaly = Some(anomaly.with_events(witnesses(prefix, minimal)));
+        let blamed = dead_end
+            .repair
+            .as_ref()
+            .map_or(&[][..], |repair| &repair.ids);
+        report.anomaly = Some(anomaly.with_events(witnesses(blamed, prefix, minimal)));
         report
     }
 
@@ -188,9 +198,17 @@ impl KeyVerdict {
         let cited_write = last_write.map(|write| context.locator.cite(write));
         let is_acknowledged = !last_write_assumed
             && (cited_write.as_ref()).is_some_and(|write| write.location.event.is_some());
+        let repair = context
+            .repair
+            .map(|repair| repair.cite(prefix, context.locator));
+        let may_be_blamed = |one: &OperationSummary| {
+            (repair.as_ref()).is_none_or(|repair| repair.ids.contains(&one.operation))
+        };
         let stale_read = match (prefix.stuck.as_slice(), last_write) {
             ([read], Some(write)) if narrowed.is_some() && is_acknowledged && !read.can_follow => {
-                write.precedes(&read.telling) && (context.is_read)(read.telling.operation)
+                write.precedes(&read.telling)
+                    && (context.is_read)(read.telling.operation)
+                    && (may_be_blamed(&read.telling) || may_be_blamed(write))
             }
             _ => false,
         };
@@ -214,16 +232,35 @@ impl KeyVerdict {
             unexplained: contradiction.is_some_and(Contradiction::is_single_operation),
             stale_read,
             failed: context.failed,
+            repair,
         }
     }
 }
 
-/// Returns the ids of the blocked operations, the last ordered operation, and the operations in
+impl Repair {
+    fn cite(&self, prefix: &Prefix, locator: Locator<'_>) -> CitedRepair {
+        let ids = Vec::from_iter(self.operations.iter().map(|one| one.operation));
+        let blocked = prefix.stuck.iter().map(|one| &one.telling.operation);
+        CitedRepair {
+            operations: self
+                .operations
+                .iter()
+                .map(|one| locator.cite(one))
+                .collect(),
+            smallest: self.is_smallest,
+            starts_with_blocked: blocked.eq(ids.first()),
+            ids,
+        }
+    }
+}
+
+/// Returns the ids of the `blamed` operations, the blocked ones, the last ordered one, and those in
 /// `minimal`, in that order and without duplicates.
-fn witnesses(prefix: &Prefix, minimal: &[OperationSummary]) -> Vec<u64> {
+fn witnesses(blamed: &[OperationId], prefix: &Prefix, minimal: &[OperationSummary]) -> Vec<u64> {
     let blocked = prefix.stuck.iter().map(|blocked| blocked.telling.operation);
     let minimal = minimal.iter().map(|summary| summary.operation);
-    let all = blocked.chain(prefix.order.last().copied()).chain(minimal);
+    let all = blamed.iter().copied().chain(blocked);
+    let all = all.chain(prefix.order.last().copied()).chain(minimal);
     let mut seen = BTreeSet::new();
     let distinct = all.filter(|id| seen.insert(*id));
     distinct.map(|id| id.0 as u64).collect()

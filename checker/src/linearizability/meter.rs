@@ -8,6 +8,8 @@ use crate::budget::Budget;
 const VISITS: u64 = 256;
 /// The number of cheap steps between two checks of the limits.
 const TICKS: u64 = 4096;
+/// The number of configurations below which sharing a budget does not reduce its limit.
+const SHARED_STATES_MIN: u64 = 1_000_000;
 
 /// Counts configurations and bytes against a [`Budget`].
 #[derive(Clone, Debug)]
@@ -15,6 +17,8 @@ pub(crate) struct Meter {
     budget: Budget,
     started: Instant,
     states: u64,
+    /// The configurations of the full budget that are not part of this share of it.
+    withheld: u64,
     ticks: u64,
     spent: Option<Limit>,
     /// Whether some attempt stopped at the memory limit.
@@ -49,6 +53,7 @@ impl Meter {
             budget,
             started,
             states: 0,
+            withheld: 0,
             ticks: 0,
             spent: None,
             is_short_of_bytes: false,
@@ -70,9 +75,12 @@ impl Meter {
         self.spent = self.spent.or_else(|| self.limit(0));
     }
 
-    /// Returns the budget and the instant from which its wall-clock limit counts.
+    /// Returns the budget, including withheld configurations, and the instant from which its
+    /// wall-clock limit counts.
     pub(crate) fn terms(&self) -> (Budget, Instant) {
-        (self.budget, self.started)
+        let mut budget = self.budget;
+        budget.states_max += self.withheld;
+        (budget, self.started)
     }
 
     pub(crate) fn states(&self) -> u64 {
@@ -84,11 +92,21 @@ impl Meter {
         self.is_short_of_bytes || self.spent == Some(Limit::Bytes)
     }
 
-    /// Returns a new meter whose memory limit is divided by `parts`.
+    /// Returns a new meter whose limits on memory and configurations are divided by `parts`.
     pub(crate) fn share(&self, parts: u64) -> Meter {
         let mut budget = self.budget;
         budget.bytes_max /= parts;
-        Meter::new(budget, self.started)
+        let share = (budget.states_max / parts).max(SHARED_STATES_MIN);
+        budget.states_max = budget.states_max.min(share);
+        Meter {
+            withheld: self.budget.states_max - budget.states_max,
+            ..Meter::new(budget, self.started)
+        }
+    }
+
+    /// Returns true if this is a share of a budget that allows more configurations.
+    pub(crate) fn withholds_states(&self) -> bool {
+        self.withheld > 0
     }
 
     pub(crate) fn is_spent(&self) -> bool {

@@ -39,13 +39,25 @@ impl Display for Explanation<'_> {
             lines.extend((self.contradiction.early.iter()).filter_map(|early| self.early(early)));
             lines.extend(self.late());
         }
+        lines.extend(self.dead_end.further_blame());
         lines.extend(self.dead_end.failure_hints());
         f.write_str(&wrap(&lines))
     }
 }
 
 impl Explanation<'_> {
+    /// Returns the symbol for a blocked operation. `✗` is reserved for the operations to blame.
+    fn blocked_symbol(&self) -> &'static str {
+        match self.dead_end.other_blame() {
+            Some(_) => "!",
+            None => "✗",
+        }
+    }
+
     fn headline(&self) -> String {
+        if let Some(blame) = self.dead_end.blame() {
+            return blame;
+        }
         let subject = self.dead_end.subject();
         let operations = match self.dead_end.blocked.as_slice() {
             [] => return format!("{subject} is not linearizable."),
@@ -118,8 +130,11 @@ impl Explanation<'_> {
     fn blocked(&self, blocked: &BlockedOperation) -> String {
         let contradiction = self.contradiction;
         let operation = self.locator.cite(&blocked.telling);
+        let symbol = self.blocked_symbol();
         if blocked.can_follow {
-            return format!("  ✗  {operation} could come next, but then the others cannot follow.");
+            return format!(
+                "  {symbol}  {operation} could come next, but then the others cannot follow."
+            );
         }
         let position = if contradiction.steps.is_empty() {
             "first"
@@ -130,7 +145,7 @@ impl Explanation<'_> {
             Some(instead) => format!("it would {}", abbreviate(instead)),
             None => format!("the state is {}", abbreviate(&contradiction.prefix.state)),
         };
-        let mut text = format!("  ✗  {operation} cannot come {position}: {reason}.");
+        let mut text = format!("  {symbol}  {operation} cannot come {position}: {reason}.");
         if self.dead_end.unexplained && contradiction.early.is_empty() {
             text += " No earlier or concurrent operation explains its result, unless one that was \
                      recorded as failed took effect.";

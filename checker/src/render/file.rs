@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use serde_json::Value;
+
 use super::explanation::width::abbreviate;
 use super::{counted, grouped};
 use crate::check::ModelName;
@@ -23,6 +25,16 @@ fn duration(nanoseconds: u64) -> String {
         (whole, 0) => format!("{whole} {name}"),
         (whole, tenth) => format!("{whole}.{tenth} {name}"),
     }
+}
+
+/// Formats a string, number or boolean with its type: `the text "7"`.
+fn typed(value: &Value) -> String {
+    let kind = match value {
+        Value::String(_) => "text",
+        Value::Bool(_) => "boolean",
+        _ => "number",
+    };
+    format!("the {kind} {}", abbreviate(&value.to_string()))
 }
 
 impl Display for Note {
@@ -58,6 +70,27 @@ impl Display for Note {
                  line {first}, but an earlier time",
                 duration(*nanoseconds)
             ),
+            Note::IgnoredTimes { fields, by_index } => {
+                let fields = Vec::from_iter(fields.iter().map(|name| format!("{name:?}")));
+                write!(
+                    f,
+                    "no event has a \"time\", {} and not by {}; to use a field as the time in \
+                     nanoseconds, rename it to \"time\"",
+                    fallback(*by_index),
+                    fields.join(" or ")
+                )
+            }
+            Note::TypeMismatch {
+                line,
+                read,
+                written,
+            } => write!(
+                f,
+                "{} was written, but line {line} returns {}, which is a different value; if the \
+                 client converts values, record arguments and results in the same form",
+                typed(written),
+                typed(read)
+            ),
             Note::NoInvocations => f.write_str(
                 "the file has no invocations, so transactions of different clients have no \
                  real-time order",
@@ -76,7 +109,6 @@ impl Display for Note {
                 let condition = match alternative {
                     ModelName::ReentrantLock => "the holder may acquire the lock again",
                     ModelName::TotalQueue => "the queue does not guarantee FIFO order",
-                    ModelName::Register => "each map is a single value",
                     _ => "that is wrong",
                 };
                 write!(
@@ -102,6 +134,16 @@ impl Display for Undecided {
             Undecided::NoReads => f.write_str(
                 "nothing to check: the history has adds but no successful reads, and could be of \
                  a set or a counter (pass --model to choose)",
+            ),
+            Undecided::UnansweredReads { reads } => write!(
+                f,
+                "nothing to check: no read returned a result ({} invoked)",
+                grouped(*reads)
+            ),
+            Undecided::PossibleKey { field } => write!(
+                f,
+                "undecided: no event has a \"key\", but the ignored field {field:?} may be one; \
+                 rename it to \"key\", or remove it if all operations are on one object"
             ),
             Undecided::TruncatedLastLine { line } => write!(
                 f,

@@ -6,10 +6,10 @@ use super::explanation::width::abbreviate;
 use super::{counted, grouped};
 use crate::finding::Validity;
 use crate::linearizability::facts::{
-    Blocked, CitedOperation, DeadEnd, Location, Moment, Totals, UndecidedKey,
+    Blocked, CitedOperation, CitedRepair, DeadEnd, Location, Moment, Totals, UndecidedKey,
 };
 
-/// The maximum number of blocked operations that a message names.
+/// The maximum number of blocked or blamed operations that a message names.
 const BLOCKED_MAX: usize = 4;
 
 impl Display for Location {
@@ -123,6 +123,26 @@ impl DeadEnd<'_> {
         (self.key).map_or("The history".to_owned(), |key| format!("Key {key}"))
     }
 
+    /// Returns the repair if the blame does not start with the blocked operation.
+    pub(super) fn other_blame(&self) -> Option<&CitedRepair> {
+        (self.repair.as_ref()).filter(|repair| !repair.starts_with_blocked)
+    }
+
+    /// Returns the sentence that opens a message whose blame is not on the blocked operation.
+    pub(super) fn blame(&self) -> Option<String> {
+        let (subject, repair) = (self.subject(), self.other_blame()?);
+        Some(format!(
+            "{subject} is not linearizable, but would be without {repair}."
+        ))
+    }
+
+    /// Returns a sentence that lists the repair, if it has the blocked operation and others.
+    pub(super) fn further_blame(&self) -> Option<String> {
+        let (subject, repair) = (self.subject(), self.repair.as_ref()?);
+        (repair.starts_with_blocked && repair.operations.len() > 1)
+            .then(|| format!("{subject} would be linearizable without {repair}."))
+    }
+
     /// Returns one sentence for each of the first blocked operations.
     pub(super) fn reasons(&self) -> Vec<String> {
         let named = self.blocked.iter().take(BLOCKED_MAX);
@@ -167,15 +187,41 @@ impl DeadEnd<'_> {
     }
 }
 
+impl Display for CitedRepair {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let named = self.operations.iter().take(BLOCKED_MAX);
+        let mut parts = Vec::from_iter(named.map(ToString::to_string));
+        if self.operations.len() > parts.len() {
+            parts.push(counted(
+                self.operations.len() - parts.len(),
+                "other operation",
+            ));
+        }
+        let last = parts.pop().unwrap_or_default();
+        if !parts.is_empty() {
+            write!(f, "{} and ", parts.join(", "))?;
+        }
+        f.write_str(&last)
+    }
+}
+
 impl Display for DeadEnd<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (subject, reasons) = (self.subject(), self.reasons().join("\n"));
+        let blame = self.blame();
+        f.write_str(blame.as_deref().unwrap_or_default())?;
         match (self.blocked.first(), &self.last_write) {
             (Some(read), Some(write)) if self.stale_read => {
                 let key = (self.key).map_or(String::new(), |key| format!(" of key {key}"));
                 let read = &read.operation;
-                write!(f, "Stale read{key}: {read} began after {write} completed.")?;
+                let separator = if blame.is_some() { "\n" } else { "" };
+                write!(
+                    f,
+                    "{separator}Stale read{key}: {read} began after {write} completed."
+                )?;
             }
+            (None, _) if blame.is_some() => {}
+            _ if blame.is_some() => write!(f, "\nAs recorded, {reasons}")?,
             (None, _) if self.is_violation => write!(f, "{subject} is not linearizable.")?,
             _ if self.is_violation => write!(f, "{subject} is not linearizable: {reasons}")?,
             (blocked, _) => {
@@ -190,7 +236,7 @@ impl Display for DeadEnd<'_> {
                 }
             }
         }
-        self.failure_hints()
-            .try_for_each(|hint| write!(f, "\n{hint}"))
+        let mut hints = self.further_blame().into_iter().chain(self.failure_hints());
+        hints.try_for_each(|hint| write!(f, "\n{hint}"))
     }
 }

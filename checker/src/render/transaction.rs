@@ -14,7 +14,7 @@ use super::{counted, grouped};
 use crate::history::EventKind;
 use crate::transaction::Level;
 use crate::transaction::facts::{
-    Contents, Dependency, Edge, Evidence, KeyAnomaly, StepFacts, Transaction, Violation,
+    Contents, Dependency, Difference, Edge, Evidence, KeyAnomaly, StepFacts, Transaction, Violation,
 };
 
 /// Formats a key without the quotes that JSON puts around a string.
@@ -124,7 +124,35 @@ fn headline(violation: &Violation) -> String {
             "no order of the writes explains the reads of {transactions}, starting with a \
              transaction of {t1}"
         ),
-        Evidence::Key { key, anomaly } => key_headline(&key_name(key), anomaly, t1, t2),
+        Evidence::Key { key, anomaly } => {
+            let headline = key_headline(&key_name(key), anomaly, t1, t2);
+            match difference(anomaly) {
+                Some(difference) => format!("{headline}; {difference}"),
+                None => headline,
+            }
+        }
+    }
+}
+
+fn difference(anomaly: &KeyAnomaly) -> Option<&Difference> {
+    match anomaly {
+        KeyAnomaly::InternalRead { difference, .. }
+        | KeyAnomaly::IncompatibleReads { difference, .. }
+        | KeyAnomaly::WrongInitialValue { difference, .. }
+        | KeyAnomaly::ConflictingInitialValues { difference, .. } => difference.as_ref(),
+        _ => None,
+    }
+}
+
+impl Display for Difference {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let [read, other] = [&self.read, &self.other]
+            .map(|element| element.as_ref().map_or("no element".to_owned(), or_nil));
+        let position = grouped(self.position);
+        write!(
+            f,
+            "the lists first differ at position {position} ({read} versus {other})"
+        )
     }
 }
 
@@ -160,6 +188,7 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
             earlier_read,
             written,
             read,
+            ..
         } => {
             let earlier = earlier_steps(earlier_read.as_ref(), written.as_ref());
             format!("{t1} read {read} from key {key} after {earlier} in the same transaction")
@@ -168,7 +197,7 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
             "a read of key {key} returned {read}, which contradicts the order of the steps in a \
              transaction of {t1}"
         ),
-        KeyAnomaly::IncompatibleReads { read, other } => format!(
+        KeyAnomaly::IncompatibleReads { read, other, .. } => format!(
             "{t1} read {read} from key {key} and {t2} read {other}, but neither is a prefix of \
              the other"
         ),
@@ -182,10 +211,10 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
         KeyAnomaly::GarbageRead { value, read } => {
             format!("{t1} read {read} from key {key}, but no transaction appended {value}")
         }
-        KeyAnomaly::WrongInitialValue { read, initial } => {
+        KeyAnomaly::WrongInitialValue { read, initial, .. } => {
             format!("{t1} read {read} from key {key}, but its initial value is {initial}")
         }
-        KeyAnomaly::ConflictingInitialValues { read, other } => format!(
+        KeyAnomaly::ConflictingInitialValues { read, other, .. } => format!(
             "{t1} read {read} from key {key} and {t2} read {other}, but no transaction wrote \
              either, and only one can be the initial value"
         ),

@@ -47,10 +47,7 @@ impl Analysis {
     ///
     /// The `events` of each anomaly are the [ids](crate::history::OperationId) of its transactions.
     pub fn finding(&self, level: Level) -> Finding {
-        self.finding_with(level, self.validity(level))
-    }
-
-    pub(super) fn finding_with(&self, level: Level, validity: Validity) -> Finding {
+        let validity = self.validity(level);
         let violations = self.violations.iter();
         let anomalies = violations.filter(|one| one.rules_out <= level).map(|one| {
             Anomaly::new(&one.kind, one).with_events(one.indices.iter().copied().map(u64::from))
@@ -84,7 +81,7 @@ impl Analysis {
             anomalies.len()
         };
         let undecided = match validity {
-            Validity::Unknown if self.undecided.is_empty() && self.transactions > 0 => {
+            Validity::Unknown if self.undecided.is_empty() => {
                 vec![Undecided::OrderSearchIncomplete]
             }
             Validity::Unknown => self.undecided.clone(),

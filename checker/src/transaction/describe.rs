@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::facts::{Contents, StepFacts, Transaction};
+use super::facts::{Contents, Difference, StepFacts, Transaction};
 use super::log::{ObservedValue, OutcomeKind, TransactionLog};
 use super::{Elements, Kind, Step};
 use crate::anomaly::facts::Client;
@@ -49,6 +49,18 @@ impl Describer<'_> {
             omitted,
             elements: elements.collect(),
         }
+    }
+
+    /// Returns the first difference between the lists `read` and `other`, unless they are equal.
+    pub(super) fn difference(self, read: &Elements, other: &Elements) -> Option<Difference> {
+        let pairs = read.iter().zip(other.iter());
+        let common = pairs.take_while(|(read, other)| read == other).count();
+        let element = |list: &Elements| list.iter().nth(common).map(|value| self.value(value));
+        (read != other).then(|| Difference {
+            position: common + 1,
+            read: element(read),
+            other: element(other),
+        })
     }
 
     pub(super) fn register(self, value: Option<i64>) -> Contents {

@@ -132,6 +132,17 @@ pub(crate) enum Contents {
     Register { value: Value },
 }
 
+/// The first position at which a list that was read differs from the list that it is compared with.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Difference {
+    /// The position, starting at 1.
+    pub(crate) position: usize,
+    /// The element that was read, or `None` if that list ends before `position`.
+    pub(crate) read: Option<Value>,
+    /// The element of the other list, or `None` if that list ends before `position`.
+    pub(crate) other: Option<Value>,
+}
+
 /// The observations that prove an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
@@ -169,11 +180,18 @@ pub(crate) enum KeyAnomaly {
         earlier_read: Option<Contents>,
         written: Option<Contents>,
         read: Contents,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        difference: Option<Difference>,
     },
     /// The version `read` is inconsistent with T1's own writes to the key.
     OwnWritesContradicted { read: Contents },
     /// T1 read `read` and T2 read `other`, and neither list is a prefix of the other.
-    IncompatibleReads { read: Contents, other: Contents },
+    IncompatibleReads {
+        read: Contents,
+        other: Contents,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        difference: Option<Difference>,
+    },
     /// T1 read `second` before `first`, but T2 appended them in the opposite order.
     ReorderedAppends { first: Value, second: Value },
     /// T1's `read` contains `value` twice.
@@ -181,9 +199,19 @@ pub(crate) enum KeyAnomaly {
     /// T1's `read` contains `value`, which no transaction appended.
     GarbageRead { value: Value, read: Contents },
     /// T1's `read` contradicts the declared `initial` value.
-    WrongInitialValue { read: Contents, initial: Contents },
+    WrongInitialValue {
+        read: Contents,
+        initial: Contents,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        difference: Option<Difference>,
+    },
     /// T1 read `read` and T2 read `other`. Neither was written, so both would be the initial value.
-    ConflictingInitialValues { read: Contents, other: Contents },
+    ConflictingInitialValues {
+        read: Contents,
+        other: Contents,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        difference: Option<Difference>,
+    },
     /// T1's `read` is not a version of the key in any order of its writes.
     ImpossibleRead { read: Contents },
     /// T1 and T2 both read the version `read`, and then both wrote to the key.

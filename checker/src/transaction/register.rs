@@ -105,6 +105,7 @@ fn report_wrong_initial(
             let anomaly = KeyAnomaly::WrongInitialValue {
                 read: describer.register(*seen),
                 initial: describer.register(first),
+                difference: None,
             };
             (vec![*reader], object.evidence(anomaly))
         });
@@ -126,6 +127,7 @@ fn report_conflicting_initial(
             let anomaly = KeyAnomaly::ConflictingInitialValues {
                 read: describer.register(*first),
                 other: describer.register(*second),
+                difference: None,
             };
             (vec![*one, *other], object.evidence(anomaly))
         });

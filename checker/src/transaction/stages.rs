@@ -155,7 +155,7 @@ fn undecided(
             involves_initial_value: first.has_ambiguous_initial(),
         });
     }
-    if reasons.is_empty() && objects.log.len() > 0 && !objects.committed.contains(&true) {
+    if reasons.is_empty() && !objects.committed.contains(&true) {
         reasons.push(Undecided::NothingCommitted);
     }
     reasons

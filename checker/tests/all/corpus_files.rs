@@ -65,7 +65,9 @@ fn expected(directory: &Path) -> Vec<(PathBuf, bool)> {
         ("elle/rw-register.edn", false),
         ("jepsen/counter.edn", true),
         ("jepsen/set.edn", true),
-        ("jepsen/set_full.edn", false),
+        // elle-cli reports lost elements, because the adds have a key and the result of the read
+        // does not. That read returns all 293 elements that were added.
+        ("jepsen/set_full.edn", true),
     ] {
         all.push((directory.join(name), is_valid));
     }
@@ -115,10 +117,9 @@ fn known_violations_have_minimal_explanations() {
         for anomaly in anomalies.filter(|anomaly| anomaly.kind == "nonlinearizable") {
             let details = &anomaly.details;
             assert_eq!(details["minimal"], true, "{path:?}: {details}");
-            assert_eq!(
-                details["blocked"][0]["event"], anomaly.events[0],
-                "{path:?}"
-            );
+            let blamed = details["repair"]["operations"].get(0);
+            let first = blamed.unwrap_or(&details["blocked"][0]);
+            assert_eq!(first["event"], anomaly.events[0], "{path:?}");
             assert_eq!(anomaly.lines.len(), anomaly.events.len(), "{path:?}");
             explained += 1;
         }

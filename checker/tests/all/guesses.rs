@@ -1,6 +1,6 @@
 //! Tests model detection for the models that other tests do not cover, and non-integer values.
 
-use ordeal_checker::check::{ModelName, Note};
+use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::Validity::{self, Invalid, Unknown, Valid};
 use serde_json::{Value, json};
 
@@ -106,20 +106,14 @@ fn bank_is_detected() {
         ),
     ];
     assert_cases(ModelName::Bank, true, &cases);
-    // Reads of maps are enough to detect a bank, but a violation suggests the register model.
+    // Reads of maps are enough to detect a bank. A register would not explain them either.
     let reads = "0 invoke read nil; 0 ok read {1 10, 2 0}; 1 invoke read nil; 1 ok read {1 4, 2 0}";
     let result = check_text(&script(reads));
     assert_eq!(
         (result.model, result.finding.validity),
         (ModelName::Bank, Invalid)
     );
-    assert!(matches!(
-        result.notes[..],
-        [Note::AmbiguousModel {
-            alternative: ModelName::Register,
-            ..
-        }]
-    ));
+    assert_eq!(result.notes, []);
     let text = edn(&["0 invoke read nil", "0 ok read {1 4}"]);
     let total = |initial| check_bytes(text.as_bytes(), Some(ModelName::Bank), initial).unwrap();
     assert_eq!(total("{1 3, 2 1}").finding.validity, Valid);

@@ -128,15 +128,15 @@ fn nil_result_means_empty_except_for_sets() {
                 .finding
                 .validity
         };
-        // The queue is not drained after the enqueue.
-        let before = if model == ModelName::TotalQueue {
+        // The queue is not drained after the enqueue. An empty set is written explicitly, so nil is
+        // a read without a result.
+        let before = if [ModelName::TotalQueue, ModelName::Set].contains(&model) {
             Validity::Unknown
         } else {
             Valid
         };
-        // An empty set is written explicitly, so nil is a read without a result.
         let after = if model == ModelName::Set {
-            Valid
+            Validity::Unknown
         } else {
             Invalid
         };

@@ -10,6 +10,7 @@ mod many;
 mod support;
 
 mod answers;
+mod blame;
 mod bounded;
 mod corpus_files;
 mod drawings;
@@ -34,6 +35,7 @@ mod monitor;
 mod oracle;
 mod reading;
 mod readme;
+mod recording_mistakes;
 mod released_api;
 mod rewritten_initial_values;
 mod right_objects;

@@ -91,11 +91,11 @@ fn truncated_last_line_is_skipped() {
         let cut = &complete[..complete.len() - 3];
         let result = check(cut, Some(format)).unwrap();
         // The read is indeterminate. In a text log, the truncated value may also be complete.
-        let validity = match format {
-            Format::Console => Validity::Unknown,
-            _ => Validity::Valid,
+        let reason = match format {
+            Format::Console => "truncated_last_line",
+            _ => "unanswered_reads",
         };
-        assert_eq!(result.finding.validity, validity, "{format}");
+        assert_eq!(result.finding.details["type"], reason, "{format}");
         assert_eq!((result.torn, result.events), (Some(4), 3), "{format}");
         let found = check(cut, None).unwrap();
         assert_eq!((found.torn, found.events), (Some(4), 3), "{format}");
@@ -130,10 +130,11 @@ fn complete_last_line_needs_no_newline() {
 
 #[test]
 fn violation_on_unterminated_log_line_is_unknown() {
-    let invocation = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read ";
+    let invocation = "0 :invoke :read nil\n0 :ok :read nil\n0 :invoke :write 1\n0 :ok :write 1\n\
+                      0 :invoke :read nil\n0 :ok :read ";
     for (last, validity, torn) in [
-        ("1", Validity::Valid, Some(4)),
-        ("2", Validity::Unknown, Some(4)),
+        ("1", Validity::Valid, Some(6)),
+        ("2", Validity::Unknown, Some(6)),
         ("2\n", Validity::Invalid, None),
         ("nil", Validity::Invalid, None),
     ] {
@@ -284,8 +285,8 @@ fn switches_to_jepsen_json_mid_file() {
         assert_eq!(is_native, !is_jepsen || continues, "{only_jepsens}");
         let report = check(&text, None).unwrap();
         assert_eq!(
-            (report.format, report.finding.validity),
-            (expected, Validity::Valid)
+            (report.format, &report.finding.details["type"]),
+            (expected, &json!("unanswered_reads"))
         );
     }
 }
@@ -331,7 +332,7 @@ fn parse_error_wording() {
         (Format::Jsonl, b"{\"index\":0"),
         (Format::Console, b"0 :invoke :write 1\nhello\n"),
         (Format::Console, b"0 :invoke :write 1"),
-        (Format::Console, b"\xff\n"),
+        (Format::Console, b"0 :invoke :write \"\xff\"\n"),
     ];
     let mut lines = Vec::from(cases.map(|(format, bytes)| {
         let mut events = ordeal_checker::format::events(Cursor::new(bytes.to_vec()), format);
@@ -414,12 +415,12 @@ fn nil_is_writable_except_to_queues() {
 
 #[test]
 fn nil_read_of_a_set_is_ignored() {
-    use Validity::{Invalid, Valid};
+    use Validity::{Invalid, Unknown};
     for (add, query, seen, validity) in [
-        ("5", "nil", "nil", Valid),
+        ("5", "nil", "nil", Unknown),
         ("5", "nil", "[]", Invalid),
         ("5", "nil", "#{}", Invalid),
-        ("[7 5]", "[7 nil]", "[7 nil]", Valid),
+        ("[7 5]", "[7 nil]", "[7 nil]", Unknown),
         ("[7 5]", "[7 nil]", "[7 []]", Invalid),
     ] {
         let text = single_client(&[["add", add, add], ["read", query, seen]]);

@@ -1,8 +1,11 @@
 //! Command-line options of `ordeal check`.
 
+mod level;
+
 use super::{NameParser, workload};
 use crate::span::Span;
 use clap::Args;
+use level::LevelParser;
 use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName};
 use ordeal_checker::format::Format;
 use ordeal_workloads::WorkloadName;
@@ -43,7 +46,7 @@ pub(crate) struct CheckArgs {
     pub(crate) workload: Option<WorkloadName>,
     /// Consistency model: an isolation level for transactions, otherwise linearizable or sequential
     /// [default: the strictest level]
-    #[arg(long, value_parser = NameParser("level", Level::ALL), conflicts_with = "workload")]
+    #[arg(long, value_parser = LevelParser, conflicts_with = "workload")]
     pub(crate) level: Option<Level>,
     /// File format; see `ordeal list` [default: detected from the start of the file]
     #[arg(long, value_parser = NameParser("format", &Format::ALL))]

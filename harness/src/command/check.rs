@@ -6,7 +6,7 @@
 mod run;
 mod text;
 
-use super::source::{history_in, incomplete_run_warning, unknown_format};
+use super::source::{foreign_format, history_in, incomplete_run_warning, unknown_format};
 use crate::args::{CheckArgs, Limit};
 use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
@@ -224,6 +224,13 @@ impl RunWorkload {
     fn of(history: &Path, args: &CheckArgs) -> Result<Option<Self>, Failure> {
         if args.selects_model() || args.workload.is_none() && !is_run_history(history, args)? {
             return Ok(None);
+        }
+        if let Some(format) = args.workload.and_then(|_| foreign_format(history)) {
+            let message = format!(
+                "--workload applies only to the history of an ordeal run, but this file is in the \
+                 {format} format; omit --workload, or choose the data type with --model"
+            );
+            return Err(Failure::in_file(history, message));
         }
         let path = history.with_file_name("plan.toml");
         let plan = Plan::stored(&path);

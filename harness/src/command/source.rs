@@ -3,8 +3,10 @@
 use crate::evidence::{is_finished, run_candidates};
 use crate::failure::Failure;
 use crate::printable;
+use crate::verdict::Exit;
+use ordeal_checker::format::{EventReader, Format};
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 /// The names of the history in a run directory of ordeal or Jepsen, in order of preference.
@@ -84,10 +86,19 @@ pub(super) fn unknown_format(path: &Path) -> Failure {
     let file = File::open(path).ok().filter(|_| path.is_file());
     let read = file.and_then(|file| file.take(PREVIEW_BYTES).read_to_end(&mut bytes).ok());
     let text = String::from_utf8_lossy(&bytes);
-    let shown: String = text.trim().chars().take(PREVIEW_CHARS).collect();
+    let shown: String = text
+        .trim_start_matches('\u{feff}')
+        .trim()
+        .chars()
+        .take(PREVIEW_CHARS)
+        .collect();
     let problem = match read {
         None => "the input is empty or unrecognized".to_owned(),
-        Some(_) if shown.is_empty() => "the file is empty".to_owned(),
+        Some(bytes) if shown.is_empty() && (bytes as u64) < PREVIEW_BYTES => {
+            let path = printable::path(path);
+            let message = format!("{path}: nothing to check: the file is empty");
+            return Failure::new(Exit::Undecided, message);
+        }
         Some(_) if text.contains(['\0', '\u{fffd}']) => "the file is binary".to_owned(),
         Some(_) => format!("the file starts with `{}`", printable::line(&shown)),
     };
@@ -96,6 +107,18 @@ pub(super) fn unknown_format(path: &Path) -> Failure {
              console"
     );
     Failure::in_file(path, message)
+}
+
+/// Returns the format of the file at `path` if it starts with an event in another tool's format,
+/// which is not also an event of a run.
+pub(super) fn foreign_format(path: &Path) -> Option<Format> {
+    let starts_with_event = |format| {
+        // A pipe cannot be read a second time.
+        let file = path.is_file().then(|| File::open(path))?.ok()?;
+        let mut events = EventReader::open(BufReader::new(file), format).ok()??;
+        events.next()?.ok().map(|_| events.format())
+    };
+    starts_with_event(None).filter(|_| starts_with_event(Some(Format::Jsonl)).is_none())
 }
 
 #[cfg(test)]

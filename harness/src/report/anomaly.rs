@@ -48,8 +48,16 @@ impl<'a> ExplainedAnomaly<'a> {
         let blocked = prefix.as_ref().and_then(LinearizablePrefix::impossible);
         let find = |index: &u64| history.iter().find(|one| one.invocation.index == *index);
         let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
-        witnesses.sort_by_key(|one| Some(*one) != blocked);
-        let claim = claim(anomaly, &witnesses, history);
+        let has_repair = !anomaly.details["repair"].is_null();
+        let blamed = witnesses.first().copied().filter(|_| has_repair);
+        witnesses.sort_by_key(|one| Some(*one) != blamed.or(blocked));
+        // The claim must be about the blamed operation, or about a result that contradicts it.
+        let claim = claim(anomaly, &witnesses, history)
+            .filter(|claim| {
+                let write = claim.contradicted.filter(|one| one.invocation.f != "read");
+                blamed.is_none_or(|blamed| claim.observer == blamed || write == Some(blamed))
+            })
+            .or_else(|| claim(anomaly, &[blamed?], history));
         witnesses.extend(claim.as_ref().and_then(|claim| claim.contradicted));
         witnesses.sort_by_key(|one| (one.invoked(), one.invocation.index));
         witnesses.dedup();

@@ -200,7 +200,9 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
 mod tests {
     use super::*;
     use crate::report::operation::completion_text;
-    use crate::report::sample::{Sample, assert_well_formed};
+    use crate::report::sample::{Sample, assert_well_formed, operations};
+    use ordeal_workloads::WorkloadName;
+    use ordeal_workloads::check::DEFAULT_BUDGET;
 
     #[test]
     fn stale_read_cannot_follow_the_prefix() {
@@ -218,6 +220,25 @@ mod tests {
             "{page}"
         );
         assert!(page[..last].contains("<strong>2</strong>"), "{page}");
+    }
+
+    #[test]
+    fn report_blames_the_repair_and_not_the_blocked_read() {
+        let script = "write 2 ok; write 1 info; read null 1; read null 2; read null 2";
+        let mut sample = Sample::violated();
+        sample.history.clear();
+        for one in operations(script) {
+            let mut completion = one.completion.unwrap();
+            completion.f.clone_from(&one.invocation.f);
+            completion.key.clone_from(&one.invocation.key);
+            sample.history.extend([one.invocation, completion]);
+        }
+        let check = WorkloadName::REGISTER.build(2).checks().remove(0);
+        let finding = check.run(&sample.history, &DEFAULT_BUDGET).unwrap().finding;
+        assert_eq!(finding.anomalies[0].events[0], 4);
+        sample.verdict.consistency.findings = vec![finding];
+        let sentence = sample.render(|report| report.anomalies[0].text.sentence.clone());
+        insta::assert_snapshot!(sentence);
     }
 
     #[test]

@@ -488,3 +488,11 @@ fn invalid_options_are_rejected_with_accepted_values() {
     }
     insta::assert_snapshot!(files.transcript());
 }
+
+#[test]
+fn empty_file_is_undecided_and_workload_rejects_other_formats() {
+    let files = Files::new();
+    files.check(&[files.put("empty.edn", "")], 2);
+    files.check(&["--workload", "register", files.put("good.edn", GOOD)], 64);
+    insta::assert_snapshot!(files.transcript());
+}

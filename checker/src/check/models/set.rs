@@ -61,14 +61,6 @@ impl FileModel for Set {
         distinct(std::iter::once(preexisting).filter(|some| !some.is_empty()))
     }
 
-    /// Treats a list without a key as an empty result for the key that was read.
-    fn ret_without_key(op: &SetOp, event: &Event) -> Result<SetRet, ParseError> {
-        Ok(match Self::ret(op, event)? {
-            SetRet::Elements(_) => SetRet::Elements(BTreeSet::new()),
-            other => other,
-        })
-    }
-
     /// Returns true for a read that returned nil. An empty set is written `#{}` or `[]`. Nil means
     /// that the client read nothing, which is also how Jepsen's `checker/set` treats it.
     fn lacks_result(event: &Event) -> bool {

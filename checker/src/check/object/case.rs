@@ -5,6 +5,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Mutex;
+use std::time::Instant;
 
 use serde_json::Value;
 
@@ -20,8 +21,8 @@ use crate::finding::{Anomaly, Validity};
 use crate::history::{Operation, OperationId};
 use crate::linearizability::facts::{CitedOperation, Locator};
 use crate::linearizability::{
-    Contradiction, Decision, KeyContext, KeyHistory, KeyReport, KeyVerdict, OperationSummary,
-    check_each, explanation, merge, order_of, totals,
+    Contradiction, Decision, KeyContext, KeyHistory, KeyReport, KeyVerdict, Meter,
+    OperationSummary, Repair, check_each, explanation, merge, order_of, repair, totals,
 };
 use crate::model::{Model, RegisterStep};
 
@@ -42,6 +43,10 @@ struct KeyCase<'o, M: FileModel> {
     key: &'o str,
     packed: &'o PackedOperations<M::Op, M::Ret>,
     by: OrderBy,
+    /// The weaker order in which a violation must be confirmed, if there is one.
+    loose: Option<OrderBy>,
+    /// The limits for finding the operations to blame.
+    meter: &'o Meter,
 }
 
 impl<M: FileModel> KeyCase<'_, M> {
@@ -55,12 +60,14 @@ impl<M: FileModel> KeyCase<'_, M> {
         setup::<M>(&self.record.file.initial, self.key).len()
     }
 
-    fn history(&self, loose: Option<OrderBy>) -> KeyHistory<M::Op, M::Ret> {
+    fn history(&self) -> KeyHistory<M::Op, M::Ret> {
         let initial = &self.record.file.initial;
         KeyHistory {
             key: (self.record.file.format_key)(self.key),
             operations: self.operations(initial, self.by),
-            loose: loose.map(|by| self.record.by_client(self.operations(initial, by))),
+            loose: self
+                .loose
+                .map(|by| self.record.by_client(self.operations(initial, by))),
         }
     }
 
@@ -71,12 +78,13 @@ impl<M: FileModel> KeyCase<'_, M> {
         // A valid key is not decoded again.
         let spans = LazyCell::new(|| self.packed.spans(self.by, setup_len));
         let operations = LazyCell::new(|| self.operations(&file.initial, self.by));
-        let (failed, initial) = match &verdict.decision {
+        let (failed, initial, repair) = match &verdict.decision {
             Decision::Invalid(contradiction) => (
                 self.explaining_failures(&operations, contradiction),
                 self.explaining_initial(&operations),
+                self.repair(&operations, contradiction),
             ),
-            Decision::Valid { .. } | Decision::Unknown(_) => (Vec::new(), None),
+            Decision::Valid { .. } | Decision::Unknown(_) => (Vec::new(), None, None),
         };
         let location = |summary: &OperationSummary| {
             let mut span = spans[summary.operation.0];
@@ -103,6 +111,7 @@ impl<M: FileModel> KeyCase<'_, M> {
             moment: &moment,
             is_read: &is_read,
             failed: &failed,
+            repair: repair.as_ref(),
             is_only_key: self.record.keys.len() == 1,
         });
         report.operations = report.operations.saturating_sub(setup_len);
@@ -110,6 +119,26 @@ impl<M: FileModel> KeyCase<'_, M> {
             locate(anomaly, &spans);
         }
         (report, initial)
+    }
+
+    /// Returns a smallest set of operations without which the key is linearizable.
+    fn repair(&self, operations: &Ops<M>, contradiction: &Contradiction) -> Option<Repair> {
+        let (model, fixed) = (&self.record.model, self.setup_len());
+        let Some(loose) = self.loose else {
+            return repair(model, operations, fixed, contradiction, self.meter);
+        };
+        // An arbitrary order of ties could add innocent operations to the repair, and the loose
+        // order omits the order of each client. So search in the latter, and confirm in the former.
+        let loose = self.operations(&self.record.file.initial, loose);
+        let found = repair(model, &loose, fixed, contradiction, self.meter)?;
+        let mut rest = operations.clone();
+        rest.retain(|kept| {
+            found
+                .operations
+                .iter()
+                .all(|one| one.operation != kept.id())
+        });
+        order_of(model, &rest, &HYPOTHESIS_BUDGET).map(|_| found)
     }
 
     /// Returns the operations recorded as failed that would resolve `contradiction` if they had
@@ -155,7 +184,7 @@ impl<M: FileModel> KeyCase<'_, M> {
     /// Returns an initial value that makes the key linearizable, unless the user specified one.
     fn explaining_initial(&self, operations: &Ops<M>) -> Option<Value> {
         let initial = &self.record.file.initial;
-        if !initial.is_unspecified() {
+        if !initial.is_unspecified() || !self.record.file.suggests_initial {
             return None;
         }
         let attempts = if operations.len() > LONG_HISTORY {
@@ -182,18 +211,21 @@ pub(super) fn check_keys<M: FileModel>(
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
 ) -> (CheckResult, ObjectTotals) {
+    let meter = Meter::new(*budget, Instant::now());
     let case = |index: usize| KeyCase {
         record,
         key: &record.keys[index].0,
         packed: &record.keys[index].1,
         by,
+        loose,
+        meter: &meter,
     };
     let initials = Mutex::new(BTreeMap::new());
     let reports = check_each(
         &record.model,
         record.keys.len(),
         budget,
-        |index| case(index).history(loose),
+        |index| case(index).history(),
         |index, verdict| {
             let (report, initial) = case(index).report(&verdict);
             if let Some(initial) = initial {

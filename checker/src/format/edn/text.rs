@@ -1,10 +1,11 @@
-//! Parses EDN strings, characters and comments.
+//! Parses EDN strings, characters, comments, and the forms that start with `#`.
 
 use std::io::BufRead;
 
 use serde_json::Value;
 
 use super::token::{ENDS_TOKEN, IS_SPACE};
+use super::writer::sort_set;
 use super::{Forms, INVALID_UTF8};
 use crate::format::FormatError;
 
@@ -52,6 +53,51 @@ impl<R: BufRead> Forms<R> {
         }
         self.bump();
         Ok(Value::String(char::from(first).to_string()))
+    }
+
+    /// Parses a form that starts with `#`: `#{set}`, `#_ ignored`, `##NaN`, `#tag form`, or
+    /// Clojure's `#"regex"` and `#'var`.
+    pub(super) fn dispatch(&mut self, depth: usize) -> Result<Option<Value>, FormatError> {
+        self.bump();
+        match self.peek()? {
+            Some(b'{') => {
+                let items = self.list(b'}', depth)?;
+                Ok(Some(Value::Array(sort_set(items))))
+            }
+            Some(b'_') => {
+                self.bump();
+                self.tagged(depth)?;
+                self.value(depth + 1)
+            }
+            Some(b'"') => self.regex().map(Some),
+            Some(b'#' | b'\'') => {
+                self.bump();
+                self.atom().map(Some)
+            }
+            _ => {
+                self.token(|_| ())?;
+                self.tagged(depth)
+            }
+        }
+    }
+
+    /// Parses a regular expression as its source text, in which any character may be escaped.
+    fn regex(&mut self) -> Result<Value, FormatError> {
+        self.bump();
+        let (mut bytes, mut is_escaped) = (Vec::new(), false);
+        loop {
+            let Some(byte) = self.peek()? else {
+                return self.end_of_file("the closing quote of a regular expression");
+            };
+            self.bump();
+            if byte == b'"' && !is_escaped {
+                let text = String::from_utf8(bytes);
+                return text.map_or_else(|_| self.error(INVALID_UTF8), |text| Ok(text.into()));
+            }
+            is_escaped = byte == b'\\' && !is_escaped;
+            bytes.push(byte);
+            self.check_limits()?;
+        }
     }
 
     pub(super) fn string(&mut self) -> Result<Value, FormatError> {

@@ -26,6 +26,11 @@ pub(in crate::format) struct Fields {
     pub(super) swapped: Option<bool>,
     /// In an export, true if a dequeue or pop is marked `:fail` because the collection was empty.
     pub(super) empty: Option<bool>,
+    /// True if the map has the key `value`, even if it is nil.
+    pub(super) has_value: bool,
+    /// The other keys of the map with their values, unless `skips_unknown` is set.
+    pub(in crate::format) unknown: Vec<(String, Value)>,
+    pub(in crate::format) skips_unknown: bool,
 }
 
 /// A parsed field, the invalid value that was found instead, or `None` if the field is missing.
@@ -103,7 +108,7 @@ impl Fields {
             }
             Field::F => self.f = into_string(value),
             Field::Key => self.key = Some(value).filter(|key| !key.is_null()),
-            Field::Value => self.value = value,
+            Field::Value => (self.value, self.has_value) = (value, true),
             Field::Time => {
                 self.time = (!is_no_time(&value)).then(|| parse_u64(&value).ok_or(value));
             }
@@ -179,11 +184,13 @@ impl Fields {
         };
     }
 
-    /// Sets the known fields from a parsed map.
+    /// Sets the fields from a parsed map.
     pub(in crate::format) fn put_all(&mut self, map: Map<String, Value>) {
         for (key, value) in map {
             if let Some(field) = Field::of(key.as_bytes()) {
                 self.put(field, value);
+            } else if !self.skips_unknown {
+                self.unknown.push((key, value));
             }
         }
     }
@@ -203,7 +210,8 @@ fn digits_of(token: &[u8]) -> Option<u64> {
 /// export tables as JSON.
 fn parse_u64(value: &Value) -> Option<u64> {
     match value {
-        Value::String(digits) => digits_of(digits.as_bytes()),
+        Value::String(digits) if digits.starts_with('+') => None,
+        Value::String(digits) => digits.parse().ok(),
         Value::Number(number) if number.is_f64() => {
             // An `f64` represents every integer in this range exactly.
             let is_exact = |number: &f64| (0.0..9.0e15).contains(number) && number.fract() == 0.0;

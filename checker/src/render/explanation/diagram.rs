@@ -78,13 +78,26 @@ impl Explanation<'_> {
         let symbol = match steps.find(|(_, step)| step.telling.operation == id) {
             Some((number, step)) if step.is_needed => number.to_string(),
             Some((number, _)) => format!("({number})"),
-            None if blocked.any(|blocked| blocked.telling.operation == id) => "✗".to_owned(),
+            None if blocked.any(|blocked| blocked.telling.operation == id) => {
+                self.blocked_symbol().to_owned()
+            }
             None => String::new(),
         };
+        let symbol = format!("{} {symbol}", self.blame_symbol(&[operation]));
         TimelineRow {
-            symbol,
+            symbol: symbol.trim().to_owned(),
             ..self.row(operation)
         }
+    }
+
+    /// Returns `✗` if an operation in `group` is to blame instead of the blocked one.
+    fn blame_symbol(&self, group: &[&OperationSummary]) -> String {
+        let blamed = self
+            .dead_end
+            .other_blame()
+            .map_or(&[][..], |repair| &repair.ids);
+        let is_blamed = group.iter().any(|one| blamed.contains(&one.operation));
+        String::from(if is_blamed { "✗" } else { "" })
     }
 
     /// Returns the steps that the order only assumes, ignoring their recorded times, grouped by
@@ -120,6 +133,7 @@ impl Explanation<'_> {
         let first = group.iter().min_by_key(|operation| operation.invoked);
         let first = first.expect("a group is never empty");
         let mut row = self.row(first);
+        row.symbol = self.blame_symbol(group);
         row.operation.returned = group.iter().filter_map(|other| other.returned).max();
         if group.len() > 1 {
             row.operation.what = format!("{} × {}", group.len(), first.what);
@@ -161,7 +175,12 @@ impl Explanation<'_> {
                 "(n)",
                 "assumed to take effect at step n; its recorded timing and result are ignored",
             ),
-            (true, "✗", "cannot be added to the order"),
+            (
+                self.dead_end.other_blame().is_some(),
+                "✗",
+                "to blame for the violation",
+            ),
+            (true, self.blocked_symbol(), "cannot be added to the order"),
             (
                 contradiction.late.is_some(),
                 TOO_LATE,

@@ -54,6 +54,7 @@ impl<'h> ListAnomalies<'_, 'h> {
                 let anomaly = KeyAnomaly::IncompatibleReads {
                     read: self.contents(describer, read),
                     other: describer.list(self.longest),
+                    difference: describer.difference(&object.seen(read), self.longest),
                 };
                 (vec![read.reader, other_reader], object.evidence(anomaly))
             });
@@ -105,6 +106,7 @@ impl<'h> ListAnomalies<'_, 'h> {
                 let anomaly = KeyAnomaly::WrongInitialValue {
                     read: self.contents(describer, read),
                     initial: describer.list(declared),
+                    difference: describer.difference(&object.seen(read), declared),
                 };
                 (vec![read.reader], object.evidence(anomaly))
             });
@@ -122,6 +124,7 @@ impl<'h> ListAnomalies<'_, 'h> {
                 let anomaly = KeyAnomaly::ConflictingInitialValues {
                     read: self.contents(describer, read),
                     other: self.contents(describer, other),
+                    difference: describer.difference(&object.seen(read), &object.seen(other)),
                 };
                 (vec![read.reader, other.reader], object.evidence(anomaly))
             });

@@ -7,7 +7,7 @@
 
 use super::super::Elements;
 use super::super::describe::Describer;
-use super::super::facts::KeyAnomaly;
+use super::super::facts::{Difference, KeyAnomaly};
 use super::super::level::Level;
 use super::super::log::ObservedValue;
 use super::super::versions::Version;
@@ -50,7 +50,25 @@ impl Contradiction {
                 .map(|earlier| describer.observed(object, earlier)),
             written,
             read: describer.observed(object, read),
+            difference: self.difference(describer, object, read),
         }
+    }
+
+    /// Compares a `read` of a list with the earlier read followed by the appends since then.
+    fn difference(
+        &self,
+        describer: Describer<'_>,
+        object: u32,
+        read: ObservedValue,
+    ) -> Option<Difference> {
+        let (ObservedValue::List(read), ObservedValue::List(earlier)) = (read, self.earlier_read?)
+        else {
+            return None;
+        };
+        let versions = describer.log.versions(object);
+        let earlier = versions.elements(earlier);
+        let expected = earlier.iter().chain(self.written.iter().copied());
+        describer.difference(&versions.elements(read), &expected.collect())
     }
 }
 

@@ -1,0 +1,183 @@
+//! Tests that a badly recorded history gets neither an empty pass nor a false violation.
+
+use ordeal_checker::check::Note;
+use ordeal_checker::finding::Validity;
+use serde_json::json;
+
+use crate::history_file::{
+    check_bytes, check_text, error_message, invalid_line, messages, rejection, script,
+};
+
+/// Returns a write and a read with the given extra JSON fields in each of their four events, in
+/// ordeal's format, in Jepsen's JSON and in EDN.
+fn in_every_format(fields: [&str; 4]) -> [String; 3] {
+    let events = [
+        ("invoke", "write"),
+        ("ok", "write"),
+        ("invoke", "read"),
+        ("ok", "read"),
+    ];
+    let format = |is_native: bool| -> String {
+        let lines = (0..)
+            .zip(events)
+            .zip(fields)
+            .map(|((at, (kind, f)), fields)| {
+                let stamp = format!(r#""index":{at}, "time":1{at}, "#);
+                let stamp = if is_native { stamp.as_str() } else { "" };
+                format!(r#"{{{stamp}"process":1, "type":"{kind}", "f":"{f}", {fields}}}"#)
+            });
+        Vec::from_iter(lines).join("\n")
+    };
+    [
+        format(true),
+        format(false),
+        format(false).replace("\":", "\" "),
+    ]
+}
+
+#[test]
+fn value_under_another_name_is_rejected() {
+    let (value, mut text) = (r#""value":5"#, String::new());
+    for (fields, line) in [
+        ([r#""data":5"#; 4], 1),
+        ([value, value, r#""value":null"#, r#""result":5"#], 4),
+    ] {
+        let errors = in_every_format(fields).map(|file| rejection(&file));
+        assert!(errors.iter().all(|error| invalid_line(error) == line));
+        text += &(error_message(&errors[0]) + "\n");
+    }
+    insta::assert_snapshot!(text);
+    let lock = "{:process 1 :type :invoke :f :acquire :rack 1}\n{:process 1 :type :ok :f :acquire}";
+    assert_eq!(check_text(lock).finding.validity, Validity::Valid);
+}
+
+#[test]
+fn time_under_another_name_is_noted() {
+    let [timed, untimed @ ..] = in_every_format([r#""value":5, "wallTime":17"#; 4]);
+    assert_eq!(check_text(&timed).notes, []);
+    let results = untimed.map(|file| check_text(&file));
+    for result in &results {
+        let notes = &result.notes[..];
+        assert!(matches!(notes, [Note::IgnoredTimes { fields, .. }] if fields == &["wallTime"]));
+    }
+    insta::assert_snapshot!(messages(&results[0]));
+}
+
+#[test]
+fn key_under_another_name_is_undecided() {
+    let (write, read) = (r#""value":5, "k":"a""#, r#""value":null, "k":"b""#);
+    let results = in_every_format([write, write, read, read]).map(|file| check_text(&file));
+    for result in &results {
+        assert_eq!(result.finding.validity, Validity::Unknown);
+        assert_eq!(result.finding.details["field"], "k");
+    }
+    insta::assert_snapshot!(messages(&results[0]));
+    for (name, validity) in [("doc", Validity::Unknown), ("host", Validity::Invalid)] {
+        let events = "1 invoke write 5 :_ 1; 1 ok write 5; 2 invoke write 6 :_ 2; 2 ok write 6; \
+                      3 invoke read nil :_ 1; 3 ok read 5";
+        let result = check_text(&script(&events.replace('_', name)));
+        assert_eq!(result.finding.validity, validity, "{name}");
+    }
+}
+
+#[test]
+fn history_without_an_answered_read_is_undecided() {
+    let write = "1 invoke write [1 5]; 1 ok write [1 5]";
+    let append = "1 invoke txn [[:append 1 5]]; 1 ok txn [[:append 1 5]]";
+    let failed = "2 invoke read [1 nil]; 2 fail read [1 nil]";
+    for (events, is_undecided) in [
+        (format!("{write}; {failed}"), true),
+        (format!("{write}; 2 invoke read [1 nil]"), true),
+        (
+            format!("{append}; 2 invoke txn [[:r 1 nil]]; 2 info txn nil"),
+            true,
+        ),
+        (
+            format!("{write}; {failed}; 3 invoke read [2 nil]; 3 ok read [2 nil]"),
+            false,
+        ),
+        (write.to_owned(), false),
+    ] {
+        let finding = check_text(&script(&events)).finding;
+        if is_undecided {
+            assert_eq!(finding.validity, Validity::Unknown, "{events}");
+            assert_eq!(finding.details["type"], "unanswered_reads");
+        } else {
+            assert_eq!(finding.validity, Validity::Valid, "{events}");
+        }
+    }
+}
+
+#[test]
+fn result_of_another_type_is_noted() {
+    let mut text = String::new();
+    for (argument, result) in [("12", "\"12\""), ("\"12\"", "12"), ("12", "12.0")] {
+        let write = format!("1 invoke write {argument}; 1 ok write {argument}");
+        let result = check_text(&script(&format!(
+            "{write}; 2 invoke read nil; 2 ok read {result}"
+        )));
+        assert!(matches!(
+            result.notes[..],
+            [Note::TypeMismatch { line: 4, .. }]
+        ));
+        text += &messages(&result);
+    }
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn unusual_spellings_keep_their_meaning() {
+    let time = |at: u8| format!(":time \"179000000000000000{at}\"");
+    for template in [
+        "1 invoke write [:k 1]; 1 ok write [:k 1]; 1 invoke cas [:k 1 2]; 1 ok cas [:k 1 2]; \
+         2 invoke read [:k nil]; 2 ok read [:k ?]",
+        "1 invoke add [7 2]; 1 ok add [7 2]; 2 invoke read [7 nil]; 2 ok read [?]",
+        concat!(
+            r#"1 invoke write 2; :nemesis info kill [#"n\d\"\\" #'db/kill]; 1 ok write 2; "#,
+            "2 invoke read nil; 2 ok read ?"
+        ),
+        &format!(
+            "2 invoke read nil {}; 2 ok read ? {}; 1 invoke write 2 {}; 1 ok write 2 {}",
+            time(3),
+            time(4),
+            time(1),
+            time(2)
+        ),
+    ] {
+        for (value, validity) in [("2", Validity::Valid), ("1", Validity::Invalid)] {
+            let result = check_text(&script(&template.replace('?', value)));
+            assert_eq!(result.finding.validity, validity, "{template}");
+        }
+    }
+}
+
+#[test]
+fn log_may_have_other_encodings_outside_of_values() {
+    let check = |last: &[u8]| {
+        let start = b"INFO jepsen.util - 1 :invoke :write 3\nINFO jepsen.util - 1 :ok :write 3\n\
+                      Ausnahme: ung\xfcltig\nINFO jepsen.util - 1 :invoke :write 4\n\
+                      INFO jepsen.util - 1 :info :write ";
+        check_bytes(&[start, last].concat(), None, "")
+    };
+    let result = check(b"4 ung\xfcltig\n").unwrap();
+    assert_eq!(result.finding.validity, Validity::Valid);
+    assert_eq!(invalid_line(&check(b"\"\xfc\"\n").unwrap_err()), 5);
+}
+
+#[test]
+fn incompatible_lists_report_their_first_difference() {
+    let transaction = |step: String| format!("1 invoke txn [{step}]; 1 ok txn [{step}]");
+    let appends = (1..=12).map(|value| format!("[:append :x {value}]"));
+    let reads = ["1 2 3 4", "1 2 4 3"].map(|start| format!("[:r :x [{start} 5 6 7 8 9 10 11 12]]"));
+    let events = Vec::from_iter(appends.chain(reads).map(transaction)).join("; ");
+    let anomalies = check_text(&script(&events)).finding.anomalies;
+    let anomaly = anomalies
+        .iter()
+        .find(|one| one.kind == "incompatible-order");
+    let details = &anomaly.unwrap().details;
+    assert_eq!(
+        details["difference"],
+        json!({"position": 3, "read": 4, "other": 3})
+    );
+    insta::assert_snapshot!(details.to_string());
+}
