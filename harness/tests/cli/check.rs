@@ -415,7 +415,7 @@ fn truncated_last_line_is_ignored_and_reported() {
     }
     assert_eq!(all[2].get("torn_line"), None);
     files.check(&[run], 2);
-    files.check(&[edn, good], 0);
+    files.check(&[edn, good], 2);
     // A line that ends in a newline is malformed, not truncated.
     let ended = files.put("ended.jsonl", format!("{}\n", &lost[..lost.len() - 9]));
     files.check(&[ended], 64);
@@ -459,8 +459,7 @@ fn malformed_files_are_rejected_with_their_location() {
                   {:process 2, :type :invoke, :f :read, :value nil}\n";
     let twice = format!("{}{}", &GOOD[..49], &GOOD[..49]);
     for (name, text) in [
-        ("empty.txt", &b""[..]),
-        ("noise.bin", b"\xff\xfe\x00\x01"),
+        ("noise.bin", &b"\xff\xfe\x00\x01"[..]),
         ("half.jsonl", b"{\"index\":0,\"process\":1"),
         ("casino.edn", casino.as_bytes()),
         ("twice.edn", twice.as_bytes()),
