@@ -49,12 +49,19 @@ impl<'a> ExplainedAnomaly<'a> {
         let blocked = prefix.as_ref().and_then(LinearizablePrefix::impossible);
         let find = |index: &u64| history.iter().find(|one| one.invocation.index == *index);
         let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
-        witnesses.sort_by_key(|one| Some(*one) != blocked);
-        let claim = claim(anomaly, &witnesses, history, Voice::of(run.verdict));
-        let blamed = claim
-            .as_ref()
-            .map(|claim| claim.observer)
-            .or(witnesses.first().copied());
+        let has_repair = !anomaly.details["repair"].is_null();
+        let repair = witnesses.first().copied().filter(|_| has_repair);
+        witnesses.sort_by_key(|one| Some(*one) != repair.or(blocked));
+        let voice = Voice::of(run.verdict);
+        // The claim must be about the blamed operation, or about a result that contradicts it.
+        let claim = claim(anomaly, &witnesses, history, voice)
+            .filter(|claim| {
+                let write = claim.contradicted.filter(|one| one.invocation.f != "read");
+                repair.is_none_or(|repair| claim.observer == repair || write == Some(repair))
+            })
+            .or_else(|| claim(anomaly, &[repair?], history, voice));
+        let observer = claim.as_ref().map(|claim| claim.observer);
+        let blamed = observer.or(witnesses.first().copied());
         witnesses.extend(claim.as_ref().and_then(|claim| claim.contradicted));
         witnesses.sort_by_key(|one| (one.invoked(), one.invocation.index));
         witnesses.dedup();
