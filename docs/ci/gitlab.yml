@@ -6,6 +6,9 @@ ordeal:
     name: $ORDEAL_IMAGE
     entrypoint: [""]
   parallel: 8
+  # Longer than the budget plus one run. The default is 1 h, and a job that times out uploads no
+  # artifacts. The runner's own maximum timeout must allow this too.
+  timeout: 1h 30m
   script:
     - ordeal campaign nightly.toml --budget 1h --results "part-$CI_NODE_INDEX"
   artifacts:

@@ -1,6 +1,7 @@
 # Runs a campaign in eight pods that share a volume. A replacement pod resumes its shard, and a
 # violation does not count as a pod failure. When the Job has finished, run:
 #   ordeal merge /results/part-*/campaigns/nightly --into /results/merged
+# Create the campaign first: kubectl create configmap ordeal-campaign --from-file nightly.toml
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -14,8 +15,10 @@ spec:
       restartPolicy: Never
       containers:
         - name: ordeal
-          # The image needs `ordeal` and a shell; see docs/install.md.
+          # The image needs `ordeal` and a shell; see docs/install.md. Load it into every node, or
+          # push it to a registry and put that name here.
           image: ordeal-debian
+          imagePullPolicy: IfNotPresent
           command: ["sh", "-c"]
           args:
             - >-
@@ -38,4 +41,5 @@ spec:
             name: ordeal-campaign
         - name: results
           persistentVolumeClaim:
+            # Create this claim with the access mode ReadWriteMany, since pods on several nodes use it.
             claimName: ordeal-results

@@ -5,4 +5,4 @@
 #SBATCH --array=0-7
 #SBATCH --cpus-per-task=4
 #SBATCH --time=01:30:00
-exec ordeal campaign nightly.toml --budget 1h --results "part-$SLURM_ARRAY_TASK_ID"
+exec ordeal campaign nightly.toml --budget 1h --shard "$((SLURM_ARRAY_TASK_ID + 1))/8" --results "part-$SLURM_ARRAY_TASK_ID"

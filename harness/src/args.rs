@@ -16,8 +16,10 @@ pub(crate) use replay::{ReplayArgs, RerunArgs, ShrinkArgs};
 pub(crate) use serve::ServeArgs;
 
 use crate::evidence::resolve_plan;
+use crate::failure::Failure;
 use crate::names::{self, UnknownName};
 use crate::plan::{Draft, PlanError};
+use crate::store::confined;
 use crate::target::{Targets, system};
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::error::{ContextKind, ContextValue};
@@ -25,7 +27,7 @@ use clap::{Args, Parser, Subcommand};
 use ordeal_checker::format::Format;
 use ordeal_workloads::WorkloadName;
 use std::ffi::OsStr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The default results directory.
 pub(crate) const RESULTS: &str = "results";
@@ -206,6 +208,9 @@ pub(crate) struct RunArgs {
     /// Keep the nodes' data directories even if the run is valid; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
+    /// Execute the commands that the plan embeds without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// Print the plan and exit without starting anything. Assumes that this machine can inject
     /// every fault
     #[arg(long)]
@@ -341,14 +346,14 @@ impl Command {
     /// file, and applies old flag names.
     ///
     /// # Errors
-    /// If a name is unknown or ambiguous.
-    pub(crate) fn complete(&mut self, targets: &Targets) -> Result<(), UnknownName> {
+    /// If a name is unknown or ambiguous, or a run directory's plan is a link to a file elsewhere.
+    pub(crate) fn complete(&mut self, targets: &Targets) -> Result<(), Failure> {
         match self {
             Command::Run(args) => {
                 if let Some(plan) = &mut args.plan {
-                    *plan = resolve_plan(plan);
+                    *plan = checked_plan(plan, resolve_plan(plan))?;
                 }
-                args.complete(targets)
+                Ok(args.complete(targets)?)
             }
             Command::Target(TargetCommand::Check(args)) if !names::is_path(&args.target) => {
                 let name = names::meant("target", &args.target, targets.names())?;
@@ -364,13 +369,22 @@ impl Command {
             }
             Command::Scenario(args) => {
                 if let Some(name) = &mut args.run.plan {
-                    *name = scenario::scenario(name)?;
+                    *name = checked_plan(name, scenario::scenario(name)?)?;
                 }
-                args.run.complete(targets)
+                Ok(args.run.complete(targets)?)
             }
             _ => Ok(()),
         }
     }
+}
+
+/// Returns the `plan` that the argument `named` resolves to. If the user named a directory, its
+/// plan must not be a link to a file elsewhere.
+fn checked_plan(named: &Path, plan: PathBuf) -> Result<PathBuf, Failure> {
+    if named.is_dir() && plan != named {
+        confined::entry(&plan)?;
+    }
+    Ok(plan)
 }
 
 impl RunArgs {
@@ -438,7 +452,7 @@ mod tests {
 
     #[test]
     fn documented_command_lines_parse() {
-        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let pages = root.join("docs").read_dir().unwrap();
         for page in pages
             .map(|entry| entry.unwrap().path())

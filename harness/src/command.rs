@@ -1,5 +1,6 @@
 //! The subcommands. Each takes its parsed flags and returns an exit code.
 
+mod approval;
 mod campaign;
 mod check;
 mod clean;

@@ -1,5 +1,5 @@
-//! Terminal output. A closed terminal never aborts a run, and control characters are escaped with
-//! [`printable`].
+//! Terminal output. A closed terminal never aborts a run, and control characters and CI commands
+//! are escaped with [`printable`].
 
 use crate::printable;
 use crate::verdict::Exit;
@@ -7,8 +7,7 @@ use std::io::{self, ErrorKind, Write};
 
 /// Writes a line to stderr, ignoring errors.
 pub(crate) fn print_error_line(line: impl std::fmt::Display) {
-    let line = line.to_string();
-    let line = printable::block(&line);
+    let line = printable::log(&line.to_string());
     drop(writeln!(io::stderr().lock(), "{line}"));
 }
 
@@ -17,6 +16,12 @@ pub(crate) fn print_error_line(line: impl std::fmt::Display) {
 /// # Errors
 /// If the write fails. A broken pipe, as caused by `head`, is not an error.
 pub(crate) fn print(text: &str) -> io::Result<()> {
+    print_document(&printable::log(text))
+}
+
+/// Like [`print()`], but escapes only control characters. This is for output that is saved and read
+/// back, such as a plan, whose scripts may contain `##[`.
+pub(crate) fn print_document(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     let text = printable::block(text);
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

@@ -19,10 +19,9 @@ pub(crate) use record::{Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, R
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::printable;
-use crate::store::{HistoryFile, RunDirectory};
+use crate::store::{HistoryFile, RunDirectory, confined};
 use crate::verdict::Verdict;
 use ordeal_nemesis::scenario::StepEvent;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -54,10 +53,14 @@ pub(crate) struct StoredRun {
     pub(crate) is_complete: bool,
 }
 
+/// The places of a run, relative to a directory that the user names.
+const RUN_PLACES: [&str; 3] = ["", "latest", "runs/latest"];
+
 /// Returns the directories that `path` may refer to as a run: itself, or the latest run below it in
-/// ordeal's or Jepsen's layout.
-pub(crate) fn run_candidates(path: &Path) -> [PathBuf; 3] {
-    ["", "latest", "runs/latest"].map(|inside| path.join(inside))
+/// ordeal's or Jepsen's layout. Links that lead elsewhere are left out.
+pub(crate) fn run_candidates(path: &Path) -> Vec<PathBuf> {
+    let places = RUN_PLACES.map(|place| confined::inside(path, place));
+    places.into_iter().flatten().collect()
 }
 
 /// Resolves `path` to a run directory, preferring the first candidate whose run has finished. The
@@ -100,7 +103,14 @@ impl Evidence {
                 "{path} is not a run directory: it has no plan.toml"
             ))
         };
-        let path = resolve_run(path).ok_or_else(no_run)?;
+        let Some(path) = resolve_run(path) else {
+            for place in RUN_PLACES {
+                confined::inside(path, place)?;
+            }
+            return Err(no_run());
+        };
+        // The history is opened only later, when an error would count as a failure of the harness.
+        confined::inside(&path, "history.jsonl")?;
         let unfinished = || {
             Failure::usage(format!(
                 "{} has neither {RECORD_FILE} nor verdict.json, so the run is still in progress \
@@ -143,7 +153,7 @@ impl Evidence {
 
 /// Reads a text file. Returns `None` if it does not exist.
 fn read_text(path: &Path) -> Result<Option<String>, Failure> {
-    match fs::read_to_string(path) {
+    match confined::open(path).and_then(io::read_to_string) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|source| {
             Failure::usage(format!("cannot read {}: {source}", printable::path(path)))
@@ -161,6 +171,7 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, F
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use std::fs;
 
     /// Creates in `run` a run with a violation that has `course.json` but no `verdict.json`, as if
     /// the disk had filled up.

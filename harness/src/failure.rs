@@ -4,6 +4,7 @@ use crate::console::print_error_line;
 use crate::names::UnknownName;
 use crate::plan::PlanError;
 use crate::printable;
+use crate::store::confined::UnsafePath;
 use crate::store::{HistoryError, StoreError};
 use crate::verdict::Exit;
 use std::fmt::Display;
@@ -66,6 +67,12 @@ impl From<PlanError> for Failure {
 
 impl From<UnknownName> for Failure {
     fn from(error: UnknownName) -> Self {
+        Failure::usage(error)
+    }
+}
+
+impl From<UnsafePath> for Failure {
+    fn from(error: UnsafePath) -> Self {
         Failure::usage(error)
     }
 }

@@ -35,7 +35,6 @@ mod verdict;
 use args::Cli;
 use clap::Parser;
 use clap::error::ErrorKind;
-use failure::Failure;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use target::Targets;
@@ -50,8 +49,8 @@ pub fn main_with(targets: &Targets) -> ExitCode {
         Ok(cli) => cli.command,
         Err(error) => return report_clap_error(&args::hide_old_flag(error)).code().into(),
     };
-    if let Err(unknown) = command.complete(targets) {
-        return Failure::from(unknown).report().code().into();
+    if let Err(failure) = command.complete(targets) {
+        return failure.report().code().into();
     }
     command::execute(command, targets)
 }

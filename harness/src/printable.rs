@@ -43,6 +43,28 @@ pub(crate) fn line(text: &str) -> Cow<'_, str> {
     Cow::Owned(block(&flat).into_owned())
 }
 
+/// Escapes `text` like [`block`], and also what a CI service would execute as a command if it
+/// appeared in a job's log: `::` at the start of a line, and `##[` or `##vso[` anywhere.
+pub(crate) fn log(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for line in block(text).split_inclusive('\n') {
+        let is_command = line.trim_start().starts_with("::");
+        let line = line.replacen("::", "\\u003a:", usize::from(is_command));
+        for (at, c) in line.char_indices() {
+            let after_name = |rest: &str| {
+                let rest = rest.trim_start_matches(|c: char| c.is_ascii_alphabetic());
+                rest.starts_with('[')
+            };
+            if c == '#' && out.ends_with('#') && after_name(&line[at + 1..]) {
+                out.push_str("\\u0023");
+            } else {
+                out.push(c);
+            }
+        }
+    }
+    out
+}
+
 /// Formats `path` as one escaped line. A file name can contain control characters.
 pub(crate) fn path(path: &Path) -> String {
     line(&path.to_string_lossy()).into_owned()
@@ -95,5 +117,19 @@ mod tests {
             "serde_json does not escape these characters"
         );
         assert_eq!(serde_json::from_str::<String>(&block(&json)).unwrap(), text);
+    }
+
+    #[test]
+    fn ci_commands_are_escaped_in_logs() {
+        let kept = "a::b [::1] ## c #[d]\n";
+        assert_eq!(log(kept), kept);
+        assert_eq!(log("::error::a\n \t::b"), "\\u003a:error::a\n \t\\u003a:b");
+        let text = "n1: ###[error]a ##vso[task.complete]";
+        assert_eq!(
+            log(text),
+            "n1: ##\\u0023[error]a #\\u0023vso[task.complete]"
+        );
+        let json = log(&serde_json::to_string(text).unwrap());
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
     }
 }

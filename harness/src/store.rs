@@ -2,6 +2,8 @@
 //! begins.
 
 mod alarm;
+mod approvals;
+pub(crate) mod confined;
 mod files;
 mod history;
 mod log;
@@ -10,9 +12,9 @@ mod processes;
 mod temporary;
 
 pub(crate) use alarm::Alarm;
+pub(crate) use approvals::Approvals;
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
-pub(crate) use log::last_lines;
 pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, lock_directory};
 pub(crate) use temporary::{TemporaryDirectory, abandoned};
 
@@ -20,7 +22,7 @@ use crate::printable;
 use nix::sys::statvfs::statvfs;
 use ordeal_nemesis::Node;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -124,7 +126,14 @@ impl RunDirectory {
 
     /// Returns the path of the log that holds the output of all incarnations of `node`.
     pub(crate) fn node_log(&self, node: Node) -> PathBuf {
-        self.path.join(format!("nodes/{node}/log.txt"))
+        self.path.join(node_log(node))
+    }
+
+    /// Returns the last `lines_max` lines of the log of `node`, or nothing if it cannot be read or
+    /// is a link to a file elsewhere.
+    pub(crate) fn node_log_tail(&self, node: Node, lines_max: usize) -> String {
+        let log = confined::inside(&self.path, node_log(node));
+        log.map_or(String::new(), |log| log::last_lines(&log, lines_max))
     }
 
     /// Returns the directory of `node`, creating it if necessary.
@@ -152,17 +161,8 @@ impl RunDirectory {
     /// # Errors
     /// If the file cannot be written.
     pub(crate) fn write(&self, name: &str, content: &[u8]) -> Result<(), StoreError> {
-        let (path, part) = (self.file(name), self.file(&format!(".{name}.part")));
-        let write = || {
-            let mut file = File::create(&part)?;
-            file.write_all(content)?;
-            file.sync_all()?;
-            fs::rename(&part, &path)
-        };
-        write().map_err(|error| {
-            drop(fs::remove_file(&part));
-            self.error_context("write", &path)(error)
-        })
+        let path = self.file(name);
+        confined::replace(&path, content).map_err(self.error_context("write", &path))
     }
 
     /// Returns a function for `map_err` that describes a failure to do `action` to `path`. If the
@@ -237,6 +237,10 @@ impl RunDirectory {
         }
         Ok(())
     }
+}
+
+fn node_log(node: Node) -> String {
+    format!("nodes/{node}/log.txt")
 }
 
 /// The subdirectories of a node's directory that the node itself writes.

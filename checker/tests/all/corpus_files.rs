@@ -73,11 +73,9 @@ fn expected(directory: &Path) -> Vec<(PathBuf, bool)> {
 }
 
 #[test]
+#[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_histories_get_their_expected_result() {
-    let Some(directory) = crate::support::files::directory() else {
-        println!("skipped: set ORDEAL_HISTORIES to a directory of histories");
-        return;
-    };
+    let directory = crate::support::files::directory().expect("ORDEAL_HISTORIES is a directory");
     let mut wrong = Vec::new();
     for (path, is_valid) in expected(&directory) {
         let validity = validity_of(&path, model_of(&path));
@@ -94,11 +92,9 @@ fn known_histories_get_their_expected_result() {
 }
 
 #[test]
+#[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_violations_have_minimal_explanations() {
-    let Some(directory) = crate::support::files::directory() else {
-        println!("skipped: set ORDEAL_HISTORIES to a directory of histories");
-        return;
-    };
+    let directory = crate::support::files::directory().expect("ORDEAL_HISTORIES is a directory");
     let mut explained = 0;
     for (path, is_valid) in expected(&directory) {
         let is_searched = ["etcd-logs", "kv", "knossos"]
@@ -167,11 +163,9 @@ fn register_of(path: &Path) -> RegisterHistory {
 /// These histories are too long for exhaustive search, so each reduced history is checked from
 /// scratch with the regular algorithms instead.
 #[test]
+#[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn every_operation_of_a_known_contradiction_is_necessary() {
-    let Some(directory) = crate::support::files::directory() else {
-        println!("skipped: set ORDEAL_HISTORIES to a directory of histories");
-        return;
-    };
+    let directory = crate::support::files::directory().expect("ORDEAL_HISTORIES is a directory");
     let search = |history: &RegisterHistory| {
         let verdict = check(&CasRegister, history, &Budget::default());
         assert_ne!(verdict.validity(), Validity::Unknown);

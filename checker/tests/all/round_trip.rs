@@ -294,11 +294,10 @@ fn empty_dequeue_is_exported_as_fail() {
 }
 
 #[test]
+#[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_histories_round_trip() {
     let files = crate::support::files::all();
-    if files.is_empty() {
-        println!("skipped: no known histories; set ORDEAL_HISTORIES to a directory that has them");
-    }
+    assert!(!files.is_empty(), "ORDEAL_HISTORIES has no histories");
     for path in files {
         if path.ends_with("bank.edn") {
             continue;

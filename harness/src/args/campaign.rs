@@ -41,6 +41,9 @@ pub(crate) struct CampaignArgs {
     /// Directory for results
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
+    /// Execute the commands that a plan or a resumed campaign embeds without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
 }
@@ -52,7 +55,8 @@ The summary is the same as if one machine had executed every run. It links to th
 shards' directories, so move those together with it.
 
 Exit codes, in addition to those of `ordeal campaign`:
-  2   runs are missing, and none of the others has a violation
+  2   runs are missing, and none of the others has a violation; runs that a shard's --budget \
+skipped are not missing
   64  a directory is not a shard of this campaign")]
 pub(crate) struct MergeArgs {
     /// The campaign directories of the shards

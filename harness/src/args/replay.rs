@@ -16,6 +16,9 @@ pub(crate) struct RerunArgs {
     /// Directory for results
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
+    /// Execute the commands that the plan embeds without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 /// Flags of `ordeal replay`.

@@ -5,11 +5,12 @@ use crate::evidence::StoredRun;
 use crate::failure::Failure;
 use crate::printable;
 use crate::run::open_with_verdict;
-use crate::store::lock_directory;
+use crate::store::{confined, lock_directory};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::internal::log_excerpt;
 use std::fmt::Display;
 use std::fs::{self, File};
+use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
@@ -55,14 +56,14 @@ pub(crate) fn run(
     directory: &Path,
 ) -> Result<ChildRun, Failure> {
     let (path, log) = (directory.join("plan.toml"), directory.join("log.txt"));
-    let runs = directory.join("runs");
+    let runs = confined::entry(directory)?.join("runs");
     let write = || {
-        if runs.exists() {
+        if runs.symlink_metadata().is_ok() {
             fs::remove_dir_all(&runs)?;
         }
         fs::create_dir_all(directory)?;
-        fs::write(&path, plan)?;
-        File::create(&log)
+        confined::create(&path)?.write_all(plan.as_bytes())?;
+        confined::create(&log)
     };
     let out = write().map_err(Failure::writing(directory))?;
     let again = out.try_clone().map_err(not_started)?;
@@ -122,7 +123,7 @@ fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> C
 /// Returns the run in `directory` if it found a violation. A run that is missing from the journal,
 /// for example because the disk was full, must not be repeated: the violation might not recur.
 pub(crate) fn earlier_violation(directory: &Path) -> Option<ChildRun> {
-    let found = open_with_verdict(&directory.join("runs")).ok()?;
+    let found = open_with_verdict(&confined::inside(directory, "runs").ok()?).ok()?;
     let is_violated = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
     is_violated.then(|| ChildRun::Checked(Box::new(found)))
 }

@@ -1,5 +1,6 @@
 //! An append-only record of finished runs, from which a command resumes even after SIGKILL.
 
+use crate::store::confined;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +17,7 @@ pub(crate) struct Journal<T> {
 /// Reads the entries of a journal. A truncated line is skipped, so its run is repeated.
 pub(crate) fn lines<T: DeserializeOwned>(path: &Path) -> io::Result<Vec<T>> {
     // Read bytes, because a truncated line may end inside a UTF-8 sequence.
-    let bytes = fs::read(path)?;
+    let bytes = confined::read(path)?;
     let lines = bytes
         .split(|byte| *byte == b'\n')
         .map(serde_json::from_slice);
@@ -33,7 +34,10 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
             fs::create_dir_all(directory)?;
         }
         let mut options = OpenOptions::new();
-        let mut file = options.append(true).create(true).open(&path)?;
+        let mut file = options
+            .append(true)
+            .create(true)
+            .open(confined::entry(&path)?)?;
         let before = fs::read(&path)?;
         if before.last().is_some_and(|byte| *byte != b'\n') {
             file.write_all(b"\n")?;

@@ -23,19 +23,29 @@ pub(crate) enum ShardError {
         "cannot derive a shard from {0} (job {1}); pass --shard N/M, or --shard 1/1 for all runs"
     )]
     Environment(&'static str, String),
+    /// The job belongs to a GitLab matrix, whose jobs may each have a campaign of their own.
+    #[error(
+        "job {0:?} is part of a `parallel:matrix`, whose jobs need not share a campaign; pass \
+         --shard 1/1 for all runs, or --shard \"$CI_NODE_INDEX/$CI_NODE_TOTAL\" to divide them"
+    )]
+    Matrix(String),
+    /// The Slurm array is a list or a single task, so it may be part of an earlier array.
+    #[error(
+        "cannot derive a shard for Slurm task {0}, because its array is a list or a single task; \
+         pass --shard N/M, where M is the number of shards of the whole campaign"
+    )]
+    SlurmArray(String),
 }
 
 /// For each CI system: the variable with the job's index, the variable with the number of jobs, and
 /// the first index.
-const ENGINES: [(&str, &str, u32); 4] = [
+const ENGINES: [(&str, &str, u32); 3] = [
     // GitHub Actions sets no variables; the workflow passes `strategy.job-index` and `job-total`.
     ("ORDEAL_JOB_INDEX", "ORDEAL_JOB_TOTAL", 0),
     // GitLab's `parallel: 8`, and other systems that use the same names.
     ("CI_NODE_INDEX", "CI_NODE_TOTAL", 1),
     // Kubernetes does not set the count for an indexed Job; the manifest must.
     ("JOB_COMPLETION_INDEX", "JOB_COMPLETIONS", 0),
-    // Slurm's `sbatch --array=0-7`. The first index is in `SLURM_ARRAY_TASK_MIN`.
-    ("SLURM_ARRAY_TASK_ID", "SLURM_ARRAY_TASK_COUNT", u32::MAX),
 ];
 
 impl Shard {
@@ -59,19 +69,42 @@ impl Shard {
             };
             let of = variable(count).unwrap_or_else(|| format!("an unset {count}"));
             let wrong = || ShardError::Environment(number, format!("{index} of {of}"));
-            let parse = |text: &str| text.trim().parse::<u32>().ok();
-            let first = match first {
-                u32::MAX => variable("SLURM_ARRAY_TASK_MIN").map_or(Some(0), |min| parse(&min)),
-                first => Some(first),
-            };
-            let position = parse(&index).zip(first);
-            let position = position.and_then(|(index, first)| index.checked_sub(first));
-            let shard = position
-                .zip(parse(&of))
-                .and_then(|(position, of)| Self::new(position + 1, of));
-            return shard.map(Some).ok_or_else(wrong);
+            // GitLab names the jobs of a matrix `NAME: [VALUES]`, and others `NAME N/M`.
+            let is_matrix =
+                |job: &String| job.contains(": [") && !job.ends_with(&format!(" {index}/{of}"));
+            if number == "CI_NODE_INDEX"
+                && let Some(job) = variable("CI_JOB_NAME").filter(is_matrix)
+            {
+                return Err(ShardError::Matrix(job));
+            }
+            let shard = || Self::at(parse(&index)?.checked_sub(first)?, parse(&of)?);
+            return shard().map(Some).ok_or_else(wrong);
         }
-        Ok(None)
+        let task = variable("SLURM_ARRAY_TASK_ID");
+        let shard =
+            task.map(|task| Self::of_slurm_task(variable).ok_or(ShardError::SlurmArray(task)));
+        shard.transpose()
+    }
+
+    /// Returns the shard at the zero-based `position`.
+    fn at(position: u32, of: u32) -> Option<Self> {
+        Self::new(position.checked_add(1)?, of)
+    }
+
+    /// Returns the shard of a task whose array is a range with several tasks, such as `0-7` or
+    /// `10-40:10`. Slurm does not pass the members of a list to its tasks.
+    fn of_slurm_task(variable: impl Fn(&str) -> Option<String>) -> Option<Self> {
+        let text = |name: &str| variable(&format!("SLURM_ARRAY_TASK_{name}"));
+        let or = |name: &str, default| text(name).map_or(default, |text| parse(&text));
+        let (task, count) = (
+            or("ID", None)?,
+            or("COUNT", None).filter(|count| *count > 1)?,
+        );
+        let (first, step) = (or("MIN", Some(0))?, or("STEP", Some(1))?);
+        let last = first.checked_add(step.checked_mul(count - 1)?)?;
+        let offset = task.checked_sub(first)?;
+        let is_range = or("MAX", Some(last))? == last && offset.checked_rem(step)? == 0;
+        Self::at(offset / step.max(1), count).filter(|_| is_range)
     }
 
     /// Returns true if the run at the zero-based `position` belongs to this shard. Runs are dealt
@@ -81,6 +114,10 @@ impl Shard {
         let of = self.of as usize;
         (position + position / of) % of == (self.number - 1) as usize
     }
+}
+
+fn parse(text: &str) -> Option<u32> {
+    text.trim().parse().ok()
 }
 
 impl FromStr for Shard {
@@ -153,5 +190,41 @@ mod tests {
         let half = shard_of(&[("JOB_COMPLETION_INDEX", "0")]).unwrap_err();
         insta::assert_snapshot!(half);
         assert!(shard_of(&[("CI_NODE_INDEX", "x"), ("CI_NODE_TOTAL", "8")]).is_err());
+    }
+
+    #[test]
+    fn gitlab_matrix_is_not_taken_for_shards() {
+        let job = |name| {
+            shard_of(&[
+                ("CI_NODE_INDEX", "2"),
+                ("CI_NODE_TOTAL", "3"),
+                ("CI_JOB_NAME", name),
+            ])
+        };
+        assert_eq!(job("test 2/3"), Ok(Shard::new(2, 3)));
+        assert_eq!(job("test: [slow] 2/3"), Ok(Shard::new(2, 3)));
+        assert_eq!(
+            job("test: [etcd]"),
+            Err(ShardError::Matrix("test: [etcd]".into()))
+        );
+    }
+
+    #[test]
+    fn slurm_ranges_work_and_other_arrays_are_rejected() {
+        let task = |[id, count, min, max, step]: [&str; 5]| {
+            shard_of(&[
+                ("SLURM_ARRAY_TASK_ID", id),
+                ("SLURM_ARRAY_TASK_COUNT", count),
+                ("SLURM_ARRAY_TASK_MIN", min),
+                ("SLURM_ARRAY_TASK_MAX", max),
+                ("SLURM_ARRAY_TASK_STEP", step),
+            ])
+        };
+        assert_eq!(task(["7", "8", "0", "7", "1"]), Ok(Shard::new(8, 8)));
+        assert_eq!(task(["5", "4", "1", "7", "2"]), Ok(Shard::new(3, 4)));
+        let (single, list) = (["3", "1", "3", "3", "1"], ["3", "3", "3", "9", "1"]);
+        for array in [single, list, ["3", "2", "3", "3", "0"]] {
+            assert_eq!(task(array), Err(ShardError::SlurmArray("3".into())));
+        }
     }
 }

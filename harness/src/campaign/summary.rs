@@ -5,13 +5,15 @@ use super::matrix::CaseEntry;
 use super::outcome::{CaseOutcome, Signature};
 use crate::verdict::Exit;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The results of a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Summary {
     /// The total number of runs in the campaign.
     pub(crate) planned: usize,
+    /// The number of runs that merged shards neither finished nor skipped because of their budget.
+    pub(crate) missing: usize,
     /// The runs that are not valid, grouped by signature. The most severe group is first.
     pub(crate) groups: Vec<Group>,
     /// The results per combination, in campaign order.
@@ -73,10 +75,20 @@ impl Summary {
         }
         Summary {
             planned: cases.len(),
+            missing: 0,
             groups: groups(&runs),
             rows,
             runs,
         }
+    }
+
+    /// Returns those of `cases` that have no outcome.
+    pub(crate) fn unfinished<'a>(&self, cases: &'a [CaseEntry]) -> Vec<&'a CaseEntry> {
+        let finished: BTreeSet<_> = self.runs.iter().map(CaseOutcome::run).collect();
+        let cases = cases.iter();
+        cases
+            .filter(|case| !finished.contains(&case.run()))
+            .collect()
     }
 
     /// Returns the exit status of each finished run.
@@ -86,8 +98,8 @@ impl Summary {
 
     /// Returns the most severe exit status of all runs.
     pub(crate) fn exit(&self) -> Exit {
-        // A campaign without finished runs must not pass.
-        let none = if self.runs.is_empty() && self.planned > 0 {
+        // A campaign without finished runs, or with missing ones, must not pass.
+        let none = if self.missing > 0 || self.runs.is_empty() && self.planned > 0 {
             Exit::Undecided
         } else {
             Exit::Valid

@@ -1,5 +1,6 @@
 //! `ordeal campaign` and `ordeal run --runs`: executes many runs and summarizes them.
 
+use super::approval::{self, Commands, Origin};
 use super::report::regenerate;
 use super::run::fresh_seed;
 use super::run_report::shell_quote;
@@ -15,6 +16,7 @@ use crate::plan;
 use crate::printable;
 use crate::report::campaign::{self as report, CampaignView};
 use crate::span::Span;
+use crate::store::confined;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
 use parking_lot::Mutex;
@@ -30,20 +32,53 @@ const FILE: &str = "campaign.toml";
 pub(super) const CASES: &str = "cases.jsonl";
 /// The outcomes of the finished runs.
 pub(super) const JOURNAL: &str = "journal.jsonl";
+/// The runs that the budget left out. It exists only if the shard ended normally.
+pub(super) const SKIPPED: &str = "skipped.jsonl";
 /// The maximum number of attempts for a run that is undecided because the machine was overloaded.
 const ATTEMPTS_MAX: u32 = 3;
 
 /// Starts a campaign from a file, or resumes one from its directory.
 pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, Failure> {
     let (file, directory) = if args.file.is_dir() {
-        (args.file.join(FILE), args.file.clone())
+        (confined::inside(&args.file, FILE)?, args.file.clone())
     } else {
         let name = args.file.file_stem().unwrap_or_default();
         (args.file.clone(), args.results.join("campaigns").join(name))
     };
     let campaign = Campaign::read(&file)?;
     let shard = selected_shard(&args.campaign)?;
-    run_campaign(&campaign, &directory, &args.campaign, shard, targets)
+    let origin = if args.file.is_dir() {
+        Origin::Plan
+    } else {
+        origin(&campaign)?
+    };
+    let all = admitted_cases(&campaign, origin, args.yes, targets)?;
+    run_campaign(&campaign, all, &directory, &args.campaign, shard)
+}
+
+/// Returns the origin of the commands of a campaign that the user defined.
+fn origin(campaign: &Campaign) -> Result<Origin, Failure> {
+    let file = campaign.plan.as_deref().map(plan::read).transpose()?;
+    Ok(Origin::of(&campaign.run, &file.unwrap_or_default()))
+}
+
+/// Returns all runs of `campaign`, after passing each distinct set of commands to
+/// [`approval::admit`].
+fn admitted_cases(
+    campaign: &Campaign,
+    origin: Origin,
+    yes: bool,
+    targets: &Targets,
+) -> Result<Vec<Case>, Failure> {
+    let (all, mut seen) = (campaign.cases(targets)?, Vec::new());
+    for case in &all {
+        let commands = Commands::of(&case.plan);
+        if !seen.contains(&commands) {
+            approval::admit(&case.plan, origin, yes)?;
+            seen.push(commands);
+        }
+    }
+    Ok(all)
 }
 
 /// Returns the shard to execute, from the flags or the environment.
@@ -63,7 +98,8 @@ pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit,
     let campaign = with_seeds(args, runs, shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
     let directory = args.results.join(name);
-    run_campaign(&campaign, &directory, &args.campaign, shard, targets)
+    let all = admitted_cases(&campaign, origin(&campaign)?, args.yes, targets)?;
+    run_campaign(&campaign, all, &directory, &args.campaign, shard)
 }
 
 fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Failure> {
@@ -109,13 +145,12 @@ struct CampaignRunner<'a> {
 
 fn run_campaign(
     campaign: &Campaign,
+    mut all: Vec<Case>,
     directory: &Path,
     options: &CampaignOptions,
     shard: Shard,
-    targets: &Targets,
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let mut all = campaign.cases(targets)?;
     let _held = campaign::claim(directory)?;
     let directory = &directory.canonicalize().map_err(writing(directory))?;
     keep_stored_identities(directory, campaign, &mut all);
@@ -147,13 +182,13 @@ fn run_campaign(
     let worked = runner.pool.listening(work).map_err(writing(directory))?;
     let summary = Summary::of(&entries, &runner.journal.done());
     let left = runner.left(worked.is_err(), budget);
-    let mut exit = publish(
-        directory,
-        &name_of(directory),
-        &summary,
-        left.as_deref(),
-        [],
-    );
+    // Unless something stopped the pool, only the budget leaves runs unfinished.
+    let is_stopped = worked.is_err() || runner.pool.signal().is_some() || runner.pool.has_ended();
+    let skipped = summary.unfinished(&entries);
+    let skipped =
+        (!is_stopped && !skipped.is_empty()).then(|| (SKIPPED, campaign::to_lines(skipped)));
+    let name = name_of(directory);
+    let mut exit = publish(directory, &name, &summary, left.as_deref(), skipped);
     if let Err(failure) = worked {
         exit = exit.worse(failure.report());
     }
@@ -193,8 +228,8 @@ fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
 /// A plan embeds the files of a built-in system, so its hash can change with the version of ordeal.
 /// Without this, resuming after an upgrade would drop the finished runs from the summary.
 fn keep_stored_identities(directory: &Path, campaign: &Campaign, cases: &mut [Case]) {
-    let is_unchanged =
-        Campaign::read(&directory.join(FILE)).is_ok_and(|stored| stored == *campaign);
+    let is_unchanged = confined::inside(directory, FILE)
+        .is_ok_and(|file| Campaign::read(&file).is_ok_and(|stored| stored == *campaign));
     if !is_unchanged || campaign.refers_to_files() {
         return;
     }
@@ -206,11 +241,13 @@ fn keep_stored_identities(directory: &Path, campaign: &Campaign, cases: &mut [Ca
     }
 }
 
-/// Writes the campaign file and the list of runs to `directory`.
+/// Writes the campaign file and the list of runs to `directory`. Removes the list of skipped runs,
+/// so that they count as missing if this process is killed.
 fn write_manifest(directory: &Path, campaign: &Campaign, all: &[Case]) -> io::Result<()> {
-    fs::write(directory.join(FILE), campaign.to_toml())?;
+    confined::remove(&directory.join(SKIPPED))?;
+    confined::replace(&directory.join(FILE), campaign.to_toml())?;
     let entries = all.iter().map(|case| &case.entry);
-    fs::write(directory.join(CASES), campaign::to_lines(entries))
+    confined::replace(&directory.join(CASES), campaign::to_lines(entries))
 }
 
 /// Returns the name of the campaign in `directory`.
@@ -243,7 +280,7 @@ pub(super) fn publish(
     ];
     let write = |(name, text): (&str, String)| {
         let path = directory.join(name);
-        fs::write(&path, text).map_err(writing(&path))
+        confined::replace(&path, text).map_err(writing(&path))
     };
     // Try every file, even if an earlier one fails.
     let written: Vec<_> = forms.into_iter().chain(more).map(write).collect();
@@ -261,7 +298,7 @@ impl CampaignRunner<'_> {
     ) -> Result<JobResult<CaseAttempt>, Failure> {
         let entry = &case.entry;
         let relative = entry.directory();
-        let directory = self.directory.join(&relative);
+        let directory = confined::inside(self.directory, &relative)?;
         let plan = case.plan.to_toml();
         let ran = match campaign::earlier_violation(&directory) {
             Some(before) => before,

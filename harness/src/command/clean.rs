@@ -9,9 +9,10 @@ mod retention;
 use crate::args::CleanArgs;
 use crate::console::print_error_line;
 use crate::evidence::is_finished;
+use crate::failure::Failure;
 use crate::printable;
 use crate::store::{
-    PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, lock_directory, node_data,
+    PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, confined, lock_directory, node_data,
 };
 use crate::verdict::Exit;
 use ordeal_nemesis::sandbox::kill_init;
@@ -21,7 +22,10 @@ use std::path::{Path, PathBuf};
 
 /// Removes the leftovers of the runs in the results directory, and prints each one.
 pub(crate) fn clean(args: &CleanArgs) -> Exit {
-    let (runs, checks) = (args.results.join("runs"), abandoned());
+    let (runs, checks) = match confined::inside(&args.results, "runs") {
+        Ok(runs) => (runs, abandoned()),
+        Err(error) => return Failure::from(error).report(),
+    };
     let shown = printable::path(&runs);
     let mut directories: Vec<PathBuf> = match fs::read_dir(&runs) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),

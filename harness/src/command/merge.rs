@@ -1,18 +1,22 @@
 //! `ordeal merge`: combines the shards of a campaign into one summary.
 
-use super::campaign::{CASES, JOURNAL, name_of, publish};
+use super::campaign::{CASES, JOURNAL, SKIPPED, name_of, publish};
 use crate::args::MergeArgs;
 use crate::campaign::{CaseEntry, CaseOutcome, Summary, absolute, lines, to_lines};
 use crate::failure::Failure;
 use crate::printable;
 use crate::verdict::Exit;
+use ordeal_checker::render::counted;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 use std::fs;
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
 /// Merges the shards' journals, and prints and writes the summary.
 pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let (mut cases, mut outcomes) = (None::<Vec<CaseEntry>>, Vec::<CaseOutcome>::new());
-    let mut parts = Vec::new();
+    let (mut parts, mut skipped) = (Vec::new(), Vec::<CaseEntry>::new());
     for part in &args.parts {
         let shown = printable::path(part);
         let no_part =
@@ -32,13 +36,8 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
             }
             _ => cases = Some(own),
         }
-        let journal = part.join(JOURNAL);
-        // A shard may have had no runs.
-        let done = if journal.exists() {
-            lines(&journal).map_err(no_part)?
-        } else {
-            Vec::new()
-        };
+        let done = optional_lines(&part.join(JOURNAL)).map_err(no_part)?;
+        skipped.extend(optional_lines(&part.join(SKIPPED)).map_err(no_part)?);
         parts.push((part.canonicalize().map_err(no_part)?, done));
     }
     // If the directory cannot be created, the error is reported after the summary.
@@ -55,19 +54,38 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
         }));
     }
     let cases = cases.unwrap_or_default();
-    let summary = Summary::of(&cases, &outcomes);
+    let mut summary = Summary::of(&cases, &outcomes);
+    let skipped: BTreeSet<_> = skipped.iter().map(CaseEntry::run).collect();
+    let unfinished = summary.unfinished(&cases).into_iter();
+    let (skipped, missing): (Vec<_>, Vec<_>) =
+        unfinished.partition(|case| skipped.contains(&case.run()));
+    summary.missing = missing.len();
     let files = [
         (JOURNAL, to_lines(&summary.runs)),
         (CASES, to_lines(&cases)),
+        (SKIPPED, to_lines(&skipped)),
     ];
-    let missing = summary.planned - summary.runs.len();
-    let left = (missing > 0).then(|| format!("{missing} runs are missing from these shards"));
-    let exit = publish(&into, &name, &summary, left.as_deref(), files);
-    Ok(match missing {
-        0 => exit,
-        // A campaign with missing runs must not be reported as valid.
-        _ => exit.worse(Exit::Undecided),
-    })
+    let left = incomplete(missing.len(), skipped.len());
+    Ok(publish(&into, &name, &summary, left.as_deref(), files))
+}
+
+/// Reads a JSON Lines file that a shard need not have written.
+fn optional_lines<T: DeserializeOwned>(path: &Path) -> io::Result<Vec<T>> {
+    match lines(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read,
+    }
+}
+
+/// Returns the reason why some runs have no outcome, if any have none.
+fn incomplete(missing: usize, skipped: usize) -> Option<String> {
+    let reasons = [
+        (missing, "missing from these shards"),
+        (skipped, "skipped by the time budget"),
+    ];
+    let reasons = reasons.into_iter().filter(|(runs, _)| *runs > 0);
+    let reasons = reasons.map(|(runs, reason)| format!("{} {reason}", counted(runs, "run")));
+    reasons.reduce(|one, other| format!("{one}, and {other}"))
 }
 
 /// Returns the relative path from `from` to `to`, both of which must be absolute.
@@ -111,5 +129,35 @@ mod tests {
         let error = merge(&args).unwrap_err();
         assert_eq!(error.exit, Exit::Usage);
         assert!(error.to_string().contains(CASES), "{error}");
+    }
+
+    #[test]
+    fn runs_are_missing_unless_a_budget_skipped_them() {
+        let (cases, outcomes) = crate::campaign::sample();
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
+        for (shard, done, skipped) in [
+            ("one", &outcomes[..1], &cases[1..3]),
+            ("two", &[], &cases[3..]),
+            ("killed", &[], &[]),
+        ] {
+            fs::create_dir(at(shard)).unwrap();
+            fs::write(at(shard).join(CASES), to_lines(&cases)).unwrap();
+            fs::write(at(shard).join(JOURNAL), to_lines(done)).unwrap();
+            if !skipped.is_empty() {
+                fs::write(at(shard).join(SKIPPED), to_lines(skipped)).unwrap();
+            }
+        }
+        let merged = |shards: &[&str]| {
+            let parts = shards.iter().map(|shard| at(shard)).collect();
+            let into = at("merged");
+            let exit = merge(&MergeArgs { parts, into }).unwrap();
+            let junit = fs::read_to_string(at("merged/junit.xml")).unwrap();
+            (exit, junit.contains("<error "))
+        };
+        assert_eq!(merged(&["one", "two"]), (Exit::Valid, false));
+        assert_eq!(merged(&["merged"]), (Exit::Valid, false));
+        assert_eq!(merged(&["one"]), (Exit::Undecided, true));
+        assert_eq!(merged(&["one", "killed"]), (Exit::Undecided, true));
     }
 }

@@ -4,12 +4,14 @@ mod shrink;
 
 pub(crate) use shrink::shrink;
 
+use super::approval::{self, Origin};
 use crate::args::{ReplayArgs, RerunArgs};
 use crate::campaign::{self, Parallelism, Rate, Replays, RunPool, Signature};
 use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
 use crate::run::open_with_verdict;
+use crate::store::confined;
 use crate::verdict::{Exit, Verdict};
 use std::fmt::Display;
 use std::fs::File;
@@ -19,7 +21,7 @@ use std::path::Path;
 fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
     let (mut opened, verdict) = open_with_verdict(run)?;
     if let Some(system) = &mut opened.evidence.plan.system {
-        system.resolve_programs(opened.directory.path());
+        system.resolve_programs(opened.directory.path())?;
     }
     match Signature::of(&verdict, &opened.evidence)? {
         None => Err(Failure::usage(format!(
@@ -31,6 +33,7 @@ fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
 }
 
 /// Prepares to repeat `run` in the subdirectory `kind`, which stays locked while the file is open.
+/// The plan's commands are shown first, and may need approval.
 fn replays<'a>(
     args: &RerunArgs,
     kind: &str,
@@ -38,7 +41,8 @@ fn replays<'a>(
     signature: Signature,
     pool: &'a RunPool,
 ) -> Result<(Replays<'a>, File), Failure> {
-    let directory = args.results.join(kind).join(run.directory.name());
+    approval::admit(&run.evidence.plan, Origin::Plan, args.yes)?;
+    let directory = confined::inside(&args.results.join(kind), run.directory.name())?;
     let held = campaign::claim(&directory)?;
     let replays = Replays {
         pool,

@@ -1,10 +1,11 @@
 //! `ordeal run` and `ordeal scenario`: builds a plan, runs it, and reports the verdict.
 
+use super::approval::{self, Origin};
 use super::doctor::row_text;
 use super::run_report::{publish, rerun};
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::RunClock;
-use crate::console::{exit_after_printing, print, print_error_line};
+use crate::console::{exit_after_printing, print_document, print_error_line};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
 use crate::plan::{self, Plan, PlanError};
@@ -83,9 +84,9 @@ fn bind_to_parent(parent: u32) -> bool {
     is_bound && u32::try_from(getppid().as_raw()) == Ok(parent)
 }
 
-/// A function that returns the plan, and whether its faults were just generated and so may be
-/// generated again.
-type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
+/// A function that returns the plan, whether its faults were just generated and so may be generated
+/// again, and the origin of its commands.
+type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool, Origin), PlanError>;
 
 fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
     let clock = RunClock::start();
@@ -108,12 +109,17 @@ fn attempt(
     clock: RunClock,
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
-    let (mut plan, is_generated) = make(args, targets)?;
+    let (mut plan, is_generated, origin) = make(args, targets)?;
     if args.dry_run {
         let workload = plan.load();
         let printed = dry_run(&plan, is_generated, &*workload, args.operations);
         return Ok(exit_after_printing(printed, Exit::Valid));
     }
+    let is_approved = match args.with_parent {
+        // The parent has already shown the commands.
+        Some(_) => approval::is_approved(&plan),
+        None => approval::admit(&plan, origin, args.yes)?,
+    };
     let mut setting = set_up(
         &mut plan,
         is_generated,
@@ -122,6 +128,9 @@ fn attempt(
         targets,
         sandbox::enter,
     )?;
+    if is_approved {
+        approval::approve_stored(setting.directory.path());
+    }
     setting.rerun = rerun(args);
     let path = setting.directory.path().display();
     print_error_line(format_args!(
@@ -157,9 +166,11 @@ fn attempt(
     Ok(verdict.exit_status())
 }
 
-fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
+fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool, Origin), PlanError> {
     let file = args.plan.as_deref().map(plan::read).transpose()?;
-    let built = plan::over(args.draft()?, file.unwrap_or_default(), targets, fresh_seed)?;
+    let (flags, file) = (args.draft()?, file.unwrap_or_default());
+    let origin = Origin::of(&flags, &file);
+    let built = plan::over(flags, file, targets, fresh_seed)?;
     if let ((plan, false), Some(path)) = (&built, &args.plan)
         && !plan.schedule.faults.is_empty()
         && (args.settings.time.is_some()
@@ -173,15 +184,21 @@ fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanErro
         ));
     }
     let (plan, is_generated) = built;
-    Ok((plan, is_generated || args.is_generated))
+    Ok((plan, is_generated || args.is_generated, origin))
 }
 
-fn make_scripted_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
+fn make_scripted_plan(
+    args: &RunArgs,
+    targets: &Targets,
+) -> Result<(Plan, bool, Origin), PlanError> {
     let name = args
         .plan
         .as_deref()
         .expect("clap requires the scenario argument");
-    plan::over(args.draft()?, plan::scenario(name)?, targets, fresh_seed)
+    let (flags, file) = (args.draft()?, plan::scenario(name)?);
+    let origin = Origin::of(&flags, &file);
+    let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+    Ok((plan, is_generated, origin))
 }
 
 /// Returns a random seed of at most six digits, which is easy to read and retype.
@@ -214,7 +231,7 @@ fn dry_run(
             writeln!(text, "# worker {worker}: {next}").expect("writing to a string cannot fail");
         }
     }
-    print(&text)
+    print_document(&text)
 }
 
 /// Enters the sandbox, selects the fault backends and creates the run directory. Starts no node.
@@ -380,7 +397,7 @@ mod tests {
             let Command::Run(args) = Cli::try_parse_from(arguments).unwrap().command else {
                 unreachable!("the arguments name the `run` command");
             };
-            let (plan, is_generated) = make_plan(&args, &Targets::default()).unwrap();
+            let (plan, is_generated, _) = make_plan(&args, &Targets::default()).unwrap();
             assert_eq!((plan == generated, is_generated), (true, expected));
         }
     }

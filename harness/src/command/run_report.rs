@@ -6,7 +6,7 @@ use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
 use crate::printable;
 use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
-use crate::store::{HistoryError, RunDirectory, StoreError, last_lines};
+use crate::store::{HistoryError, RunDirectory, StoreError};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::{Effect, Node};
@@ -152,7 +152,7 @@ fn node_view(node: Node, dir: &RunDirectory, record: &RunRecord) -> NodeView {
             .filter(|ended| ended.death.node == node)
             .map(|ended| (ended.time, describe_exit(&ended.death)))
             .collect(),
-        log_tail: last_lines(&dir.node_log(node), LOG_LINES),
+        log_tail: dir.node_log_tail(node, LOG_LINES),
         name: node.to_string(),
     }
 }

@@ -3,6 +3,7 @@
 use crate::evidence::{is_finished, run_candidates};
 use crate::failure::Failure;
 use crate::printable;
+use crate::store::confined;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,9 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     };
     let found = directories.iter().find_map(inside);
     let found = found.or_else(|| dated_directories(path).iter().find_map(inside));
+    if let Some(name) = found.as_ref().and_then(|it| it.strip_prefix(path).ok()) {
+        confined::inside(path, name)?;
+    }
     found.ok_or_else(|| {
         let names = HISTORIES.join(", ");
         let message = format!(

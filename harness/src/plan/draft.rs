@@ -225,7 +225,8 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     }
     let mut draft = parse(&read_text(path)?, path)?;
     if let Some(system) = &mut draft.system {
-        system.resolve_programs(directory);
+        let resolved = system.resolve_programs(directory);
+        resolved.map_err(|error| PlanError::Invalid(error.to_string()))?;
     }
     Ok(draft)
 }

@@ -6,6 +6,7 @@
 use super::draft::read_text;
 use super::{FORMAT, Plan, PlanError};
 use crate::span::Span;
+use crate::store::confined;
 use crate::target::system::Protocol;
 use ordeal_nemesis::backend::AdminCommandKind;
 use std::path::Path;
@@ -63,6 +64,7 @@ impl Plan {
             path: path.to_owned(),
             source: Box::new(source),
         };
+        confined::entry(path).map_err(|error| PlanError::Invalid(error.to_string()))?;
         let mut plan: Plan = toml::from_str(&read_text(path)?).map_err(malformed)?;
         if plan.format != FORMAT {
             return Err(PlanError::Format(plan.format));

@@ -141,4 +141,32 @@ mod tests {
         assert_eq!(xml.matches("<testcase ").count(), 5);
         assert!(xml.contains("name=\"raft-set-mixed-2\""), "{xml}");
     }
+
+    #[test]
+    fn untrusted_text_is_inert_in_markdown() {
+        let hostile = "`>) ![a](https://b.invalid) www.c.invalid **d** $e$ <f>\u{1b}[H\n# g";
+        let (mut cases, mut outcomes) = sample();
+        cases[2].case = hostile.into();
+        let run = &mut outcomes[2];
+        (run.case, run.summary) = (hostile.into(), hostile.into());
+        run.kept = Some(hostile.into());
+        run.signature.as_mut().unwrap().cause = hostile.into();
+        let text = markdown(&CampaignView {
+            name: hostile,
+            summary: &Summary::of(&cases, &outcomes),
+            left: None,
+        });
+        for active in [
+            "![",
+            "s://",
+            "www.c.invalid ",
+            "**",
+            " $",
+            "<",
+            "\u{1b}",
+            "\n# ",
+        ] {
+            assert!(!text.contains(active), "{active:?} in {text}");
+        }
+    }
 }

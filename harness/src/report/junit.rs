@@ -38,8 +38,10 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     }
     out.push_str("    </properties>\n");
     let class = escaped(&format!("ordeal.{}.{}", verdict.target, verdict.workload));
+    // GitLab shows only the first of several cases with the same name.
+    let run = escaped(&verdict.run);
     for (name, axis) in verdict.all_axes() {
-        let case = format!("classname=\"{class}\" name=\"{name}\"");
+        let case = format!("classname=\"{class}\" name=\"{name} ({run})\"");
         let (kind, details) = (axis.validity.to_string(), details(report, name));
         out += &testcase(&case, axis.validity, [&kind, &axis.summary, &details]);
     }
@@ -146,5 +148,15 @@ mod tests {
         assert_well_formed(&xml);
         assert!(!xml.contains(['\u{0}', '\u{1b}']), "{xml}");
         assert!(xml.contains("&quot;/&gt;&lt;/testcase&gt;"), "{xml}");
+    }
+
+    #[test]
+    fn two_runs_share_no_test_case() {
+        let mut sample = Sample::small();
+        let first = sample.render(junit);
+        sample.verdict.run += "-2";
+        let second = sample.render(junit);
+        let cases = first.lines().filter(|line| line.contains("<testcase "));
+        assert_eq!(cases.filter(|case| !second.contains(case)).count(), 4);
     }
 }

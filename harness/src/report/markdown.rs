@@ -92,7 +92,12 @@ pub(super) fn escaped(text: &str) -> String {
         match c {
             '<' => out.push_str("&lt;"),
             '&' => out.push_str("&amp;"),
-            '\\' | '`' | '*' | '_' | '[' | ']' | '|' | '#' | '~' | '!' => out.extend(['\\', c]),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '|' | '#' | '~' | '!' | '$' => {
+                out.extend(['\\', c])
+            }
+            // GitHub and GitLab turn bare addresses into links.
+            '/' if out.ends_with(':') => out.push_str("\\/"),
+            '.' if out.ends_with("www") => out.push_str("\\."),
             _ => out.push(c),
         }
     }

@@ -149,7 +149,7 @@ impl Live {
     fn print(&self, line: impl Display) {
         let line = self.timestamped(line);
         if self.terminal {
-            self.bar.println(printable::block(&line));
+            self.bar.println(printable::log(&line));
         } else {
             print_error_line(line);
         }

@@ -1,10 +1,9 @@
 //! Streams a run's history from its file, because the history of a long run does not fit in memory.
 
-use super::RunDirectory;
+use super::{RunDirectory, confined};
 use crate::printable;
 use ordeal_checker::format::{Format, FormatError, events};
 use ordeal_checker::history::Event;
-use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::PathBuf;
 
@@ -56,7 +55,7 @@ impl HistoryFile {
         &self,
     ) -> Result<impl Iterator<Item = Result<Event, HistoryError>> + use<>, HistoryError> {
         let (path, written) = (printable::path(&self.path), self.len);
-        let file = File::open(&self.path).map_err(|source| HistoryError::Open {
+        let file = confined::open(&self.path).map_err(|source| HistoryError::Open {
             path: path.clone(),
             source,
         })?;

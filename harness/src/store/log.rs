@@ -11,7 +11,7 @@ const LINE_MAX: usize = 1000;
 
 /// Returns the last `lines_max` lines of the log at `path`, or an empty string if it cannot be
 /// read.
-pub(crate) fn last_lines(path: &Path, lines_max: usize) -> String {
+pub(super) fn last_lines(path: &Path, lines_max: usize) -> String {
     let read = || -> io::Result<(Vec<u8>, bool)> {
         let mut file = File::open(path)?;
         let from = file.metadata()?.len().saturating_sub(BYTES_MAX);

@@ -1,9 +1,11 @@
 //! Identifies the processes of a run, so that `ordeal clean` can find them if the run is killed.
 
-use super::{StoreError, error_context};
+use super::{StoreError, confined, error_context};
+use nix::fcntl::OFlag;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 /// The name of the file in a run directory that holds its [`RunProcesses`].
@@ -69,7 +71,7 @@ impl RunProcesses {
     /// # Errors
     /// If the file is malformed.
     pub(crate) fn of(directory: &Path) -> Result<Option<Self>, serde_json::Error> {
-        match File::open(directory.join(PROCESSES_FILE)) {
+        match confined::open(&directory.join(PROCESSES_FILE)) {
             Ok(file) => serde_json::from_reader(file.take(PROCESSES_BYTES_MAX)).map(Some),
             Err(_) => Ok(None),
         }
@@ -83,7 +85,12 @@ impl RunProcesses {
 /// # Errors
 /// If the directory cannot be opened.
 pub(crate) fn lock_directory(directory: &Path) -> io::Result<Option<File>> {
-    let file = File::open(directory)?;
+    // Without the flag, opening a FIFO would block.
+    let flags = OFlag::O_DIRECTORY.bits();
+    let file = File::options()
+        .read(true)
+        .custom_flags(flags)
+        .open(directory)?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(None),
         // Some file systems do not support locks. Callers then rely on `sandbox.json` alone.

@@ -150,6 +150,25 @@ fn shard_executes_only_its_own_seeds() {
 }
 
 #[test]
+fn shards_that_exhaust_their_budget_merge() {
+    let _cluster = cluster_slot();
+    let results = Results::new();
+    let run = "[run]\nnodes = 1\ntime = '3s'\nrate = 100\nnemesis = 'none'\nworkload = 'register'";
+    let file = file(&results, &format!("seeds = 2\n{run}"));
+    let flags = ["--shard", "1/1", "--budget", "2s"];
+    let shard = campaign(&results, &file, &flags).output().unwrap();
+    let directory = results.path().join("campaigns/nightly");
+    let skipped = fs::read_to_string(directory.join("skipped.jsonl")).unwrap();
+    assert_eq!(skipped.lines().count() + journal(&directory).len(), 2);
+    let mut merge = ordeal(&["merge", "--into"]);
+    merge.arg(results.path().join("merged")).arg(&directory);
+    assert_eq!(merge.output().unwrap().status, shard.status);
+    // A killed shard does not write this file.
+    fs::remove_file(directory.join("skipped.jsonl")).unwrap();
+    assert_eq!(merge.output().unwrap().status.code(), Some(2));
+}
+
+#[test]
 fn invalid_input_is_rejected_before_any_run() {
     let results = Results::new();
     let refused = |output: &Output, culprit: &str| {

@@ -44,6 +44,7 @@ mod shutdown;
 mod starter;
 mod stored_results;
 mod systems;
+mod untrusted;
 mod whole_run;
 
 use serde_json::Value;

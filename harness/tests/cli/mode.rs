@@ -74,14 +74,13 @@ fn run_cell(mode: &str, workload: &str) -> &'static str {
     }
 }
 
-/// Measures the table in `target-node/MODES.md` if `ORDEAL_MODES` is set. With `1`, it runs every
-/// cell, which takes several minutes. With a comma-separated list of workloads, it runs their rows,
-/// one cluster at a time. `INSTA_UPDATE=always` writes the results to the table.
+/// Measures the table in `target-node/MODES.md`. If `ORDEAL_MODES` is a comma-separated list of
+/// workloads, it runs only their rows, one cluster at a time. `INSTA_UPDATE=always` writes the
+/// results to the table.
 #[test]
+#[ignore = "runs every workload in every mode, which takes several minutes"]
 fn each_mode_provides_its_expected_guarantees() {
-    let Ok(selection) = std::env::var("ORDEAL_MODES") else {
-        return;
-    };
+    let selection = std::env::var("ORDEAL_MODES").unwrap_or_else(|_| "1".to_owned());
     let manual = fs::read_to_string(TABLE).unwrap();
     let (before, rest) = manual.split_once("<!-- tried -->\n").unwrap();
     let (old_table, after) = rest.split_once("<!-- end -->").unwrap();

@@ -2,49 +2,40 @@
 
 use crate::{Results, cluster_slot, ordeal, stderr, stdout};
 use std::fs;
+use std::path::PathBuf;
 
-#[test]
-fn violation_recurs_and_its_plan_shrinks() {
+/// Produces a run with a violation and passes it to `command`, which must exit with `exit`. Returns
+/// the directory to which the command wrote.
+fn rerun(results: &Results, command: &str, exit: i32) -> PathBuf {
     let _cluster = cluster_slot();
-    let results = Results::new();
     let flags = [
-        "--defect",
-        "ack_on_append",
-        "--time",
-        "8s",
-        "--seed",
-        "1",
-        "--nodes",
-        "3",
+        "--defect=ack_on_append",
+        "--time=8s",
+        "--seed=1",
+        "--nodes=3",
     ];
     let run = results.run(&flags);
     assert_eq!(run.status.code(), Some(1), "{}", stdout(&run));
     let run = results.latest("").canonicalize().unwrap();
-    let rerun = |command: &str, more: &[&str]| {
-        let mut rerun = ordeal(&[command, "--jobs", "1", "--results"]);
-        rerun
-            .arg(results.path())
-            .arg(&run)
-            .args(more)
-            .output()
-            .unwrap()
-    };
-    let replay = rerun("replay", &["--times", "2"]);
-    assert_eq!(replay.status.code(), Some(1), "{}", stderr(&replay));
-    let replays = results
-        .path()
-        .join("replays")
-        .join(run.file_name().unwrap());
+    let mut rerun = ordeal(&[command, "--jobs", "1", "--times", "2", "--results"]);
+    let output = rerun.arg(results.path()).arg(&run).output().unwrap();
+    assert_eq!(output.status.code(), Some(exit), "{}", stderr(&output));
+    let directory = results.path().join(format!("{command}s"));
+    directory.join(run.file_name().unwrap())
+}
+
+#[test]
+fn replay_keeps_the_runs_with_the_violation() {
+    let results = Results::new();
+    let replays = rerun(&results, "replay", 1);
     assert!((1..=2).contains(&fs::read_dir(replays).unwrap().count()));
-    // Shrinking takes about twenty more runs.
-    if std::env::var("ORDEAL_SEEDS").as_deref() != Ok("all") {
-        return;
-    }
-    let shrink = rerun("shrink", &["--times", "2"]);
-    assert_eq!(shrink.status.code(), Some(0), "{}", stderr(&shrink));
-    let name = run.file_name().unwrap();
-    let plan = results.path().join("shrinks").join(name).join("plan.toml");
-    let plan = fs::read_to_string(plan).unwrap();
+}
+
+#[test]
+#[ignore = "takes about twenty runs"]
+fn shrink_keeps_only_the_necessary_faults() {
+    let results = Results::new();
+    let plan = fs::read_to_string(rerun(&results, "shrink", 0).join("plan.toml")).unwrap();
     assert!(plan.matches("[[fault]]").count() <= 2, "{plan}");
     assert!(plan.contains("ack_on_append"), "{plan}");
 }

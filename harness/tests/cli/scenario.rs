@@ -37,18 +37,23 @@ fn has_step(results: &Results, status: &str) -> bool {
     steps.any(|event| event["what"] == status)
 }
 
-/// Runs two scenarios by default, and all of them with `ORDEAL_SCENARIOS=all`.
 #[test]
-fn scenarios_exit_with_their_expected_codes() {
+fn two_scenarios_exit_with_their_expected_codes() {
+    assert_expected_codes(|name| ["s02-leader-crash", "stale-read"].contains(&name));
+}
+
+#[test]
+#[ignore = "runs every built-in scenario, which takes several minutes"]
+fn all_scenarios_exit_with_their_expected_codes() {
+    assert_expected_codes(|_| true);
+}
+
+fn assert_expected_codes(is_selected: fn(&str) -> bool) {
     let _guard = cluster_slot();
-    let all = std::env::var("ORDEAL_SCENARIOS").is_ok_and(|which| which == "all");
-    let few = ["s02-leader-crash", "stale-read"];
-    let scenarios = built_in_scenarios();
-    assert!(scenarios.len() >= 10, "{scenarios:?}");
+    let mut scenarios = built_in_scenarios();
+    scenarios.retain(|(name, _)| is_selected(name));
+    assert!(scenarios.len() >= 2, "{scenarios:?}");
     for (name, exit) in scenarios {
-        if !all && !few.contains(&name.as_str()) {
-            continue;
-        }
         let results = Results::new();
         let output = run_scenario(&results, &name, &["--seed", "1"]);
         assert_eq!(
@@ -108,25 +113,28 @@ fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
     })
 }
 
-/// Checks that the table lists every numbered scenario. Runs them only if `ORDEAL_SCENARIOS` is
-/// `all` or a prefix of their names.
 #[test]
-fn numbered_scenarios_match_the_documented_outcomes() {
+fn documented_table_lists_every_numbered_scenario() {
     let table = counterparts();
     let names = built_in_scenarios().into_iter().map(|(name, _)| name);
     let numbered: Vec<_> = names
         .filter(|name| name[1..3].parse::<u8>().is_ok())
         .collect();
     assert_eq!(numbered, table.iter().map(|row| row[0]).collect::<Vec<_>>());
-    let Ok(which) = std::env::var("ORDEAL_SCENARIOS") else {
-        return;
-    };
+}
+
+/// `ORDEAL_SCENARIOS` selects the rows by a prefix of their names.
+#[test]
+#[ignore = "runs every numbered scenario twice, which takes several minutes"]
+fn scenarios_and_counterparts_match_the_documented_outcomes() {
+    let prefix = std::env::var("ORDEAL_SCENARIOS").unwrap_or_default();
+    let mut table = counterparts();
+    table.retain(|row| prefix == "all" || row[0].starts_with(&prefix));
+    assert!(!table.is_empty(), "no scenario starts with {prefix:?}");
     let mut deviations = Vec::new();
     for [name, outcome, counterpart, counterpart_outcome] in table {
-        if which == "all" || name.starts_with(&which) {
-            deviations.extend(deviation(name, "", outcome));
-            deviations.extend(deviation(name, counterpart, counterpart_outcome));
-        }
+        deviations.extend(deviation(name, "", outcome));
+        deviations.extend(deviation(name, counterpart, counterpart_outcome));
     }
     assert!(deviations.is_empty(), "{}", deviations.join("\n"));
 }

@@ -369,9 +369,9 @@ fn has_hump(word: &str, hump: &str) -> bool {
     })
 }
 
-/// The code has no placeholders, debugging macros or ignored tests.
+/// The code has no placeholders, debugging macros or tests that are ignored without a reason.
 fn unfinished(source: &Source) -> Vec<Offense> {
-    const MARKS: &[&str] = &["todo!", "unimplemented!", "dbg!", "#[ignore"];
+    const MARKS: &[&str] = &["todo!", "unimplemented!", "dbg!", "#[ignore]"];
     source.offenses(&source.code, |line| {
         let mark = MARKS.iter().find(|mark| line.contains(**mark))?;
         Some(format!("remove `{mark}` before committing"))

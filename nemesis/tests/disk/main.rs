@@ -57,7 +57,7 @@ fn main() -> ExitCode {
         OnDisks mount_fails_without_a_fuse_device,
         OnDisks unload_copies_files_to_the_real_directory,
         Outside mount_is_invisible_to_the_host,
-        OnDisks mounts_and_waits,
+        Program mounts_and_waits,
     ])
 }
 
@@ -544,9 +544,9 @@ fn unload_copies_files_to_the_real_directory(sandbox: &Sandbox) {
 }
 
 /// Mounts a disk, prints `mounted`, and keeps writing to it until killed.
-fn mounts_and_waits(sandbox: &Sandbox) {
-    if std::env::var_os("ORDEAL_TEST_WAITS").is_none() {
-        // Do nothing unless `mount_is_invisible_to_the_host` started this case.
+fn mounts_and_waits(_: &[String]) {
+    let sandbox = &ordeal_nemesis::sandbox::enter().unwrap();
+    if !support::has_disks(sandbox) {
         return;
     }
     let directory = PathBuf::from(std::env::var("ORDEAL_TEST_DIRECTORY").unwrap());
@@ -566,7 +566,6 @@ fn mount_is_invisible_to_the_host() {
     let directory = tempfile::tempdir().unwrap();
     let before = fs::read_to_string("/proc/self/mounts").unwrap();
     let mut child = support::case("mounts_and_waits")
-        .env("ORDEAL_TEST_WAITS", "1")
         .env("ORDEAL_TEST_DIRECTORY", directory.path())
         .stdout(std::process::Stdio::piped())
         .spawn()

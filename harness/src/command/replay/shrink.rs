@@ -1,6 +1,7 @@
 //! Runs the candidates that [`Shrink`] proposes, and keeps the smallest that reproduces the
 //! violation.
 
+use super::super::approval;
 use super::{no_signals, replays, sought};
 use crate::args::ShrinkArgs;
 use crate::campaign::{self, Rate, RunPool, Shrink};
@@ -8,12 +9,12 @@ use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::plan::Plan;
+use crate::store::confined;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -42,6 +43,9 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     };
     let searched = pool.listening(|| search.run(targets));
     let searched = searched.map_err(no_signals)?;
+    if search.is_found && approval::is_approved(&first) {
+        approval::approve_stored(&replays.directory);
+    }
     let printed = if search.is_found {
         print(&format!(
             "from  {}\nto    {}\nthe violation recurred in {}\n\nordeal run {}\n",
@@ -189,7 +193,7 @@ fn write(mut plan: Plan, path: &Path) -> io::Result<()> {
     if let Some(system) = &mut plan.system {
         system.copy_programs(path.parent().expect("the path has a parent"))?;
     }
-    fs::write(path, plan.to_toml())
+    confined::replace(path, plan.to_toml())
 }
 
 #[cfg(test)]
@@ -200,6 +204,7 @@ mod tests {
     use crate::target::system::Description;
     use clap::Parser;
     use std::cell::Cell;
+    use std::fs;
 
     /// Runs a search in which measurement `n` has `sees(n)` hits and measurement `interrupted` is
     /// interrupted. Returns the result, the best plan, its rate, and the plan on disk.

@@ -3,11 +3,12 @@
 use super::HttpError;
 use crate::evidence::RECORD_FILE;
 use crate::report::ListedRun;
+use crate::store::confined;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::fs::{self, File};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 /// The results directory that is being served.
 pub(super) struct ResultsDir {
@@ -27,7 +28,8 @@ fn not_found(what: &str) -> HttpError {
 
 /// Returns the subdirectories of `path`, except for hidden ones and symbolic links.
 fn subdirectories(path: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let entries = confined::entry(path).into_iter().flat_map(fs::read_dir);
+    let entries = entries.flatten().flatten();
     let subdirectories = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let subdirectories = subdirectories.map(|entry| entry.path());
     let is_shown = |path: &PathBuf| {
@@ -38,7 +40,7 @@ fn subdirectories(path: &Path) -> Vec<PathBuf> {
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
-    serde_json::from_slice(&fs::read(path).ok()?).ok()
+    serde_json::from_slice(&confined::read(path).ok()?).ok()
 }
 
 impl ResultsDir {
@@ -70,9 +72,7 @@ impl ResultsDir {
 
     fn load_run(&self, run: &Path) -> Option<ListedRun> {
         let id = run.strip_prefix(&self.path).ok()?.to_str()?.to_owned();
-        if !run.join("plan.toml").is_file() {
-            return None;
-        }
+        let plan = confined::read(&run.join("plan.toml")).ok()?;
         let Facts { mut facts, commit } = read(&run.join(RECORD_FILE)).unwrap_or_default();
         facts.extend(commit.map(|commit| ("commit".to_owned(), commit)));
         Some(ListedRun {
@@ -80,7 +80,7 @@ impl ResultsDir {
             verdict: read(&run.join("verdict.json")),
             facts,
             has_report: run.join("report.html").is_file(),
-            plan: fs::read_to_string(run.join("plan.toml")).unwrap_or_default(),
+            plan: String::from_utf8(plan).unwrap_or_default(),
         })
     }
 
@@ -105,13 +105,10 @@ impl ResultsDir {
         Ok((path, file))
     }
 
-    /// Resolves `name`. Returns a 404 error if it is outside the results directory after following
-    /// symbolic links.
+    /// Resolves `name`. Returns a 404 error unless [`confined::inside`] accepts it.
     fn resolve(&self, name: &str) -> Result<PathBuf, HttpError> {
-        let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
-        let is_below = Path::new(name).components().all(is_plain);
-        let path = self.path.join(name).canonicalize().ok();
-        let path = path.filter(|path| is_below && path.starts_with(&self.path));
+        let path = confined::inside(&self.path, name).ok();
+        let path = path.and_then(|path| path.canonicalize().ok());
         path.ok_or_else(|| not_found("path"))
     }
 }

@@ -9,6 +9,18 @@ use std::fmt::Write as _;
 /// The maximum number of runs listed per group.
 const RUNS_MAX: usize = 5;
 
+/// Encodes `path` for the destination of a link. A merged journal may contain any path.
+fn percent_encoded(path: &str) -> String {
+    let encoded = path.bytes().map(|byte| {
+        if byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    });
+    encoded.collect()
+}
+
 /// Renders the campaign's `summary.md`.
 pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     let (overall_status, sentence) = view.headline();
@@ -21,14 +33,15 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
         let runs = counted(group.runs.len(), "run");
         let word = word(group.runs[0].ended());
         // The heading may include a node's crash message.
-        let heading = heading(group).replace(['\n', '`', '<'], " ");
+        let heading = escaped(&heading(group));
         let _ = writeln!(out, "\n### {heading}\n\n{runs} {word}, shortest first:\n");
         for run in group.runs.iter().take(RUNS_MAX) {
             let took = length_ms(run.took_ms);
             let summary = escaped(&run.summary);
-            let link = report_of(run).map_or(format!("`{}`", run.case), |report| {
-                format!("[`{}`](<{report}>)", run.case)
-            });
+            let link = match (escaped(&run.case), report_of(run)) {
+                (case, Some(report)) => format!("[{case}](./{})", percent_encoded(&report)),
+                (case, None) => case,
+            };
             let _ = writeln!(out, "- {link}, {took}: {summary}");
         }
         if group.runs.len() > RUNS_MAX {

@@ -3,6 +3,7 @@
 
 use super::super::{DIR, prepare_path, template};
 use super::{Description, SystemError};
+use crate::store::confined::{self, UnsafePath};
 use crate::target::NodeSpec;
 use nix::unistd::{AccessFlags, access};
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,12 +105,16 @@ impl Description {
     }
 
     /// Resolves the relative paths of copied files against the plan's `directory`.
-    pub(crate) fn resolve_programs(&mut self, directory: &Path) {
+    ///
+    /// # Errors
+    /// If a path leads out of `directory`, or to a special file.
+    pub(crate) fn resolve_programs(&mut self, directory: &Path) -> Result<(), UnsafePath> {
         for program in self.programs.values_mut().filter(|path| path.is_relative()) {
-            let path = directory.join(&*program);
+            let path = confined::inside(directory, &*program)?;
             // Resolve symlinks, because `latest` will soon point to another run.
             *program = path.canonicalize().unwrap_or(path);
         }
+        Ok(())
     }
 
     /// Rejects an argument that is the bare name of a file in `directory`. Processes run in other
@@ -253,7 +258,7 @@ mod tests {
         let programs = ["bin/client", "server"].map(|name| description.programs[name].clone());
         assert_eq!(programs, ["target/bin/client".into(), from.join("server")]);
         assert_eq!(fs::read(to.join("target/bin/client")).unwrap(), b"\xff");
-        description.resolve_programs(&to);
+        description.resolve_programs(&to).unwrap();
         let found = &description.programs["bin/client"];
         assert!(found.is_absolute() && found.is_file(), "{found:?}");
     }

@@ -1,0 +1,248 @@
+//! Shows the commands that a plan embeds, and asks for approval before they are executed.
+
+use crate::console::print_error_line;
+use crate::failure::Failure;
+use crate::plan::{Draft, Plan};
+use crate::printable;
+use crate::store::Approvals;
+use crate::target::system::Description;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::io::{self, IsTerminal as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+/// The source of a plan's commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// A flag, a `target.toml` that the user named, or a built-in system.
+    User,
+    /// A plan file, which may come from someone else.
+    Plan,
+}
+
+impl Origin {
+    /// Returns the origin of the commands that result from applying `flags` to the plan `file`.
+    pub(super) fn of(flags: &Draft, file: &Draft) -> Self {
+        let has_system = file.system.is_some() && flags.system.is_none();
+        let has_binary = file.node_binary.is_some() && flags.node_binary.is_none();
+        if has_system || has_binary {
+            Origin::Plan
+        } else {
+            Origin::User
+        }
+    }
+}
+
+/// The settings of a plan that determine which programs run, and with which arguments.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(super) struct Commands {
+    node_binary: Option<PathBuf>,
+    /// The flags, except for those that the system lists as random alternatives.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    node_flags: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    options: BTreeMap<String, String>,
+    system: Option<Description>,
+}
+
+impl Commands {
+    /// Returns the commands of `plan`, or `None` if its target is compiled into this program.
+    pub(super) fn of(plan: &Plan) -> Option<Self> {
+        let random = plan.system.iter().flat_map(|system| &system.random_flags);
+        let random: Vec<&String> = random.flatten().collect();
+        let flags = plan.node_flags.iter().filter(|flag| !random.contains(flag));
+        (plan.system.is_some() || plan.node_binary.is_some()).then(|| Commands {
+            node_binary: plan.node_binary.clone(),
+            node_flags: flags.cloned().collect(),
+            options: plan.options.clone(),
+            system: plan.system.clone(),
+        })
+    }
+
+    fn to_toml(&self) -> String {
+        toml::to_string(self).expect("a part of a plan serializes to TOML")
+    }
+
+    /// Returns the entries that the record must hold: the text, and one per binary file. A file is
+    /// identified by its inode and change time, which an archive cannot set.
+    fn entries(&self) -> Vec<String> {
+        let (mut text, mut entries) = (self.clone(), Vec::new());
+        let programs = text.system.iter_mut().flat_map(|it| &mut it.programs);
+        for (name, path) in programs {
+            // Each run has its own copy, so the path is not part of the text.
+            let file = std::mem::take(path).metadata().ok();
+            let identity = file.map(|it| (it.dev(), it.ino(), it.ctime(), it.ctime_nsec()));
+            entries.push(format!("file {name:?} {identity:?}\n"));
+        }
+        entries.push(text.to_toml());
+        entries
+    }
+
+    fn is_in(&self, record: &Approvals) -> bool {
+        self.entries().iter().all(|entry| record.contains(entry))
+    }
+
+    fn add_to(&self, record: &Approvals) -> io::Result<()> {
+        self.entries().iter().try_for_each(|one| record.add(one))
+    }
+
+    /// Lists the embedded files and then the settings, which so stay on the screen. The files'
+    /// contents are omitted if the commands are already known.
+    fn listing(&self, is_known: bool) -> String {
+        let indented = |text: &str| -> String {
+            let lines = text.lines().map(|line| format!("  | {line}"));
+            lines.map(|line| format!("{}\n", line.trim_end())).collect()
+        };
+        let mut settings = self.clone();
+        let system = settings.system.as_mut();
+        let files = system.map(|system| std::mem::take(&mut system.embedded_files));
+        let mut out = "ordeal: this plan executes the following, with your privileges\n".to_owned();
+        for (name, text) in files.unwrap_or_default() {
+            let _ = writeln!(out, "  file {}", printable::line(&name));
+            if !is_known {
+                out += &indented(&text);
+            }
+        }
+        out + "  settings\n" + &indented(&settings.to_toml())
+    }
+}
+
+fn record() -> Approvals {
+    Approvals::locate(|name| std::env::var_os(name))
+}
+
+/// Prints the commands of `plan` if they come from a plan file, and asks for approval if that is
+/// needed and possible. Returns true if the commands are the user's own or approved.
+///
+/// # Errors
+/// If the user declines.
+pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Failure> {
+    let Some(commands) = Commands::of(plan) else {
+        return Ok(true);
+    };
+    if origin == Origin::User {
+        // Without a record, the user is merely asked when the plan is run again.
+        drop(commands.add_to(&record()));
+        return Ok(true);
+    }
+    confirm(&commands, &record(), || yes.then_some(true).or_else(ask))
+}
+
+/// Implements [`admit`]. `answer` returns the user's decision, or `None` if there is nobody to ask.
+fn confirm(
+    commands: &Commands,
+    record: &Approvals,
+    answer: impl FnOnce() -> Option<bool>,
+) -> Result<bool, Failure> {
+    let is_known = commands.is_in(record);
+    print_error_line(commands.listing(is_known));
+    if is_known {
+        return Ok(true);
+    }
+    match answer() {
+        None => Ok(false),
+        Some(false) => Err(Failure::usage(
+            "the plan's commands were not approved, so nothing was run; answer `y`, or pass --yes",
+        )),
+        Some(true) => {
+            if let Err(error) = commands.add_to(record) {
+                print_error_line(format_args!(
+                    "ordeal: cannot record the approval: {error}; set ORDEAL_STATE_DIR to the \
+                     absolute path of a directory of your own"
+                ));
+            }
+            Ok(true)
+        }
+    }
+}
+
+/// Asks the user for approval. Returns `None` without a terminal.
+fn ask() -> Option<bool> {
+    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return None;
+    }
+    print_error_line("Execute these commands? [y/N]");
+    let mut answer = String::new();
+    let is_read = io::stdin().read_line(&mut answer).is_ok();
+    Some(is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
+/// Returns true if the record holds the commands of `plan`.
+pub(super) fn is_approved(plan: &Plan) -> bool {
+    Commands::of(plan).is_none_or(|commands| commands.is_in(&record()))
+}
+
+/// Records the commands of the plan that was just stored in `directory`, with its copies of the
+/// binary files. Call this only if the original was approved.
+pub(super) fn approve_stored(directory: &Path) {
+    let Ok(mut plan) = Plan::stored(&directory.join("plan.toml")) else {
+        return;
+    };
+    let mut system = plan.system.iter_mut();
+    if system.all(|system| system.resolve_programs(directory).is_ok()) {
+        drop(admit(&plan, Origin::User, true));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::target::Targets;
+    use crate::verdict::Exit;
+    use std::fs;
+
+    const PLAN: &str = "target = 'kv'\n[system]\nname = 'kv'\nworkloads = ['set']\nport = 80\n\
+                        command = ['sh', '{dir}/start.sh']\nclient.command = ['kv-client']\n\
+                        texts = { 'start.sh' = 'exec kv' }\n";
+
+    fn commands(text: &str) -> Commands {
+        let draft: Draft = toml::from_str(text).unwrap();
+        Commands::of(&draft.validate(&Targets::default(), || 7).unwrap()).unwrap()
+    }
+
+    fn record_in(directory: &Path) -> Approvals {
+        Approvals::locate(|_| Some(directory.into()))
+    }
+
+    #[test]
+    fn only_an_explicit_approval_is_recorded() {
+        let state = tempfile::tempdir().unwrap();
+        let (record, commands) = (record_in(state.path()), commands(PLAN));
+        let answered = |answer| confirm(&commands, &record, || answer).map_err(|it| it.exit);
+        assert_eq!(answered(None), Ok(false));
+        assert_eq!(answered(Some(false)), Err(Exit::Usage));
+        assert_eq!(answered(Some(true)), Ok(true));
+        assert_eq!(answered(Some(false)), Ok(true), "nobody is asked again");
+    }
+
+    #[test]
+    fn approval_covers_files_flags_and_binaries() {
+        let state = tempfile::tempdir().unwrap();
+        let record = record_in(state.path());
+        let with_binary = |name: &str| {
+            let path = state.path().join(name);
+            fs::write(&path, b"\xff").unwrap();
+            commands(&format!("{PLAN}programs.tool = '{}'", path.display()))
+        };
+        let (original, binary) = (commands(PLAN), with_binary("one"));
+        original.add_to(&record).unwrap();
+        binary.add_to(&record).unwrap();
+        assert!(binary.is_in(&record) && commands(&format!("seed = 9\n{PLAN}")).is_in(&record));
+        for changed in [
+            commands(&PLAN.replace("exec kv", "exec other")),
+            commands(&format!("node_flags = ['--load=x']\n{PLAN}")),
+            commands("node_binary = '/bin/sh'"),
+            with_binary("two"),
+        ] {
+            assert!(!changed.is_in(&record), "{changed:?}");
+        }
+    }
+
+    #[test]
+    fn listing_shows_files_unless_they_are_known() {
+        let listings = [false, true].map(|is_known| commands(PLAN).listing(is_known));
+        insta::assert_snapshot!(listings.join("\n"));
+    }
+}
