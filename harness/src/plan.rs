@@ -40,8 +40,8 @@ pub(crate) use worker::Worker;
 
 use self::nemeses::Nemeses;
 use self::schedule::ExcludedFaults;
-use crate::capacity::Capacity;
 use self::timing::FaultTiming;
+use crate::capacity::Capacity;
 use crate::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, Times};

@@ -4,9 +4,9 @@
 //! the machine or the target does not support, and the plan records each with the reason. An
 //! unsupported class that the user requested by name is an error.
 
-use super::{DiskSetting, Plan, PlanError};
 use super::nemeses::ListProblem;
 use super::timing::SpanRange;
+use super::{DiskSetting, Plan, PlanError};
 use crate::target::Target;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
