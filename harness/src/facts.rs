@@ -127,3 +127,13 @@ pub(crate) struct CacheLoss {
     /// The id of the first power loss on `node` after that fault began.
     pub(crate) power_loss_fault: u32,
 }
+
+/// The files in which one power loss destroyed unsynced data, or whose names it destroyed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LostFiles {
+    /// The id of the power loss.
+    pub(crate) fault: u32,
+    pub(crate) node: Node,
+    /// The paths, relative to the node's data directory.
+    pub(crate) files: Vec<String>,
+}

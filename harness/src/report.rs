@@ -25,6 +25,7 @@ mod lane;
 mod lead;
 mod linearizable_prefix;
 mod loss;
+mod lost_files;
 mod markdown;
 mod operation;
 mod operation_diagram;

@@ -3,6 +3,7 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets whose nodes record one, trace.
 
+use crate::facts::LostFiles;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::FaultClass;
@@ -49,6 +50,12 @@ pub(crate) struct Verdict {
     /// The number of the signal that interrupted the run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signal: Option<u8>,
+    /// The files that power losses changed, in order of time. Valid runs omit them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lost_files: Vec<LostFiles>,
+    /// Whether sync(2) and syncfs(2) had no effect on the simulated disks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) sync_ignored: bool,
     /// The durations of the run's phases.
     pub(crate) timing: Timing,
     /// Whether the `node` of each successful operation is the node that answered, and not only the

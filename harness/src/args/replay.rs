@@ -1,6 +1,7 @@
 //! The flags of `ordeal replay` and `ordeal shrink`.
 
 use super::RESULTS;
+use crate::plan::DiskSetting;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -44,6 +45,10 @@ pub(crate) struct ReplayArgs {
         value_parser = clap::value_parser!(u32).range(1..=10_000)
     )]
     pub(crate) times: u32,
+    /// Use this disk backend instead of the plan's. ext4 or xfs shows whether the violation also
+    /// occurs on a real file system
+    #[arg(long, value_name = "NAME")]
+    pub(crate) disk: Option<DiskSetting>,
 }
 
 /// Flags of `ordeal shrink`.

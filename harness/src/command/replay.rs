@@ -10,6 +10,7 @@ use crate::campaign::{self, Parallelism, Rate, Replays, RunPool, Signature};
 use crate::console::{exit_after_printing, print, print_error_line};
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
+use crate::plan::DiskSetting;
 use crate::run::open_with_verdict;
 use crate::store::confined;
 use crate::verdict::{Exit, Verdict};
@@ -59,7 +60,12 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     let pool = RunPool::new(None);
     let label = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
     let (replays, _held) = replays(&args.rerun, "replays", &opened, signature, &pool)?;
-    let plan = opened.evidence.plan.to_toml();
+    let plan = opened.evidence.plan;
+    let (plan, omitted) = match args.disk {
+        Some(disk) => plan.move_to(disk)?,
+        None => (plan, None),
+    };
+    let plan = plan.to_toml();
     let report = |rate: Rate| {
         print_error_line(format_args!(
             "{label} recurred in {} of {} runs",
@@ -68,7 +74,13 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     };
     let measure = || replays.measure(&plan, args.times, |_| false, report);
     let (rate, worked) = pool.listening(measure).map_err(no_signals)?;
-    let mut text = format!("{label} recurred in {rate}\n");
+    let mut text = match args.disk {
+        Some(DiskSetting::Real(real)) => format!("on {real}, {label} recurred in {rate}\n"),
+        _ => format!("{label} recurred in {rate}\n"),
+    };
+    if let Some(faults) = omitted {
+        text += &format!("left out, because a real file system cannot inject them: {faults}\n");
+    }
     if rate.hits > 0 {
         text += &format!("those runs are in {}\n", replays.directory.display());
     }

@@ -1,7 +1,7 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::facts::{ActiveFaults, MemberDoubt, Unhealed};
+use crate::facts::{ActiveFaults, LostFiles, MemberDoubt, Unhealed};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
@@ -73,6 +73,12 @@ pub(crate) struct RunRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
     pub(crate) rerun: Rerun,
+    /// The files that power losses changed, in order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lost_files: Vec<LostFiles>,
+    /// Whether sync(2) and syncfs(2) had no effect on the simulated disks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) sync_ignored: bool,
     /// The workloads that the target supports. Older runs did not record them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) declared_workloads: Vec<WorkloadName>,

@@ -1,8 +1,9 @@
 //! The disk settings of a plan: the backend, and the capacity.
 
-use super::Plan;
+use super::{Draft, Plan, PlanError};
+use crate::span::Span;
+use ordeal_nemesis::Fault;
 use ordeal_nemesis::disk::{DEFAULT_CAPACITY, DiskBackendPreference, FileSystem, LoopDisks};
-use ordeal_nemesis::{Fault, PlannedFault};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -54,6 +55,13 @@ impl DiskSetting {
     }
 }
 
+impl Draft {
+    /// Returns the default warm-up. A crash of the first start must not wait for one.
+    pub(super) fn default_warm_up(&self) -> Span {
+        Span::from_secs(u64::from(self.crash_first_start != Some(true)))
+    }
+}
+
 impl Plan {
     /// Returns the capacity of each node's disk in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
@@ -62,17 +70,71 @@ impl Plan {
         capacity.map_or(DEFAULT_CAPACITY, |capacity| capacity.0)
     }
 
-    /// Returns the planned faults that the requested file system cannot inject.
-    pub(crate) fn faults_without_disk(&self) -> Vec<PlannedFault> {
-        let mut faults = self.faults().into_owned().faults;
-        faults.retain(|planned| self.disk.lacks(&planned.fault));
-        faults
+    /// Describes the planned faults that the requested file system cannot inject, if there are any.
+    fn unsupported_disk_faults(&self) -> Option<String> {
+        let all = self.faults();
+        let faults = all.faults.iter().filter(|it| self.disk.lacks(&it.fault));
+        let faults = faults.map(|planned| format!("fault {} ({})", planned.id, planned.fault));
+        faults.reduce(|all, one| format!("{all}, {one}"))
+    }
+
+    /// Returns the plan if its disk backend can inject all of its faults.
+    pub(super) fn check_disk(self) -> Result<Self, PlanError> {
+        match self.unsupported_disk_faults() {
+            None => Ok(self),
+            Some(faults) => Err(PlanError::Invalid(format!(
+                "a real file system cannot inject {faults}; remove them, or use `--disk fuse`"
+            ))),
+        }
+    }
+
+    /// Switches the plan to `disk`, and removes the faults that it cannot inject. Returns a
+    /// description of those, if there are any.
+    ///
+    /// # Errors
+    /// If a scenario has such a fault, because its later steps may depend on it.
+    pub(crate) fn move_to(
+        mut self,
+        disk: DiskSetting,
+    ) -> Result<(Self, Option<String>), PlanError> {
+        self.disk = disk;
+        let omitted = self.unsupported_disk_faults();
+        self.schedule.faults.retain(|it| !disk.lacks(&it.fault));
+        Ok((self.check_disk()?, omitted))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn plan(text: &str) -> Result<Plan, PlanError> {
+        let draft: Draft = toml::from_str(text).unwrap();
+        draft.validate(&crate::target::Targets::default(), || 1)
+    }
+
+    #[test]
+    fn unsupported_faults_are_omitted_unless_requested() {
+        assert!(plan("disk = 'xfs'\nnemesis = 'wipe'").is_err());
+        let generated = plan("disk = 'xfs'\nnemesis = 'flip-flop'\ntime = '10m'").unwrap();
+        assert!(generated.to_toml().contains("disk = \"xfs\""));
+        let simulated = plan("").unwrap();
+        let count = simulated.schedule.faults.len();
+        let (moved, omitted) = simulated.move_to(generated.disk).unwrap();
+        assert_eq!(moved.schedule.faults.len(), count - 1);
+        insta::assert_snapshot!(omitted.unwrap());
+    }
+
+    #[test]
+    fn first_start_is_crashed_only_on_request() {
+        for time in ["2s", "30s"] {
+            let plan = plan(&format!("crash_first_start = true\ntime = '{time}'")).unwrap();
+            let first = &plan.schedule.faults[0];
+            assert_eq!(first.fault, "power-loss all".parse().unwrap());
+            assert_eq!((first.at_ms, plan.warm_up.as_millis()), (0, 0));
+            assert_eq!(plan.schedule.faults.len() > 1, time == "30s");
+        }
+    }
 
     #[test]
     fn real_file_systems_lack_only_simulated_faults() {

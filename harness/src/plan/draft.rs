@@ -360,7 +360,11 @@ impl Draft {
             disk_used: None,
             time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
             timing: self.timing(),
-            warm_up: within("warm_up", self.warm_up.unwrap_or(secs(1)), WARM_UP)?,
+            warm_up: within(
+                "warm_up",
+                self.warm_up.unwrap_or(self.default_warm_up()),
+                WARM_UP,
+            )?,
             rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
             concurrency,
             long_timeout_clients: long_timeout,
@@ -391,7 +395,7 @@ impl Draft {
             let given = self.fault.map(|faults| (faults, self.excluded_faults));
             schedule::assign(&mut plan, target, given)?;
         }
-        check_admin_commands(plan, target)
+        check_admin_commands(plan.check_disk()?, target)
     }
 
     /// Resolves the target: the draft's own description, one of `targets`, or a built-in system.

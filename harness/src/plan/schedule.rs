@@ -18,6 +18,9 @@ use ordeal_workloads::seed;
 use rand::seq::SliceRandom;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The duration of the power loss that `--crash-first-start` adds.
+const FIRST_CRASH_MS: u64 = 1000;
+
 /// The fault classes that were excluded from a generated schedule, each with the reason.
 pub(crate) type ExcludedFaults = BTreeMap<FaultClass, String>;
 
@@ -107,13 +110,38 @@ fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
 }
 
 fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError> {
-    let (time_ms, seed) = (plan.time.as_millis(), plan.seed);
+    let detects_corruption = detects_corruption && !matches!(plan.disk, DiskSetting::Real(_));
+    let time_ms = plan.time.as_millis();
+    let mut faults = Vec::new();
+    if plan.crash_first_start {
+        let fault = "power-loss all".parse().expect("the notation is valid");
+        faults.push(PlannedFault {
+            id: 1,
+            at_ms: 0,
+            for_ms: FIRST_CRASH_MS,
+            fault,
+        });
+    }
+    let offset_ms = faults.len() as u64 * (FIRST_CRASH_MS + atlas::CATCH_UP_MS);
+    if faults.is_empty() || time_ms >= 2 * offset_ms {
+        for mut planned in draw(plan, time_ms - offset_ms, detects_corruption)?.faults {
+            planned.id += u32::from(plan.crash_first_start);
+            planned.at_ms += offset_ms;
+            faults.push(planned);
+        }
+    }
+    faults.retain(|planned| !(plan.nemesis.is_combined() && plan.disk.lacks(&planned.fault)));
+    validate(plan, Schedule { faults })
+}
+
+/// Draws the faults of the plan's nemesis for a period of `time_ms`.
+fn draw(plan: &Plan, time_ms: u64, detects_corruption: bool) -> Result<Schedule, PlanError> {
     let mut without: BTreeSet<FaultClass> = plan.excluded_faults.keys().copied().collect();
     if plan.nemesis == Nemesis::Mixed && !plan.admin_commands {
         without.extend([FaultClass::Admin, FaultClass::Membership]);
     }
     let (members, timing) = (plan.nemesis.members(), plan.timing);
-    let default = PlanSpec::new(members[0], plan.nodes, time_ms, seed);
+    let default = PlanSpec::new(members[0], plan.nodes, time_ms, plan.seed);
     let or = |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
     let spec = PlanSpec {
         without,
@@ -129,7 +157,7 @@ fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError
         };
         let schedule = plan_list(&spec, members, spacing)?;
         check_members(plan, &schedule)?;
-        return validate(plan, schedule);
+        return Ok(schedule);
     }
     let schedule = planner::plan_with_compound_faults(&spec)?;
     let mut schedule = planner::with_background_faults(schedule, &spec);
@@ -139,7 +167,7 @@ fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError
     if detects_corruption {
         schedule = planner::with_bit_rot(schedule, &spec);
     }
-    validate(plan, schedule)
+    Ok(schedule)
 }
 
 /// Returns true if the schedule has faults with fixed timing in addition to the random ones.

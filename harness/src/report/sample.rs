@@ -199,6 +199,8 @@ impl Sample {
                 signal: None,
                 responders_known: Some(true),
                 not_exercised: None,
+                lost_files: Vec::new(),
+                sync_ignored: false,
                 timing: Timing {
                     first_write_ms: 400,
                     main_ms: ms,

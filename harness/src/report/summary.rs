@@ -3,6 +3,7 @@
 //! It is built from the typed fields of the findings. If a finding has none, because an older
 //! version stored it, its stored summary is shown instead.
 
+use super::lost_files::lost_files;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
 use crate::verdict::{AxisVerdict, Exit, Verdict};
@@ -116,6 +117,7 @@ impl Summary {
                 .find(|found| is_hint(found))
                 .map(|hint| ("hint", hint.details.to_string())),
         );
+        notes.extend(lost_files(verdict).map(|text| ("lost files", text)));
         let missing = verdict.not_exercised.as_ref().and_then(not_exercised);
         notes.extend(missing.map(|text| ("not tested", text)));
         let mut lines = Vec::new();

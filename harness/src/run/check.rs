@@ -21,7 +21,7 @@ use super::page_cache;
 use crate::clock::millis;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
-use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
+use crate::verdict::{AxisVerdict, Exit, FORMAT, OperationCounts, Timing, Verdict};
 use exercised::Exercised;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Finding;
@@ -134,6 +134,8 @@ pub(crate) fn check_run(
             .map(|found| AxisVerdict::of(vec![found])),
         interrupted: record.interrupted.clone(),
         signal: record.signal,
+        lost_files: Vec::new(),
+        sync_ignored: record.sync_ignored,
         timing: Timing {
             first_write_ms: record.phases.first_write.0 / 1_000_000,
             main_ms: record.phases.healed.0.saturating_sub(record.phases.main.0) / 1_000_000,
@@ -150,8 +152,12 @@ pub(crate) fn check_run(
     })
 }
 
-/// Adds the operations, nodes and active faults to the anomalies of `verdict`.
+/// Adds the operations, nodes and active faults to the anomalies of `verdict`, and the files that
+/// were lost if it is not valid.
 fn attach_witnesses(verdict: &mut Verdict, evidence: &Evidence) -> Result<(), Failure> {
+    if verdict.exit() != Exit::Valid {
+        verdict.lost_files.clone_from(&evidence.record.lost_files);
+    }
     let axes = [
         &mut verdict.consistency,
         &mut verdict.durability,

@@ -8,12 +8,15 @@ use super::recorder::{Counters, Recorder};
 use super::scenario::{FaultStates, ScenarioRunner};
 use crate::clock::RunClock;
 use crate::evidence::FaultLine;
+use crate::facts::LostFiles;
 use crate::plan::Plan;
 use crate::target::Times;
+use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::backend::FaultBackends;
 use ordeal_nemesis::injector::internal::{PacedRun, Pacing, run_paced};
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase, Injector, Stop, Timeouts};
 use ordeal_nemesis::scenario::FaultState;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -40,9 +43,25 @@ pub(super) struct InjectionContext {
     pub(super) gate: Gate,
     /// The target's timeouts.
     pub(super) times: Times,
+    /// The files that power losses have changed so far.
+    pub(super) lost_files: Arc<Mutex<Vec<LostFiles>>>,
 }
 
 impl InjectionContext {
+    /// Records the files that the power loss of `event` has just changed.
+    fn record_lost_files(&self, event: &FaultEvent) {
+        let Some(disks) = &self.backends.disks else {
+            return;
+        };
+        for node in event.nodes.iter().copied() {
+            let paths = disks.lost_files(node).into_iter();
+            let files: Vec<String> = paths.map(|path| path.display().to_string()).collect();
+            let fault = event.fault;
+            let loss = (!files.is_empty()).then_some(LostFiles { fault, node, files });
+            self.lost_files.lock().extend(loss);
+        }
+    }
+
     /// Runs the plan's schedule or scenario until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
@@ -51,6 +70,9 @@ impl InjectionContext {
                 .announce(&event, &fault_states.notation(event.fault));
             if event.what == FaultPhase::Installed {
                 fault_states.set(event.fault, FaultState::Installed);
+            }
+            if (event.what, event.class) == (FaultPhase::Installed, FaultClass::PowerLoss) {
+                self.record_lost_files(&event);
             }
             self.lines.record(FaultLine::Fault(event));
         };

@@ -1,7 +1,7 @@
 //! The phases in which the workers run: the warm-up without faults, then the main phase with them.
 
 use super::Runner;
-use crate::facts::Unhealed;
+use crate::facts::{LostFiles, Unhealed};
 use crate::run::error::RunError;
 use crate::run::injection::{Injection, InjectionContext};
 use crate::run::recovery::backoff_ms;
@@ -10,6 +10,8 @@ use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::injector::FaultRecord;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 impl Runner<'_> {
@@ -64,7 +66,8 @@ impl Runner<'_> {
     /// Injects faults until the main phase ends, then heals them and stops the workers.
     pub(in crate::run) async fn main_phase(&mut self) -> Result<(), RunError> {
         let end = Instant::now() + self.plan.time.0;
-        let injection = self.inject()?;
+        let lost_files = Arc::default();
+        let injection = self.inject(Arc::clone(&lost_files))?;
         self.record.interrupted = tokio::select! {
             () = sleep_until(end) => None,
             // Before the stop signal, a worker exits only if it cannot create a client.
@@ -82,6 +85,9 @@ impl Runner<'_> {
         let run = injection.heal().await?;
         let records = run.records;
         self.record.unstarted = run.unstarted;
+        self.record.lost_files = std::mem::take(&mut *lost_files.lock());
+        let disks = self.deployment.disks.as_ref();
+        self.record.sync_ignored = disks.is_some_and(|disks| !disks.honors_sync());
         let active = self.deployment.active_faults();
         if has_remaining_fault(&records, &active) {
             let unhealed = Unhealed::new(&records, active);
@@ -106,7 +112,7 @@ impl Runner<'_> {
         }
     }
 
-    fn inject(&self) -> Result<Injection, RunError> {
+    fn inject(&self, lost_files: Arc<Mutex<Vec<LostFiles>>>) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
             plan: self.plan.clone(),
             backends: self.deployment.fault_backends(),
@@ -117,6 +123,7 @@ impl Runner<'_> {
             counters: self.context.recorder.counters.clone(),
             gate: self.control.gate.clone(),
             times: self.setting.target.times(),
+            lost_files,
         })
     }
 
