@@ -131,7 +131,8 @@ fn campaign_directory_is_confined() {
 
 /// A plan whose `version` command creates the file `executed` and fails, so that no node starts.
 const PLAN: &str = "target = 'kv'\nnodes = 1\nnemesis = 'none'\n\
-                    [system]\nname = 'kv'\nworkloads = ['register']\nport = 80\ncommand = ['true']\n\
+                    [system]\nname = 'kv'\nworkloads = ['register']\nport = 80\n\
+                    command = ['true']\n\
                     version = ['sh', '-c', 'touch \"$MARK\"; false']\nclient.command = ['true']\n";
 
 /// Runs `args`, on a terminal on which `answer` is typed if there is one. Returns whether the
