@@ -16,6 +16,8 @@ mod compound;
 mod disks;
 #[path = "planner/documented.rs"]
 mod documented;
+#[path = "planner/lists.rs"]
+mod lists;
 
 use std::{collections::BTreeSet, fs, path::Path};
 

@@ -117,19 +117,6 @@ mod tests {
     }
 
     #[test]
-    fn every_pair_of_nemeses_has_a_valid_schedule() {
-        let alone = [Nemesis::None, Nemesis::LyingFsync];
-        let mut all = Nemesis::ALL.to_vec();
-        all.retain(|one| !one.is_combined() && !alone.contains(one));
-        for (index, one) in all.iter().enumerate() {
-            for other in &all[..index] {
-                let text = format!("seed = {index}; nemesis = '{one},{other}'");
-                plan(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
-            }
-        }
-    }
-
-    #[test]
     fn senseless_lists_are_rejected() {
         let cases = [
             ("kill,", ListProblem::EmptyName),

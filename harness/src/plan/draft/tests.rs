@@ -223,7 +223,7 @@ fn old_style_target_is_stored_as_released() {
     let faults = draft.fault.take().unwrap();
     let mut plan = draft.validate(&Targets::default(), || 7).unwrap();
     plan.schedule = Schedule { faults };
-    assert_eq!(plan.to_toml(), released);
+    assert_eq!(plan.identity(), released);
 }
 
 #[test]
