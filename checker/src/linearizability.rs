@@ -190,8 +190,8 @@ pub fn check<M: Model>(
 /// Total memory stays within the budget on machines with up to this many cores.
 const SHARES: u64 = 16;
 
-/// The number of keys that may exhaust the full budget. Later keys get only their share, so that the
-/// work spent on keys that stay undecided does not grow by a full budget with each of them.
+/// The number of keys that may exhaust the full budget. Later keys get only their share, so that
+/// the work spent on keys that stay undecided does not grow by a full budget with each of them.
 const EXHAUSTED_KEYS_MAX: usize = 2;
 
 /// A function that checks the key at an index. It also returns whether the key is undecided because
@@ -202,8 +202,8 @@ type KeyChecker<'j> = dyn Fn(usize, &Meter) -> (KeyVerdict, bool) + Sync + 'j;
 ///
 /// Keys are checked in parallel, each with a fixed share of the budget, so that results do not
 /// depend on the number of cores. A key that exceeds its share is checked again afterward, alone,
-/// with the full budget (see [`EXHAUSTED_KEYS_MAX`]). A single key is checked on the calling thread,
-/// because waking another thread takes longer than checking a short history.
+/// with the full budget (see [`EXHAUSTED_KEYS_MAX`]). A single key is checked on the calling
+/// thread, because waking another thread takes longer than checking a short history.
 fn check_keys<T: Send>(
     count: usize,
     budget: &Budget,

@@ -37,12 +37,30 @@ fn typed(value: &Value) -> String {
     format!("the {kind} {}", abbreviate(&value.to_string()))
 }
 
+/// States what orders the events if their times do not.
+fn fallback(by_index: bool) -> String {
+    let order = if by_index { ":index" } else { "line number" };
+    format!("so events are ordered by {order}")
+}
+
+/// States when `alternative` is the right model.
+fn condition(alternative: ModelName) -> &'static str {
+    match alternative {
+        ModelName::ReentrantLock => "the holder may acquire the lock again",
+        ModelName::TotalQueue => "the queue does not guarantee FIFO order",
+        _ => "that is wrong",
+    }
+}
+
+fn unused_keys(keys: &[String]) -> String {
+    format!(
+        "--initial names keys that no operation uses: {}",
+        keys.join(", ")
+    )
+}
+
 impl Display for Note {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let fallback = |by_index: bool| {
-            let order = if by_index { ":index" } else { "line number" };
-            format!("so events are ordered by {order}")
-        };
         match self {
             Note::MissingTime { line, by_index } => {
                 write!(f, "line {line} has no time, {}", fallback(*by_index))
@@ -95,22 +113,12 @@ impl Display for Note {
                 "the file has no invocations, so transactions of different clients have no \
                  real-time order",
             ),
-            Note::UnusedInitialKeys(keys) => {
-                write!(
-                    f,
-                    "--initial names keys that no operation uses: {}",
-                    keys.join(", ")
-                )
-            }
+            Note::UnusedInitialKeys(keys) => f.write_str(&unused_keys(keys)),
             Note::AmbiguousModel {
                 detected,
                 alternative,
             } => {
-                let condition = match alternative {
-                    ModelName::ReentrantLock => "the holder may acquire the lock again",
-                    ModelName::TotalQueue => "the queue does not guarantee FIFO order",
-                    _ => "that is wrong",
-                };
+                let condition = condition(*alternative);
                 write!(
                     f,
                     "the model was detected as {detected}; if {condition}, pass --model \

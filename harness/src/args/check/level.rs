@@ -5,8 +5,8 @@ use clap::builder::{PossibleValue, TypedValueParser};
 use ordeal_checker::check::Level;
 use std::ffi::OsStr;
 
-/// Each level, Elle's other names for it, and Elle's names for the models that ordeal does not check
-/// and for which this is the weakest level that implies them.
+/// Each level, Elle's other names for it, and Elle's names for the models that ordeal does not
+/// check and for which this is the weakest level that implies them.
 const ELLE_NAMES: [(&str, &str, &str); 8] = [
     ("read-uncommitted", "PL-1", ""),
     ("read-committed", "PL-2", ""),
