@@ -1,6 +1,6 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::{Results, cluster_slot, stderr, transcript};
+use crate::{Results, cluster_slot, ordeal, skip_without, stderr, transcript};
 use std::fs;
 
 #[test]
@@ -40,6 +40,35 @@ fn lying_fsync_loses_acknowledged_writes() {
         results.latest("nodes/n1/data").exists(),
         "the node data must be kept"
     );
+}
+
+#[test]
+fn missing_fsync_names_its_files_and_recurs_on_ext4() {
+    let _guard = cluster_slot();
+    let results = Results::new();
+    let plan = results.path().join("plan.toml");
+    let text = "nodes = 3\nworkload = 'set'\ntime = '3s'\nseed = 1\nrecovery_bound = '3s'\n\
+                defects = ['fsync_never']\nnode_flags = ['--trace=/dev/null']\n\
+                [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 300\nfault = 'power-loss all'\n";
+    fs::write(&plan, text).unwrap();
+    let output = results.run(&[plan.to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
+    let lost = &results.verdict()["lost_files"];
+    assert_eq!(lost.as_array().unwrap().len(), 3, "{lost}");
+    let file = lost[0]["files"][0].as_str().unwrap();
+    assert!(transcript(&output).contains(file), "{file}");
+
+    let real = results.run(&["--disk", "ext4", "--dry-run", "--nemesis", "wipe"]);
+    assert_eq!(real.status.code(), Some(64));
+    let has_mkfs = ["/usr/sbin", "/sbin"].map(|dir| fs::exists(format!("{dir}/mkfs.ext4")));
+    if fs::File::open("/dev/loop-control").is_err() || !has_mkfs.into_iter().flatten().any(|it| it)
+    {
+        return skip_without("ext4", "loop devices need root, and mkfs.ext4");
+    }
+    let mut replay = ordeal(&["replay", "--disk", "ext4", "--times", "1", "--results"]);
+    let replay = replay.arg(results.path()).arg(results.latest(""));
+    let again = replay.output().unwrap();
+    assert_eq!(again.status.code(), Some(1), "{}", transcript(&again));
 }
 
 #[test]

@@ -64,10 +64,8 @@ impl Volume {
     /// Makes file `number` durable. If `data` is true, behaves like fdatasync, which skips the
     /// journal if the file's length, blocks and directory entry are already durable.
     pub(super) fn sync(&mut self, number: u64, data: bool) -> Result<(), Errno> {
-        let file = self.file_mut(number)?;
-        let commits_journal = !data || file.needs_journal();
-        file.write_back(Moment::MAX);
-        if commits_journal || self.journal.names(number) {
+        let needs_journal = self.file_mut(number)?.sync();
+        if !data || needs_journal || self.journal.names(number) {
             self.commit(Moment::MAX);
         }
         self.flush_device();

@@ -39,6 +39,9 @@ pub(super) struct File {
     /// The pages that a failed fsync marked clean without writing them.
     unwritten: BTreeSet<u64>,
     failed_syncs: u64,
+    /// Whether a journal commit has persisted changes since the last sync. ext4 may not have
+    /// written their data yet, in which case an fdatasync commits the journal again.
+    was_committed: bool,
     /// Whether the file has been truncated to zero since it was last closed.
     pub(super) was_emptied: bool,
 }
@@ -54,6 +57,7 @@ impl File {
             volatile_bytes: 0,
             unwritten: BTreeSet::new(),
             failed_syncs: 0,
+            was_committed: false,
             was_emptied: false,
         }
     }
@@ -93,14 +97,18 @@ impl File {
         (self.pending_bytes > PENDING_MAX).then(|| self.pending[self.pending.len() / 2].moment + 1)
     }
 
-    /// Returns true if an fdatasync must also commit the journal, because the file's length or its
-    /// allocated blocks have changed.
-    pub(super) fn needs_journal(&self) -> bool {
+    /// Makes all changes durable. Returns true if even an fdatasync must also commit the journal,
+    /// because the file's length or its allocated blocks have changed.
+    pub(super) fn sync(&mut self) -> bool {
         let changes_metadata = |pending: &Pending| {
             let mut written = pages(pending.change.dirtied(0));
             pending.change.is_journalled() || written.any(|page| !self.durable.has_page(page))
         };
-        self.durable.len() != self.current.len() || self.pending.iter().any(changes_metadata)
+        let needs_journal = std::mem::take(&mut self.was_committed)
+            || self.durable.len() != self.current.len()
+            || self.pending.iter().any(changes_metadata);
+        self.write_back(Moment::MAX);
+        needs_journal
     }
 
     /// Returns the moments of the pending changes that go through the journal, oldest first.
@@ -113,6 +121,7 @@ impl File {
     pub(super) fn commit(&mut self, end: Moment) {
         if let Some(last) = self.journalled().take_while(|moment| *moment < end).last() {
             self.write_back(last + 1);
+            self.was_committed = true;
         }
     }
 

@@ -60,9 +60,9 @@ pub(crate) struct Sequence {
     /// The files whose data the kernel has sent to the device since the last sync. The test's
     /// device happens to keep that data, but a device with a write cache need not.
     unflushed: BTreeSet<usize>,
-    /// The file and number of each page whose tail a change of length has zeroed. ext4 writes it
-    /// with the next journal commit.
-    zeroed: BTreeSet<(usize, usize)>,
+    /// The file and number of each page that a direct write has allocated, or whose tail a change
+    /// of length has zeroed. If it is dirty, ext4 writes it with the next journal commit.
+    ordered: BTreeSet<(usize, usize)>,
     /// The files with unsynced writes to such a page, which reach the disk as a side effect.
     rewritten: BTreeSet<usize>,
 }
@@ -98,13 +98,14 @@ impl Sequence {
             Op::Write(name, at, len, byte) => {
                 let file = number(name);
                 let mut pages = at / PAGE..(at + len).div_ceil(PAGE);
-                if pages.any(|page| self.zeroed.contains(&(file, page))) {
+                if pages.any(|page| self.ordered.contains(&(file, page))) {
                     self.rewritten.insert(file);
                 }
                 fill(&mut state.files[file], at, len, byte);
             }
             Op::DirectWrite(name, at, byte) => {
                 self.unflushed.insert(number(name));
+                self.ordered.insert((number(name), at / PAGE));
                 fill(&mut state.files[number(name)], at, PAGE, byte);
             }
             Op::Replace(name, len, byte) => {
@@ -114,7 +115,7 @@ impl Sequence {
             Op::Truncate(name, len) | Op::Allocate(name, len) => {
                 let file = number(name);
                 self.unflushed.insert(file);
-                self.zeroed
+                self.ordered
                     .insert((file, len.min(state.files[file].len()) / PAGE));
                 state.files[file].resize(len, 0);
             }
@@ -127,7 +128,7 @@ impl Sequence {
             Op::Unlink(name) => drop(state.names.remove(name)),
             Op::Fsync(name) => {
                 self.unflushed.clear();
-                self.zeroed.retain(|(file, _)| *file != number(name));
+                self.ordered.retain(|(file, _)| *file != number(name));
                 self.rewritten.remove(&number(name));
             }
             Op::FsyncDirectory(_) => self.unflushed.clear(),
