@@ -335,6 +335,8 @@ mod tests {
     fn verdict(axes: [Validity; 4], signal: Option<u8>) -> Verdict {
         let [consistency, durability, progress, coverage] = axes.map(axis);
         Verdict {
+            lost_files: Vec::new(),
+            sync_ignored: false,
             format: FORMAT,
             ordeal: String::new(),
             run: String::new(),

@@ -91,7 +91,10 @@ fn unknown_names_are_rejected() {
     }
     let network = plan("network = 'token-ring'");
     assert!(matches!(network, Err(PlanError::Network(_))));
-    assert!(matches!(plan("disk = 'floppy'"), Err(PlanError::Disk(_))));
+    assert!(matches!(
+        plan("disk = 'floppy'"),
+        Err(PlanError::Invalid(_))
+    ));
 }
 
 #[test]
