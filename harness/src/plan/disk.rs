@@ -56,9 +56,15 @@ impl DiskSetting {
 }
 
 impl Draft {
-    /// Returns the default warm-up. A crash of the first start must not wait for one.
-    pub(super) fn default_warm_up(&self) -> Span {
-        Span::from_secs(u64::from(self.crash_first_start != Some(true)))
+    pub(super) fn disk_setting(&self) -> Result<DiskSetting, PlanError> {
+        let setting = self.disk.as_deref().map(str::parse).transpose();
+        Ok(setting.map_err(PlanError::Invalid)?.unwrap_or_default())
+    }
+
+    /// Returns the warm-up. By default, a crash of the first start does not wait for one.
+    pub(super) fn warm_up(&self) -> Span {
+        let default_s = u64::from(self.crash_first_start != Some(true));
+        self.warm_up.unwrap_or(Span::from_secs(default_s))
     }
 }
 

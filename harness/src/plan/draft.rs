@@ -9,7 +9,7 @@ use super::schedule::{self, ExcludedFaults};
 use super::timing::SpanRange;
 use super::worker::default_rate;
 use super::workload::check_stop_on_violation;
-use super::{DiskSetting, FORMAT, Plan, PlanError, recipe};
+use super::{FORMAT, Plan, PlanError, recipe};
 use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::capacity::Capacity;
 use crate::names;
@@ -327,16 +327,14 @@ impl Draft {
         let seed = self.seed.unwrap_or_else(fresh_seed);
         let (workload, load) = self.select_workload(target)?;
         let network = self.network.as_deref().map(BackendPreference::from_str);
-        let disk = self.disk.as_deref().map(DiskSetting::from_str);
-        let node_binary = self.binary()?;
-        let min_nodes = self.min_nodes();
+        let (node_binary, min_nodes) = (self.binary()?, self.min_nodes());
         let nodes = self.nodes.unwrap_or(min_nodes.max(5));
         let nodes = within("nodes", nodes, min_nodes..=*NODES.end())?;
         let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
         let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
-        let full_read_key = self.spellings.name(FULL_READ);
+        let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
         let workers = self.workers(workload, &*load, nodes)?;
-        let [concurrency, long_timeout, readers] = workers;
+        let [concurrency, long_timeout_clients, readers] = workers;
         let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
         let stops = self.stop_on_violation.unwrap_or(false);
         // Hand-written faults or steps, and a custom node binary, get no random variation.
@@ -351,26 +349,19 @@ impl Draft {
             nodes: u16::try_from(nodes).expect("the node count is within NODES"),
             network: network.transpose()?.unwrap_or_default(),
             network_used: None,
-            disk: disk
-                .transpose()
-                .map_err(PlanError::Invalid)?
-                .unwrap_or_default(),
+            disk: self.disk_setting()?,
             disk_capacity: self.disk_capacity,
             crash_first_start: self.crash_first_start.unwrap_or(false),
             disk_used: None,
             time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
             timing: self.timing(),
-            warm_up: within(
-                "warm_up",
-                self.warm_up.unwrap_or(self.default_warm_up()),
-                WARM_UP,
-            )?,
+            warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
             rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
             concurrency,
-            long_timeout_clients: long_timeout,
+            long_timeout_clients,
             readers,
             op_timeout,
-            full_read_timeout: within(full_read_key, full_read, FULL_READ_TIMEOUT)?,
+            full_read_timeout: full_read,
             recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
             seed,
             stop_on_violation: check_stop_on_violation(stops, workload, &*load)?,

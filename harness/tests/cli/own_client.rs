@@ -55,7 +55,7 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     let directory = directory.display().to_string();
     let flags = ["--target", &directory, "--nodes", "1", "--nemesis", "none"];
     let start = Instant::now();
-    let output = results.run(&[&flags[..], &["--time", "40s"]].concat());
+    let output = results.run(&[&flags[..], &["--time", "40s", "--concurrency", "3"]].concat());
     let message = stderr(&output);
     assert_eq!(output.status.code(), Some(70), "{violation}: {message}");
     for values in values {

@@ -30,6 +30,7 @@ use super::{
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     file::File,
+    page_store::PAGE,
     volume::{Attributes, NewInode, Volume},
 };
 use crate::sync::lock;
@@ -169,6 +170,13 @@ impl FuseServer {
             return Err(Errno::EEXIST);
         }
         state.volume.rename(from, to, now())
+    }
+
+    /// Returns the capacity and the used space in pages, and the number of inodes.
+    fn usage(&self) -> Result<(u64, u64, u64), Errno> {
+        let (state, pages) = (self.state()?, |bytes| bytes / PAGE as u64);
+        let inodes = state.volume.inodes.len() as u64;
+        Ok((pages(state.capacity), pages(state.volume.stored()), inodes))
     }
 
     fn read_at(&self, number: u64, at: u64, size: u32) -> Result<Vec<u8>, Errno> {

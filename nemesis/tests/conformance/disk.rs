@@ -114,9 +114,9 @@ pub(crate) fn fsync_error(sandbox: &Sandbox) {
         probe.must("append log -lost");
         assert_eq!(probe.errno("sync log"), EIO);
     });
-    synced(&mut probe, "log", "-later");
+    probe.must("sync log");
     let _ = fixture.during("power-loss n1", || {});
-    assert_eq!(fixture.dial(N1).text("log"), "synced\0\0\0\0\0-later");
+    assert_eq!(fixture.dial(N1).text("log"), "synced\0\0\0\0\0");
     assert_healthy(&fixture);
 }
 

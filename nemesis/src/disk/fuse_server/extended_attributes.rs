@@ -47,7 +47,7 @@ impl FuseServer {
     }
 }
 
-/// Replies with `result` to a caller whose buffer has `size` bytes. A size of 0 asks for the length.
+/// Replies with `result` if it fits into `size` bytes. A size of 0 asks for its length.
 pub(super) fn reply_sized(result: Result<Vec<u8>, Errno>, size: u32, reply: ReplyXattr) {
     let bytes = match result {
         Ok(bytes) => bytes,

@@ -352,11 +352,7 @@ impl Filesystem for FuseServer {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let (blocks, used, files) = self.state().map_or((0, 0, 0), |state| {
-            let pages = |bytes| bytes / PAGE as u64;
-            let files = state.volume.inodes.len() as u64;
-            (pages(state.capacity), pages(state.volume.stored()), files)
-        });
+        let (blocks, used, files) = self.usage().unwrap_or_default();
         let free = blocks.saturating_sub(used);
         let size = u32::try_from(PAGE).expect("a page is small");
         reply.statfs(blocks, free, free, files, 1 << 20, size, 255, size);
