@@ -9,15 +9,16 @@ use target_node::trace::{Event, Record};
 
 use super::process::{Cluster, eventually};
 
+/// Returns the complete records. SIGKILL can end a write at a page boundary, in which case the next
+/// process continues on the same line.
 fn read(path: &Path) -> Vec<Record> {
     let text = fs::read_to_string(path).unwrap();
-    assert!(
-        text.ends_with('\n'),
-        "a killed node should leave only complete lines"
-    );
-    let record =
-        |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
-    text.lines().map(record).collect()
+    let record = |line: &str| {
+        let last = &line[line.rfind(r#"{"seq":"#).unwrap()..];
+        serde_json::from_str(last).unwrap_or_else(|error| panic!("{error}: {line}"))
+    };
+    let complete = text.split_inclusive('\n').filter(|it| it.ends_with('\n'));
+    complete.map(record).collect()
 }
 
 /// Waits until the trace file at `path` shows that the node truncated its log.
