@@ -3,7 +3,7 @@
 use super::{FailedStep, FaultRef, Overload, Unhealed};
 use ordeal_nemesis::{Effect, FaultClass};
 use ordeal_workloads::Kind;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The result of the `faults` check.
@@ -17,7 +17,7 @@ pub(crate) struct FaultCoverage {
 }
 
 /// The faults that did not start, because waiting for the system used up the main phase.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ShortTime {
     pub(crate) unstarted: usize,
     /// The main phase in which this system would get through as many faults as were planned.

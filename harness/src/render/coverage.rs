@@ -3,7 +3,7 @@
 use super::{duration, fault_list, list};
 use crate::facts::{
     ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, MissedRate, NoFailover, Period,
-    RateCause, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, Shortfall,
+    RateCause, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShortTime, Shortfall,
     UnconfirmedFault,
 };
 use ordeal_checker::render::{counted, grouped};
@@ -35,14 +35,19 @@ impl Display for FaultCoverage {
             ),
             FaultOutcome::NotHealed { unhealed } => unhealed.fmt(f),
         }?;
-        self.short_time.map_or(Ok(()), |short| {
-            write!(
-                f,
-                "; `--time` was too short for this system, so {} did not start (try `--time {}s`)",
-                counted(short.unstarted, "fault"),
-                short.suggested_s
-            )
-        })
+        let short_time = self.short_time;
+        short_time.map_or(Ok(()), |short| write!(f, "; {short}"))
+    }
+}
+
+impl Display for ShortTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "`--time` was too short for this system, so {} did not start (try `--time {}s`)",
+            counted(self.unstarted, "fault"),
+            self.suggested_s
+        )
     }
 }
 

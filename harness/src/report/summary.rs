@@ -6,6 +6,7 @@
 use super::lost_files::lost_files;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
+use crate::facts::ShortTime;
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
@@ -383,5 +384,9 @@ fn faults_text(finding: &Finding) -> String {
         "packet" => counted(counts.confirmed, "packet fault"),
         _ => format!("{} {class}", grouped(counts.confirmed)),
     });
-    format!("{total}: {}", each.collect::<Vec<_>>().join(", "))
+    let text = format!("{total}: {}", each.collect::<Vec<_>>().join(", "));
+    match ShortTime::deserialize(&finding.details["short_time"]) {
+        Ok(short_time) => format!("{text}; {short_time}"),
+        Err(_) => text,
+    }
 }

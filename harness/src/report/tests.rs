@@ -2,8 +2,9 @@
 
 use super::sample::{Sample, completion, consistency, valid};
 use super::{html, junit, markdown, text};
+use crate::facts::{FaultCoverage, FaultOutcome, ShortTime};
 use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
-use ordeal_checker::finding::Anomaly;
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
@@ -215,6 +216,15 @@ fn mixed() -> Sample {
     let mut lists = verdict.durability.findings[0].clone();
     lists.counts.acknowledged = Some(1_851);
     verdict.durability.findings.push(lists);
+    let faults = FaultCoverage {
+        classes: [].into(),
+        outcome: FaultOutcome::Confirmed,
+        short_time: Some(ShortTime {
+            unstarted: 1,
+            suggested_s: 40,
+        }),
+    };
+    verdict.coverage.findings[0].details = Finding::new("", Validity::Valid, &faults).details;
     verdict.coverage.findings[0].statistics.extend([
         ("power-loss".into(), json!({ "planned": 8, "proven": 7 })),
         ("disk".into(), json!({ "planned": 4, "proven": 4 })),

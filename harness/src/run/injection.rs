@@ -66,8 +66,11 @@ impl InjectionContext {
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
         let sink = |event: FaultEvent| {
-            self.live
-                .announce(&event, &fault_states.notation(event.fault));
+            // The verdict counts the faults for which no time was left.
+            if event.what != FaultPhase::Skipped || !stop.is_requested() {
+                let notation = fault_states.notation(event.fault);
+                self.live.announce(&event, &notation);
+            }
             if event.what == FaultPhase::Installed {
                 fault_states.set(event.fault, FaultState::Installed);
             }

@@ -222,17 +222,20 @@ impl<'a> Injection<'a> {
     /// anything while other faults keep all `concerned` nodes down, so its duration restarts when
     /// one of them is back. The extension is bounded by the serving timeout.
     pub(crate) fn is_due_unhit(&mut self, concerned: &BTreeSet<Node>) -> bool {
-        let extension = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
-        let all_down = || {
-            let reservations = self.reservations;
-            reservations
-                .is_some_and(|reservations| reservations.all_reserved(concerned, self.planned.id))
-        };
-        let now = Instant::now();
-        if now < self.due + extension && all_down() {
-            self.restart_duration(now);
+        let reservations = self.reservations;
+        if reservations.is_some_and(|all| all.all_reserved(concerned, self.planned.id)) {
+            self.postpone();
         }
         self.is_over()
+    }
+
+    /// Restarts the fault's duration, unless it has already been extended by the serving timeout.
+    pub(crate) fn postpone(&mut self) {
+        let extension = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
+        let now = Instant::now();
+        if now < self.due + extension {
+            self.restart_duration(now);
+        }
     }
 
     /// Returns true if it is time to give up on an action that needs a leader. The deadline is the

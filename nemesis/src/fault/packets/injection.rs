@@ -63,6 +63,11 @@ impl Injection<'_> {
                 self.installed(&Proof::Shaped(shaped.clone()));
                 return;
             }
+            // A partition may be dropping all the traffic that this fault could affect.
+            let is_idle = shaped.as_ref().is_ok_and(|it| it.total().packets == 0);
+            if is_idle && !network.cuts().is_empty() {
+                self.postpone();
+            }
             // A failed read of the counters is not fatal, because the final count decides.
             self.wait_to_poll_after(network.look_interval());
             let (Ok(shaped), Some(round)) = (shaped, self.next_stimulus()) else {
