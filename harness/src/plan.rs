@@ -34,7 +34,7 @@ pub(crate) use error::PlanError;
 pub(crate) use layer::over;
 #[cfg(test)]
 use library::SCENARIOS;
-pub(crate) use library::{scenario, summaries};
+pub(crate) use library::{is_built_in, scenario, summaries};
 pub(crate) use scenario::Scenario;
 pub(crate) use worker::Worker;
 

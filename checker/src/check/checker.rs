@@ -75,7 +75,7 @@ pub(super) fn is_read(event: &Event) -> bool {
 }
 
 /// Returns true if the event is a transaction with a step that reads.
-fn has_read_step(event: &Event) -> bool {
+pub(super) fn has_read_step(event: &Event) -> bool {
     let mut steps = event.value.as_array().into_iter().flatten();
     steps.any(|step| step[0] == "r")
 }

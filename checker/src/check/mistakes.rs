@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::checker::is_read;
+use super::checker::{has_read_step, is_read};
 use super::facts::Note;
 use super::feed::{LOOK_AHEAD, StampedEvent};
 use super::look_ahead::LookAhead;
@@ -13,11 +13,12 @@ use crate::format::{FieldSurvey, FormatError, UnknownField};
 use crate::history::{Event, EventKind};
 
 /// Words in the name of a field that holds the result of an operation.
-const RESULT_WORDS: &str = "out output res response result ret return returned v val value values";
+const RESULT_WORDS: &str = "answer body content data found got out output payload reply res \
+    response result results ret return returned v val value values";
 /// Words in the name of a field that holds a time.
 const TIME_WORDS: &str = "at clock date end micros millis ms nanos ns start t time timestamp ts us";
 /// Words in the name of a field that holds a key.
-const KEY_WORDS: &str = "k key obj object reg register";
+const KEY_WORDS: &str = "args k key keys lock obj object path reg register resource";
 /// Words in the name of a field that describes a client, a server or a request, and not its object.
 const CONTEXT_WORDS: &str = "attempt client conn connection duration endpoint host index latency \
     leader level node op phase pid port process replica request retries retry seq server session \
@@ -42,6 +43,19 @@ fn named(survey: &FieldSurvey, words: &str) -> Vec<String> {
     Vec::from_iter(names.filter(|name| has_word(name, words)).cloned())
 }
 
+/// Returns true if a completed read shows no result: nil, a key and nil, or a transaction whose
+/// reads are all nil.
+fn is_blank(read: &Event) -> bool {
+    match &read.value {
+        Value::Array(steps) if !is_read(read) => {
+            let mut reads = steps.iter().filter(|step| step[0] == "r");
+            reads.all(|step| step[2].is_null())
+        }
+        Value::Array(pair) => matches!(pair[..], [_, Value::Null]),
+        other => other.is_null(),
+    }
+}
+
 /// Fails if the values, or the results of the reads, are in a field other than `value`.
 pub(super) fn require_values(ahead: &LookAhead, survey: &FieldSurvey) -> Result<(), FormatError> {
     if survey.unknown.is_empty() {
@@ -50,13 +64,19 @@ pub(super) fn require_values(ahead: &LookAhead, survey: &FieldSurvey) -> Result<
     let is_nil = |event: &Event| event.value.is_null();
     let needs_value = |event: &Event| !["acquire", "release"].contains(&event.f.as_str());
     let has_values = survey.has_value_field || !ahead.all().all(is_nil);
-    let is_result = |one: &&StampedEvent| one.event.kind == EventKind::Ok && is_read(&one.event);
-    let results = || ahead.events.iter().filter(is_result);
+    let events = || ahead.events.iter();
+    let is_result = |event: &Event| is_read(event) || has_read_step(event);
+    let results =
+        || events().filter(|one| one.event.kind == EventKind::Ok && is_result(&one.event));
+    let writes =
+        || events().filter(|one| one.event.kind == EventKind::Invoke && one.event.f == "write");
     let (first, subject, ignored) = if !has_values && ahead.all().any(needs_value) {
         let all = survey.unknown.keys().cloned().collect();
         (ahead.events.first(), "event", all)
-    } else if results().all(|one| is_nil(&one.event)) {
+    } else if results().next().is_some() && results().all(|one| is_blank(&one.event)) {
         (results().next(), "read", named(survey, RESULT_WORDS))
+    } else if writes().all(|one| is_nil(&one.event)) {
+        (writes().next(), "write", named(survey, RESULT_WORDS))
     } else {
         return Ok(());
     };

@@ -28,7 +28,7 @@ pub(crate) struct FieldSurvey {
 /// The numbers and strings that an unknown field has in invocations.
 #[derive(Debug, Default)]
 pub(crate) struct UnknownField {
-    /// The number of invocations in which the field is a number or a string.
+    /// The number of invocations in which the field is neither nil nor a boolean.
     pub(crate) invocations: usize,
     /// The hashes of those values.
     pub(crate) distinct: BTreeSet<u64>,
@@ -56,7 +56,7 @@ impl FieldSurvey {
                 continue;
             }
             let field = self.unknown.entry(name).or_default();
-            if is_invocation && (value.is_number() || value.is_string()) {
+            if is_invocation && !value.is_null() && !value.is_boolean() {
                 field.invocations += 1;
                 field
                     .distinct

@@ -41,12 +41,20 @@ fn value_under_another_name_is_rejected() {
     for (fields, line) in [
         ([r#""data":5"#; 4], 1),
         ([value, value, r#""value":null"#, r#""result":5"#], 4),
+        ([value, value, r#""value":null"#, r#""answer":5"#], 4),
+        ([r#""val":5"#, r#""val":5"#, r#""value":null"#, value], 1),
     ] {
         let errors = in_every_format(fields).map(|file| rejection(&file));
         assert!(errors.iter().all(|error| invalid_line(error) == line));
         text += &(error_message(&errors[0]) + "\n");
     }
     insta::assert_snapshot!(text);
+    for events in [
+        "1 invoke read [0 nil]; 1 ok read [0 nil] :result 9",
+        "1 invoke txn [[:r 1 nil]]; 1 ok txn [[:r 1 nil]] :result [[:r 1 [9]]]",
+    ] {
+        assert_eq!(invalid_line(&rejection(&script(events))), 2, "{events}");
+    }
     let lock = "{:process 1 :type :invoke :f :acquire :rack 1}\n{:process 1 :type :ok :f :acquire}";
     assert_eq!(check_text(lock).finding.validity, Validity::Valid);
 }
@@ -72,6 +80,9 @@ fn key_under_another_name_is_undecided() {
         assert_eq!(result.finding.details["field"], "k");
     }
     insta::assert_snapshot!(messages(&results[0]));
+    let nested = "1 invoke write 5 :args {:key 1}; 1 ok write 5; \
+                  2 invoke read nil :args {:key 2}; 2 ok read nil";
+    assert_eq!(check_text(&script(nested)).finding.details["field"], "args");
     for (name, validity) in [("doc", Validity::Unknown), ("host", Validity::Invalid)] {
         let events = "1 invoke write 5 :_ 1; 1 ok write 5; 2 invoke write 6 :_ 2; 2 ok write 6; \
                       3 invoke read nil :_ 1; 3 ok read 5";

@@ -6,6 +6,7 @@ use crate::plan::{Draft, Plan};
 use crate::printable;
 use crate::store::Approvals;
 use crate::target::system::Description;
+use crate::target::{Raft, Target as _};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -27,7 +28,9 @@ impl Origin {
     pub(super) fn of(flags: &Draft, file: &Draft) -> Self {
         let has_system = file.system.is_some() && flags.system.is_none();
         let has_binary = file.node_binary.is_some() && flags.node_binary.is_none();
-        if has_system || has_binary {
+        // A flag can name a command or a file to write, as PostgreSQL's `archive_command` does.
+        let has_flags = file.node_flags.is_some() && flags.node_flags.is_none();
+        if has_system || has_binary || has_flags {
             Origin::Plan
         } else {
             Origin::User
@@ -48,14 +51,19 @@ pub(super) struct Commands {
 }
 
 impl Commands {
-    /// Returns the commands of `plan`, or `None` if its target is compiled into this program.
+    /// Returns the commands of `plan`, or `None` if its target is compiled into this program and
+    /// gets only its own random flags.
     pub(super) fn of(plan: &Plan) -> Option<Self> {
-        let random = plan.system.iter().flat_map(|system| &system.random_flags);
-        let random: Vec<&String> = random.flatten().collect();
-        let flags = plan.node_flags.iter().filter(|flag| !random.contains(flag));
-        (plan.system.is_some() || plan.node_binary.is_some()).then(|| Commands {
+        let random = match &plan.system {
+            Some(system) => system.random_flags.concat(),
+            None => Raft.variations().concat(),
+        };
+        let mut node_flags = plan.node_flags.clone();
+        node_flags.retain(|flag| !random.contains(flag));
+        let is_custom = plan.node_binary.is_some() || !node_flags.is_empty();
+        (plan.system.is_some() || is_custom).then(|| Commands {
             node_binary: plan.node_binary.clone(),
-            node_flags: flags.cloned().collect(),
+            node_flags,
             options: plan.options.clone(),
             system: plan.system.clone(),
         })
@@ -238,6 +246,18 @@ mod tests {
         ] {
             assert!(!changed.is_in(&record), "{changed:?}");
         }
+    }
+
+    #[test]
+    fn node_flags_of_a_plan_need_approval() {
+        for target in ["raft", "postgres"] {
+            let text = format!("target = '{target}'\nnode_flags = ['--trace=/etc/motd']");
+            let file: Draft = toml::from_str(&text).unwrap();
+            assert_eq!(Origin::of(&Draft::default(), &file), Origin::Plan);
+            assert_eq!(commands(&text).node_flags.len(), 1);
+        }
+        let default = Draft::default().validate(&Targets::default(), || 7);
+        assert_eq!(Commands::of(&default.unwrap()), None);
     }
 
     #[test]

@@ -195,7 +195,11 @@ fn make_scripted_plan(
         .as_deref()
         .expect("clap requires the scenario argument");
     let (flags, file) = (args.draft()?, plan::scenario(name)?);
-    let origin = Origin::of(&flags, &file);
+    let origin = if plan::is_built_in(name) {
+        Origin::User
+    } else {
+        Origin::of(&flags, &file)
+    };
     let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
     Ok((plan, is_generated, origin))
 }

@@ -78,6 +78,11 @@ pub(crate) fn summaries() -> Vec<(&'static str, String)> {
     summaries.collect()
 }
 
+/// Returns true if `name` names a built-in scenario.
+pub(crate) fn is_built_in(name: &Path) -> bool {
+    SCENARIOS.iter().any(|(known, _)| name == Path::new(known))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

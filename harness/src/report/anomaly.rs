@@ -1,6 +1,6 @@
 //! Explains the anomalies of a run, and renders each with a diagram of its operations.
 
-use super::cause::{Leader, NodeFault, next_leader};
+use super::cause::{Leader, NodeFault, acknowledger, next_leader};
 use super::context::Context;
 use super::figure::{at, millis};
 use super::lead::{Claim, Voice, claim};
@@ -123,6 +123,7 @@ impl<'a> ExplainedAnomaly<'a> {
                 suspect.invoked(),
                 suspect.completed().unwrap_or(suspect.invoked()),
             );
+            let node = lost.map_or(node, |_| acknowledger(run, node, during));
             let fault = match lost {
                 Some(write) => {
                     let noticed = claim.observer.completed().unwrap_or(run.clients.end);

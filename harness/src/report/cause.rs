@@ -7,6 +7,7 @@ use super::figure::at;
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::{Fault, Shape};
+use std::collections::BTreeMap;
 
 /// A leader, its term, and the time at which it was first observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +29,25 @@ pub(super) fn next_leader<'a>(run: &RunView<'a>, term: Option<u64>) -> Option<Le
         (leader.term > term?).then_some(leader)
     });
     later.min_by_key(|leader| (leader.term, leader.by))
+}
+
+/// Returns the node whose faults may explain the loss of a write that was sent to `node` in
+/// `during`. If clients do not name the node that answered, that is the leader, because drivers
+/// route writes there. Of several leaders, one under a fault is preferred.
+pub(super) fn acknowledger<'a>(run: &RunView<'a>, node: &'a str, during: TimeInterval) -> &'a str {
+    if run.verdict.knows_responders() {
+        return node;
+    }
+    let known = run.observations.iter().filter(|seen| seen.time <= during.1);
+    let latest: BTreeMap<_, _> = known.map(|seen| (seen.node.as_str(), seen)).collect();
+    let leaders = latest.into_iter().filter(|(_, seen)| seen.role == "leader");
+    let rank = |one: &&str| {
+        (
+            NodeFault::active(run, one, during) != NodeFault::None,
+            *one == node,
+        )
+    };
+    leaders.map(|(one, _)| one).max_by_key(rank).unwrap_or(node)
 }
 
 /// The fault that is most relevant to an operation on one node.
@@ -185,6 +205,16 @@ mod tests {
                 panic!("{notation} is not a partition");
             };
             assert_eq!(leaves_majority(&shape, nodes), expected, "{notation}");
+        }
+    }
+
+    #[test]
+    fn routed_write_is_attributed_to_the_leader() {
+        let during = (Time(1_000_000_000), Time(1_000_000_001));
+        for (responders_known, expected) in [(true, "n3"), (false, "n1")] {
+            let mut sample = Sample::small();
+            sample.verdict.responders_known = Some(responders_known);
+            sample.render(|report| assert_eq!(acknowledger(&report.run, "n3", during), expected));
         }
     }
 

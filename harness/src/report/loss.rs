@@ -2,7 +2,7 @@
 //! lost writes usually share one cause.
 
 use super::RunView;
-use super::cause::{Leader, NodeFault, next_leader};
+use super::cause::{Leader, NodeFault, acknowledger, next_leader};
 use super::fault::TimeInterval;
 use super::figure::at;
 use super::operation::invocation_text;
@@ -55,6 +55,8 @@ pub(super) fn lost_write_invocations(verdict: &Verdict) -> BTreeSet<u64> {
 /// Lost writes that one node acknowledged in one term under one fault.
 struct LostWriteGroup<'a> {
     node: &'a str,
+    /// The node that `node_fault` is about.
+    suspect: &'a str,
     term: Option<u64>,
     node_fault: NodeFault<'a>,
     next: Option<Leader<'a>>,
@@ -65,16 +67,18 @@ struct LostWriteGroup<'a> {
 fn lost_write_groups<'a>(run: &RunView<'a>) -> Vec<LostWriteGroup<'a>> {
     let mut groups: Vec<LostWriteGroup<'a>> = Vec::new();
     for lost in &run.clients.lost_writes {
-        let node_fault = NodeFault::of(run, &lost.node, lost.during, lost.term, run.clients.end);
+        let suspect = acknowledger(run, &lost.node, lost.during);
+        let node_fault = NodeFault::of(run, suspect, lost.during, lost.term, run.clients.end);
         let mut known = groups.iter_mut();
         let same = known.find(|group| {
-            (group.node, group.term, group.node_fault)
-                == (lost.node.as_str(), lost.term, node_fault)
+            (group.node, group.suspect, group.term, group.node_fault)
+                == (lost.node.as_str(), suspect, lost.term, node_fault)
         });
         match same {
             Some(group) => group.writes.push(lost),
             None => groups.push(LostWriteGroup {
                 node: &lost.node,
+                suspect,
                 term: lost.term,
                 node_fault,
                 next: next_leader(run, lost.term),
@@ -106,7 +110,7 @@ impl LostWriteGroup<'_> {
             html! { (self.node) },
             html! { @if let Some(term) = self.term { (term) } @else { "–" } },
             figure(self.times()),
-            html! { (self.node_fault.describe(run, self.node)) },
+            html! { (self.node_fault.describe(run, self.suspect)) },
             html! {
                 @if let Some(Leader { node, term, by }) = self.next {
                     (node) ", term " (term) ", by " (at(by))

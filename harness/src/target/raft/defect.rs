@@ -23,6 +23,10 @@ fn reason_missed(defect: SeededDefect) -> Option<&'static str> {
             "needs a wiped disk while another node lags, which even a correct cluster does not \
              survive"
         }
+        D::PageCacheTrusted => {
+            "the next append usually rewrites the failed page, on ext4 too; see scenario \
+             `failed-fsync`"
+        }
         D::SoleVoterReadsEarly => "needs a single-node cluster",
         D::CorruptionEndsLog => {
             "needs a bit flip in the log after the latest snapshot, and none before it"
