@@ -22,7 +22,7 @@ pub(crate) fn rows() -> Vec<Measured> {
         "`disk n1: write-error`": "writes fail with EIO; reads succeed",
             "FUSE": disk::write_error;
         "`disk n1: fsync-error`": "fsync fails with EIO; its data is lost at the next power loss, \
-                                   even after a later successful fsync",
+                                   unless its pages are written again",
             "FUSE": disk::fsync_error;
         "`disk n1: full`": "allocations fail with ENOSPC; overwrites succeed",
             "FUSE": disk::full;

@@ -132,7 +132,7 @@ fn power_loss_rows() -> Vec<Measured> {
             power::power_loss_drops_unsynced_data on Tun Packet Iptables IptablesLegacy;
     };
     rows.extend(measured_here! {
-        "`power-loss n1: some`": "each unsynced write survives entirely or not at all; the seed \
+        "`power-loss n1: some`": "each unsynced page survives entirely or not at all; the seed \
                                   decides which",
             "FUSE": power::keeps_some;
         "`power-loss n1: torn`": "unsynced writes survive in whole 512-byte sectors; the seed \
