@@ -39,9 +39,9 @@ pub(super) struct File {
     /// The pages that a failed fsync marked clean without writing them.
     unwritten: BTreeSet<u64>,
     failed_syncs: u64,
-    /// Whether a journal commit has persisted changes since the last sync. ext4 may not have
-    /// written their data yet, in which case an fdatasync commits the journal again.
-    was_committed: bool,
+    /// Whether the file was created, or the journal has persisted its changes, since its last sync.
+    /// ext4 may not have committed that yet, in which case an fdatasync commits the journal.
+    may_need_commit: bool,
     /// Whether the file has been truncated to zero since it was last closed.
     pub(super) was_emptied: bool,
 }
@@ -57,7 +57,7 @@ impl File {
             volatile_bytes: 0,
             unwritten: BTreeSet::new(),
             failed_syncs: 0,
-            was_committed: false,
+            may_need_commit: true,
             was_emptied: false,
         }
     }
@@ -104,7 +104,7 @@ impl File {
             let mut written = pages(pending.change.dirtied(0));
             pending.change.is_journalled() || written.any(|page| !self.durable.has_page(page))
         };
-        let needs_journal = std::mem::take(&mut self.was_committed)
+        let needs_journal = std::mem::take(&mut self.may_need_commit)
             || self.durable.len() != self.current.len()
             || self.pending.iter().any(changes_metadata);
         self.write_back(Moment::MAX);
@@ -121,7 +121,7 @@ impl File {
     pub(super) fn commit(&mut self, end: Moment) {
         if let Some(last) = self.journalled().take_while(|moment| *moment < end).last() {
             self.write_back(last + 1);
-            self.was_committed = true;
+            self.may_need_commit = true;
         }
     }
 
