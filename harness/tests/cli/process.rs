@@ -9,6 +9,7 @@ const FAULTS: &str = r#"
 seed = 1
 nodes = 5
 time = "17s"
+rate = 100
 
 [[fault]]
 id = 1

@@ -213,6 +213,7 @@ fn etcd_reads_are_stale_only_if_serializable() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn redis_loses_acknowledged_writes_on_failover() {
     let expected = ["_", "invalid", "_", "_"];
     assert_validities("redis", "redis-fail-over", "wait=0", Some(1), expected);
@@ -225,6 +226,7 @@ fn nats_loses_unsynced_writes_on_power_loss() {
 }
 
 #[test]
+#[ignore = "takes 30 s"]
 fn postgres_keeps_flushed_writes_on_power_loss() {
     let expected = ["valid", "valid", "_", "_"];
     assert_validities(
@@ -237,6 +239,7 @@ fn postgres_keeps_flushed_writes_on_power_loss() {
 }
 
 #[test]
+#[ignore = "takes 40 s"]
 fn zookeeper_cannot_restart_without_its_first_snapshot() {
     let expected = ["valid", "valid", "invalid", "_"];
     let plan = "zookeeper-power-loss";

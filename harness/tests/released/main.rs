@@ -68,7 +68,8 @@ fn assert_extends(new: &Value, old: &Value, path: &str) {
                 let path = format!("{path}.{key}");
                 let new = new.get(key).unwrap_or_else(|| panic!("{path} is missing"));
                 // The blamed operations were corrected, so only their presence is compared.
-                if key == "events" && fields.get("kind").is_some_and(|it| it == "nonlinearizable") {
+                let is_blame = ["events", "lines"].contains(&key.as_str());
+                if is_blame && fields.get("kind").is_some_and(|it| it == "nonlinearizable") {
                     assert!(new[0].is_u64(), "{path}");
                 } else if !FREE_TO_DIFFER.contains(&key.as_str()) {
                     assert_extends(new, old, &path);
