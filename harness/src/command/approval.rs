@@ -138,7 +138,7 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
     confirm(&commands, &record(), || yes.then_some(true).or_else(ask))
 }
 
-/// Implements [`admit`]. `answer` returns the user's decision, or `None` if there is nobody to ask.
+/// Implements [`admit`]. `answer` returns the user's decision, or `None` if no terminal is available.
 fn confirm(
     commands: &Commands,
     record: &Approvals,
@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(answered(None), Ok(false));
         assert_eq!(answered(Some(false)), Err(Exit::Usage));
         assert_eq!(answered(Some(true)), Ok(true));
-        assert_eq!(answered(Some(false)), Ok(true), "nobody is asked again");
+        assert_eq!(answered(Some(false)), Ok(true), "the prompt is not repeated");
     }
 
     #[test]

@@ -224,7 +224,7 @@ mod tests {
         let read = |seen, faults| hint(Axis::Consistency, "nonlinearizable", seen, faults);
         assert!(read(json!(1), (15, 25)).is_some());
         assert!(read(Value::Null, (15, 25)).is_some());
-        assert_eq!(read(json!(7), (15, 25)), None, "nobody wrote 7");
+        assert_eq!(read(json!(7), (15, 25)), None, "no client wrote 7");
         assert_eq!(read(json!(1), (15, 35)), None, "the read came first");
         assert_eq!(read(Value::Null, (5, 15)), None, "2 was written afterwards");
         assert_eq!(hint(Axis::Consistency, "G1c", json!(1), (15, 25)), None);

@@ -184,7 +184,7 @@ fn plan_of_an_own_target_needs_no_approval() {
 #[test]
 fn declined_replay_and_shrink_run_nothing() {
     let (results, run) = received("violated-run");
-    // A terminal that nobody reads holds only a few kilobytes, so use the short target.
+    // An unread terminal holds only a few kilobytes, so use the short target.
     let plan = fs::read_to_string(run.join("plan.toml")).unwrap();
     let (settings, _) = plan.split_once("[system]\n").unwrap();
     let (_, target) = PLAN.split_once("[system]\n").unwrap();
