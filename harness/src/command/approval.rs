@@ -222,7 +222,11 @@ mod tests {
         assert_eq!(answered(None), Ok(false));
         assert_eq!(answered(Some(false)), Err(Exit::Usage));
         assert_eq!(answered(Some(true)), Ok(true));
-        assert_eq!(answered(Some(false)), Ok(true), "the prompt is not repeated");
+        assert_eq!(
+            answered(Some(false)),
+            Ok(true),
+            "the prompt is not repeated"
+        );
     }
 
     #[test]
