@@ -138,7 +138,7 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
     confirm(&commands, &record(), || yes.then_some(true).or_else(ask))
 }
 
-/// Implements [`admit`]. `answer` returns the user's decision, or `None` if no terminal is available.
+/// Implements [`admit`]. `answer` returns the user's decision, or `None` without a terminal.
 fn confirm(
     commands: &Commands,
     record: &Approvals,

@@ -1,8 +1,8 @@
 //! File access for directories that may come from someone else.
 //!
 //! A symbolic link is followed only if its target is inside the directory that holds the link, as
-//! that of `latest` is. FIFOs, sockets and devices are never opened. The checks assume that no process
-//! modifies the directory while the command runs.
+//! that of `latest` is. FIFOs, sockets and devices are never opened. The checks assume that no
+//! process modifies the directory while the command runs.
 
 use crate::printable;
 use std::fs::{self, File};
