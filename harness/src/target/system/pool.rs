@@ -15,6 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// The client programs that serve the workers of one run.
 pub(super) struct Pool {
@@ -32,10 +33,19 @@ pub(super) struct Pool {
 type Route = (Option<PathBuf>, SocketAddr);
 
 /// A program and its reference count: the pool and each user hold one clone of `users`.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct PooledProgram {
-    program: Program,
+    /// Empty while the program starts. Its slots can be reserved already, so that concurrent
+    /// callers share it instead of starting one program each.
+    program: Arc<OnceCell<Result<Program, String>>>,
     users: Arc<()>,
+}
+
+impl PooledProgram {
+    fn has_ended(&self) -> bool {
+        let started = self.program.get();
+        started.is_some_and(|program| program.as_ref().map_or(true, Program::has_ended))
+    }
 }
 
 /// One user's share of a program. A client and its pending requests hold the slot together, so it
@@ -66,22 +76,16 @@ impl Pool {
         timeout: Duration,
     ) -> Result<PooledClient, ClientError> {
         self.violation.check(&self.log)?;
-        let route = (network_namespace(), node);
-        let PooledProgram { program, users } = match self.find_available(&route) {
-            Some(available) => available,
-            None => {
-                let command = command();
-                let (log, violation) = (&self.log, &self.violation);
-                let program = Program::start(&command, node, log, violation, self.ready_timeout);
-                let (program, users) = (program.await?, Arc::default());
-                let pooled = PooledProgram { program, users };
-                let mut programs = self.programs.lock();
-                programs.entry(route).or_default().push(pooled.clone());
-                pooled
-            }
+        let PooledProgram { program, users } = self.reserve_slot((network_namespace(), node));
+        let start = async || {
+            let (log, violation) = (&self.log, &self.violation);
+            let started =
+                Program::start(&command(), node, log, violation, self.ready_timeout).await;
+            started.map_err(|error| error.to_string())
         };
+        let program = program.get_or_init(start).await.clone();
         Ok(PooledClient {
-            program,
+            program: program.map_err(ClientError::new)?,
             slot: Arc::new(ProgramSlot(users)),
             timeout,
             protocol: self.client.protocol(),
@@ -99,21 +103,31 @@ impl Pool {
         let pooled_programs = std::mem::take(&mut *self.programs.lock())
             .into_values()
             .flatten();
-        let programs: Vec<Program> = pooled_programs.map(|pooled| pooled.program).collect();
+        let started = pooled_programs.filter_map(|pooled| pooled.program.get()?.clone().ok());
+        let programs: Vec<Program> = started.collect();
         for program in &programs {
             program.wait_until_idle().await;
         }
         self.violation.check(&self.log)
     }
 
-    /// Returns a running program for `route` that has a free slot.
-    fn find_available(&self, route: &Route) -> Option<PooledProgram> {
+    /// Reserves a slot in a program for `route`. Adds a program that is yet to be started if all
+    /// slots are taken.
+    fn reserve_slot(&self, route: Route) -> PooledProgram {
         let mut programs = self.programs.lock();
-        let pooled_programs = programs.get_mut(route)?;
-        pooled_programs.retain(|pooled| !pooled.program.has_ended());
+        let programs = programs.entry(route).or_default();
+        programs.retain(|pooled| !pooled.has_ended());
         let slots = self.client.max_concurrent_requests as usize;
         let has_free_slot = |pooled: &&PooledProgram| Arc::strong_count(&pooled.users) <= slots;
-        pooled_programs.iter().find(has_free_slot).cloned()
+        programs
+            .iter()
+            .find(has_free_slot)
+            .cloned()
+            .unwrap_or_else(|| {
+                let added = PooledProgram::default();
+                programs.push(added.clone());
+                added
+            })
     }
 }
 
@@ -184,6 +198,8 @@ mod tests {
     use super::*;
     use ordeal_workloads::Key;
     use serde_json::{Value, json};
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use tokio::task::JoinSet;
 
     const NODE: ([u8; 4], u16) = ([127, 0, 0, 1], 1);
 
@@ -196,6 +212,25 @@ mod tests {
 
     fn shell(script: &str) -> Vec<String> {
         ["sh", "-c", script].map(str::to_owned).to_vec()
+    }
+
+    #[tokio::test]
+    async fn concurrent_callers_share_a_starting_program() {
+        let client = toml::from_str("command = []\nmax_concurrent_requests = 4").unwrap();
+        let pool = Arc::new(Pool::new(&client, Duration::from_secs(20)));
+        let starts = Arc::new(AtomicUsize::new(0));
+        let mut callers = JoinSet::new();
+        for _ in 0..9 {
+            let (pool, starts) = (pool.clone(), starts.clone());
+            let command = move || {
+                starts.fetch_add(1, Ordering::Relaxed);
+                shell("sleep 0.1; echo ready; read line")
+            };
+            callers.spawn(async move { pool.connect(NODE.into(), command, Duration::MAX).await });
+        }
+        let clients = callers.join_all().await;
+        assert!(clients.iter().all(Result::is_ok));
+        assert_eq!(starts.load(Ordering::Relaxed), 3);
     }
 
     /// Returns the result of `finish` for a program that prints `response` after its caller has
