@@ -15,8 +15,9 @@ use crate::{
     text::spaced,
 };
 
-/// The time that a node has to exit after SIGTERM.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time that a node has to exit after SIGTERM. This is the default of `docker stop`. An etcd
+/// leader may spend 7 s trying to transfer its leadership.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(some_or_leader(draw)));
 
