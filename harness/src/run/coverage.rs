@@ -54,7 +54,8 @@ impl<'a> Coverage<'a> {
         let worker = operation.invocation.process.0 % plan.process_stride();
         if worker < u64::from(plan.workers()) {
             let request = TimedRequest::of(operation, end);
-            self.request_rate.record(&request);
+            let index = usize::try_from(worker).expect("the number of workers is limited");
+            self.request_rate.record(index, &request);
             self.activity.record(&operation.invocation);
             // A timeout of a short-timeout client does not show that the cluster is unavailable.
             if request.is_ok || !plan.has_short_timeout(worker) {

@@ -20,6 +20,8 @@ use crate::latencies::Latencies;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::scenario::{Step, StepStatus, Workload};
 use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The lowest rate, in operations per second, that the check suggests. Lower rates test too little.
 const SUGGESTED_RATE_MIN: u64 = 30;
@@ -47,9 +49,11 @@ pub(super) struct RequestRate {
     undisturbed: Latencies,
     /// The latencies of all successful operations.
     ok: Latencies,
+    /// The mean time between two requests of each worker.
+    gaps: Vec<Duration>,
     /// The durations, clipped to the main phase, of operations that overlapped a `disturbed`
-    /// period.
-    stuck: Latencies,
+    /// period, by the mean gap of their worker.
+    stuck: BTreeMap<Duration, Latencies>,
 }
 
 /// The actual and the expected number of invocations.
@@ -58,7 +62,7 @@ struct AchievedRate {
     invocations: f64,
     /// The expected number of invocations in the time that workers were not blocked.
     planned: f64,
-    /// The median latency of operations that no fault delayed.
+    /// The latency that an operation has if no fault delays it.
     median_ns: u64,
 }
 
@@ -71,21 +75,28 @@ impl RequestRate {
         let bound_ns = nanos(after);
         let faults = disruptive(&evidence.record.faults).filter_map(|record| record.window_ns);
         let disturbed = faults.map(|(from, to)| (from, to.saturating_add(bound_ns)));
-        RequestRate::within((at.main.0, at.stopped.0), disturbed.collect())
+        let gaps = plan.each_worker().map(|worker| worker.mean_gap(plan));
+        RequestRate::within(
+            (at.main.0, at.stopped.0),
+            disturbed.collect(),
+            gaps.collect(),
+        )
     }
 
-    fn within(main: IntervalNs, disturbed: Vec<IntervalNs>) -> Self {
+    fn within(main: IntervalNs, disturbed: Vec<IntervalNs>, gaps: Vec<Duration>) -> Self {
         RequestRate {
             main,
             disturbed,
             invocations: 0,
             undisturbed: Latencies::default(),
             ok: Latencies::default(),
-            stuck: Latencies::default(),
+            gaps,
+            stuck: BTreeMap::new(),
         }
     }
 
-    pub(super) fn record(&mut self, request: &TimedRequest) {
+    /// Counts a request of the worker with the index `worker`.
+    pub(super) fn record(&mut self, worker: usize, request: &TimedRequest) {
         let TimedRequest { from, to, .. } = *request;
         let (start, stopped) = self.main;
         let mut disturbed = self.disturbed.iter();
@@ -100,25 +111,28 @@ impl RequestRate {
             self.invocations += 1;
             if is_disturbed {
                 let took = to.min(stopped).saturating_sub(from.max(start));
-                self.stuck.add(took);
+                self.stuck.entry(self.gaps[worker]).or_default().add(took);
             }
         }
     }
 
     /// Compares the invocations with the plan. `free_ns` is the time for which each worker was
-    /// meant to run, and `rate` is the combined rate of all `workers`, in operations per second.
+    /// meant to run.
     #[allow(clippy::cast_precision_loss, reason = "the counts are approximate")]
-    fn achieved(&self, free_ns: u64, (workers, rate): (u32, f64)) -> AchievedRate {
-        let median = self.undisturbed.percentile(50);
-        let median_ns = median.or_else(|| self.ok.percentile(50)).unwrap_or(0);
-        let stuck = self.stuck.counts().map(|(took, count)| {
-            let beyond = seconds(took.saturating_sub(median_ns));
-            beyond * count as f64
+    fn achieved(&self, free_ns: u64) -> AchievedRate {
+        // In a default run only the warm-up is undisturbed, and cold caches and new connections
+        // make it slow. No fault speeds up an operation, so the lower median is the better one.
+        let medians = [&self.undisturbed, &self.ok].map(|all| all.percentile(50));
+        let median_ns = medians.into_iter().flatten().min().unwrap_or(0);
+        let turns = |ns: u64, gap: &Duration| seconds(ns) / gap.as_secs_f64();
+        let planned: f64 = self.gaps.iter().map(|gap| turns(free_ns, gap)).sum();
+        let blocked = self.stuck.iter().flat_map(|(gap, stuck)| {
+            let counts = stuck.counts();
+            counts.map(|(took, count)| turns(took.saturating_sub(median_ns), gap) * count as f64)
         });
-        let free = seconds(free_ns) * f64::from(workers) - stuck.sum::<f64>();
         AchievedRate {
             invocations: self.invocations as f64,
-            planned: free.max(0.0) * rate / f64::from(workers),
+            planned: (planned - blocked.sum::<f64>()).max(0.0),
             median_ns,
         }
     }
@@ -128,7 +142,7 @@ impl RequestRate {
         let (plan, at) = (&evidence.plan, &evidence.record.phases);
         let main_ns = self.main.1.saturating_sub(self.main.0);
         let free_ns = main_ns.saturating_sub(held_ns(evidence));
-        let achieved = self.achieved(free_ns, (plan.workers(), f64::from(plan.rate)));
+        let achieved = self.achieved(free_ns);
         let share = achieved.invocations / achieved.planned;
         if achieved.planned < PLANNED_MIN || share >= REPORTED_BELOW {
             let unadjusted = seconds(free_ns) * f64::from(plan.rate);
@@ -217,6 +231,7 @@ mod tests {
     use ordeal_workloads::Kind;
 
     const MS: u64 = 1_000_000;
+    const GAP: Duration = Duration::from_millis(10);
 
     /// Returns the requests of a worker that sends one every `every_ms` for 1 s. `took` maps the
     /// start time of a request to its latency, both in milliseconds.
@@ -239,11 +254,11 @@ mod tests {
 
     fn share(requests: &[TimedRequest], disturbed: &[IntervalNs]) -> f64 {
         let second = (0, 1000 * MS);
-        let mut request_rate = RequestRate::within(second, disturbed.to_vec());
+        let mut request_rate = RequestRate::within(second, disturbed.to_vec(), vec![GAP; 2]);
         requests
             .iter()
-            .for_each(|request| request_rate.record(request));
-        let achieved = request_rate.achieved(second.1, (2, 200.0));
+            .for_each(|request| request_rate.record(0, request));
+        let achieved = request_rate.achieved(second.1);
         achieved.invocations / achieved.planned
     }
 
@@ -256,6 +271,31 @@ mod tests {
         assert!(share(&both, &fault) > 0.95, "{}", share(&both, &fault));
         assert!(share(&both, &[]) < 0.75, "no fault explains the delay");
         assert!(share(&[healthy.clone(), healthy].concat(), &[]) > 0.95);
+    }
+
+    #[test]
+    fn blocked_time_is_weighted_by_the_workers_rate() {
+        let second = (0, 1000 * MS);
+        let gaps = vec![GAP, 10 * GAP];
+        let mut rate = RequestRate::within(second, vec![(100 * MS, second.1)], gaps);
+        let blocked = worker(10, |at| if at < 100 { 2 } else { 300 });
+        for (index, requests) in [blocked, worker(100, |_| 2)].iter().enumerate() {
+            requests.iter().for_each(|one| rate.record(index, one));
+        }
+        let achieved = rate.achieved(second.1);
+        assert!(achieved.invocations >= achieved.planned, "{achieved:?}");
+    }
+
+    #[test]
+    fn slow_start_is_not_the_normal_latency() {
+        let took = |at| match at {
+            0..90 => 90,
+            90..300 => 2,
+            _ => 100,
+        };
+        let both = [worker(10, took), worker(10, took)].concat();
+        let share = share(&both, &[(90 * MS, 1000 * MS)]);
+        assert!(share > REPORTED_BELOW, "{share}");
     }
 
     #[test]
@@ -279,12 +319,13 @@ mod tests {
         let at = &mut evidence.record.phases;
         (at.main, at.stopped) = (Time(0), Time(1000 * MS));
         let check = |stuck: usize| {
-            let mut request_rate = RequestRate::within((0, 1000 * MS), vec![(100 * MS, 1000 * MS)]);
+            let mut request_rate =
+                RequestRate::within((0, 1000 * MS), vec![(100 * MS, 1000 * MS)], vec![GAP; 2]);
             let workers = (0..2).flat_map(|number| {
                 let is_stuck = |at| at >= 100 && number < stuck;
                 worker(10, |at| if is_stuck(at) { 300 } else { 2 })
             });
-            workers.for_each(|request| request_rate.record(&request));
+            workers.for_each(|request| request_rate.record(0, &request));
             let finding = request_rate.finding(&evidence)?;
             Some((finding.validity, finding.details.fields().clone()))
         };
@@ -302,9 +343,10 @@ mod tests {
         let at = &mut evidence.record.phases;
         (at.main, at.stopped) = (Time(0), Time(1000 * MS));
         let check = |every_ms| {
-            let mut request_rate = RequestRate::within((0, 1000 * MS), Vec::new());
+            let mut request_rate = RequestRate::within((0, 1000 * MS), Vec::new(), vec![GAP; 2]);
             let both = [worker(every_ms, |_| 2), worker(every_ms, |_| 2)].concat();
-            both.iter().for_each(|request| request_rate.record(request));
+            both.iter()
+                .for_each(|request| request_rate.record(0, request));
             let finding = request_rate.finding(&evidence)?;
             assert_eq!(finding.details["type"], "slow_responses");
             Some((
