@@ -112,7 +112,8 @@ pub(crate) struct FinalReads {
 }
 
 /// A possible cause of a violation: nodes lost power while they held data that a failed fsync had
-/// left in the page cache only, and writes that were acknowledged in between are missing.
+/// left in the page cache only, and writes that were acknowledged in between are missing, or the
+/// nodes crashed when they restarted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct FailedFsyncs {
     pub(crate) losses: Vec<CacheLoss>,

@@ -140,11 +140,12 @@ impl<'a> ExplainedAnomaly<'a> {
             if !self.text.sentence.ends_with('.') {
                 self.text.sentence.push('.');
             }
-            (
-                node.as_str(),
-                (time, time),
-                NodeFault::active(run, node, (time, time)),
-            )
+            let fault = if self.anomaly.kind == "unplanned_death" {
+                NodeFault::of_crash(run, node, time)
+            } else {
+                NodeFault::active(run, node, (time, time))
+            };
+            (node.as_str(), (time, time), fault)
         };
         self.has_fault = fault != NodeFault::None;
         self.text.sentence += &format!(" {}", fault.sentence(run, node, during));

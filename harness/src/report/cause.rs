@@ -9,6 +9,9 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::{Fault, Shape};
 use std::collections::BTreeMap;
 
+/// The time for which an election or a restart counts as recent, in nanoseconds.
+pub(super) const RECENT_NS: u64 = 3_000_000_000;
+
 /// A leader, its term, and the time at which it was first observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Leader<'a> {
@@ -57,6 +60,8 @@ pub(super) enum NodeFault<'a> {
     During(&'a FaultView),
     /// The fault began after the operation, but before another leader was observed.
     Afterwards(&'a FaultView),
+    /// The fault had just restarted the node.
+    Before(&'a FaultView),
     /// No such fault affected the node.
     None,
 }
@@ -68,6 +73,19 @@ impl<'a> NodeFault<'a> {
         let active = faults_on(run, node).filter(|(_, (start, end))| *start <= to && *end >= from);
         let best = active.max_by_key(|(fault, (start, _))| (isolation(fault), *start));
         best.map_or(NodeFault::None, |(fault, _)| NodeFault::During(fault))
+    }
+
+    /// Returns the fault that may have made `node` crash at `time`: one that had just restarted it,
+    /// or else an active one.
+    pub(super) fn of_crash(run: &RunView<'a>, node: &str, time: Time) -> Self {
+        let recent = faults_on(run, node).filter(|(fault, (start, end))| {
+            (start.0..=end.0.saturating_add(RECENT_NS)).contains(&time.0)
+                && fault.restarted.iter().any(|one| one == node)
+        });
+        match recent.max_by_key(|(_, (start, _))| *start) {
+            Some((fault, _)) => NodeFault::Before(fault),
+            None => NodeFault::active(run, node, (time, time)),
+        }
     }
 
     /// Returns the fault that may have cost `node` a write that it acknowledged in `during` and in
@@ -95,6 +113,7 @@ impl<'a> NodeFault<'a> {
         let (fault, prefix) = match self {
             NodeFault::During(fault) => (fault, ""),
             NodeFault::Afterwards(fault) => (fault, "Later, "),
+            NodeFault::Before(fault) => (fault, "Just before, "),
             NodeFault::None => return format!("No fault targeted {node} at the time"),
         };
         let window = fault.window(run.clients.end);
@@ -216,6 +235,17 @@ mod tests {
             sample.verdict.responders_known = Some(responders_known);
             sample.render(|report| assert_eq!(acknowledger(&report.run, "n3", during), expected));
         }
+    }
+
+    #[test]
+    fn crash_is_attributed_to_a_recent_restart() {
+        // n1 is restarted at 2 s.
+        let sample = Sample::small();
+        sample.render(|report| {
+            let at = |ms: u64| NodeFault::of_crash(&report.run, "n1", Time(ms * 1_000_000));
+            assert_eq!(at(2_300), NodeFault::Before(&sample.faults[0]));
+            assert_eq!([at(1_000), at(5_500)], [NodeFault::None; 2]);
+        });
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The state of the cluster at the time of an anomaly: its leader, the active faults, and whether
 //! the node involved had just been elected or restarted.
 
-use super::cause::windows;
+use super::cause::{RECENT_NS, windows};
 use super::fault::TimeInterval;
 use super::figure::at;
 use super::{FaultView, RunView};
@@ -10,8 +10,6 @@ use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeMap;
 
-/// The time for which an election or a restart counts as recent, in nanoseconds.
-const RECENT_NS: u64 = 3_000_000_000;
 /// The time by which a status poll may trail a node's first response, in nanoseconds.
 const POLL_LAG_NS: u64 = 300_000_000;
 /// The number of active faults that are listed.

@@ -66,6 +66,10 @@ impl FaultView {
             Effect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
         };
         let restarted = match &record.effect {
+            // These faults restart all their nodes. The proof omits one that crashed again.
+            Effect::Installed(
+                Proof::Killed { .. } | Proof::Stopped { .. } | Proof::PowerLost { .. },
+            ) => record.nodes.clone(),
             Effect::Installed(proof) => proof.restarted(),
             _ => Vec::new(),
         };

@@ -111,13 +111,12 @@ impl Summary {
             ));
         }
         notes.extend(verdict.interrupted.clone().map(|why| ("early stop", why)));
-        notes.extend(
-            consistency
-                .findings
-                .iter()
-                .find(|found| is_hint(found))
-                .map(|hint| ("hint", hint.details.to_string())),
-        );
+        let mut findings = consistency
+            .findings
+            .iter()
+            .chain(&verdict.progress.findings);
+        let hint = findings.find(|found| is_hint(found));
+        notes.extend(hint.map(|hint| ("hint", hint.details.to_string())));
         notes.extend(lost_files(verdict).map(|text| ("lost files", text)));
         let missing = verdict.not_exercised.as_ref().and_then(not_exercised);
         notes.extend(missing.map(|text| ("not tested", text)));

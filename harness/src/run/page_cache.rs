@@ -1,6 +1,8 @@
-//! Reports a possible cause of missing writes: data that a failed fsync left only in the cache.
+//! Reports a possible cause of missing writes or of a crash: data that a failed fsync left only in
+//! the page cache.
 
-use crate::facts::{CacheLoss, FailedFsyncs};
+use crate::evidence::NodeDeath;
+use crate::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use crate::failure::Failure;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
@@ -11,6 +13,10 @@ use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::{Axis, Kind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+
+/// The time after a restart in which a node is expected to notice that it lost data, in
+/// nanoseconds.
+const NOTICED_WITHIN_NS: u64 = 10_000_000_000;
 
 /// Returns a finding if the `findings` of `axis` show that a write is missing which was
 /// acknowledged between a node's failed fsync and its power loss.
@@ -52,6 +58,36 @@ pub(super) fn finding<I: Iterator<Item = Result<Event, Failure>>>(
     let losses: Vec<CacheLoss> = involved.map(|(loss, _)| loss).collect();
     Ok((!losses.is_empty())
         .then(|| Finding::new("failed_fsyncs", Validity::Invalid, &FailedFsyncs { losses })))
+}
+
+/// Returns a finding if one of `crashes` closely followed a power loss that destroyed data on a
+/// node on which an fsync had failed. The finding is valid, because the crash has its own.
+pub(super) fn crash_finding(
+    crashes: &[&NodeDeath],
+    faults: &[FaultRecord],
+    lost_files: &[LostFiles],
+) -> Option<Finding> {
+    let is_involved = |loss: &CacheLoss| {
+        let mut lost = lost_files.iter();
+        let has_lost =
+            lost.any(|lost| (lost.fault, lost.node) == (loss.power_loss_fault, loss.node));
+        let outage = faults
+            .iter()
+            .find(|one| one.planned.id == loss.power_loss_fault);
+        let has_crashed = |(from, to): (u64, u64)| {
+            let period = from..=to.saturating_add(NOTICED_WITHIN_NS);
+            let mut crashes = crashes.iter();
+            crashes.any(|crash| crash.death.node == loss.node && period.contains(&crash.time.0))
+        };
+        has_lost
+            && outage
+                .and_then(|one| one.window_ns)
+                .is_some_and(has_crashed)
+    };
+    let losses = cache_losses(faults).into_iter().map(|(loss, _)| loss);
+    let losses: Vec<CacheLoss> = losses.filter(is_involved).collect();
+    (!losses.is_empty())
+        .then(|| Finding::new("failed_fsyncs", Validity::Valid, &FailedFsyncs { losses }))
 }
 
 /// An acknowledged write that a later read does not reflect.
@@ -167,6 +203,7 @@ fn cache_losses(records: &[FaultRecord]) -> Vec<(CacheLoss, RangeInclusive<Time>
 mod tests {
     use super::*;
     use ordeal_checker::finding::Anomaly;
+    use ordeal_nemesis::process::UnexpectedExit;
     use ordeal_nemesis::{Effect, PlannedFault};
     use serde_json::{Value, json};
 
@@ -217,6 +254,35 @@ mod tests {
         for faults in [(5, 15), (23, 25), (25, 15)] {
             assert_eq!(lost(faults), None, "{faults:?}");
         }
+    }
+
+    #[test]
+    fn crash_must_follow_a_loss_of_data_on_its_node() {
+        let faults = [
+            record(1, 10, "disk n2: fsync-error"),
+            record(2, 20, "power-loss n2"),
+        ];
+        let lost = [LostFiles {
+            fault: 2,
+            node: Node(2),
+            files: vec!["wal".into()],
+        }];
+        let has_hint = |node, time, lost: &[LostFiles]| {
+            let death = UnexpectedExit {
+                node: Node(node),
+                pid: 8,
+                status: "exit status: 2".into(),
+                panic: None,
+                log_tail: Vec::new(),
+            };
+            let time = Time(time);
+            crash_finding(&[&NodeDeath { time, death }], &faults, lost).is_some()
+        };
+        assert!(has_hint(2, 25, &lost));
+        assert!(!has_hint(2, 25, &[]), "the power loss destroyed nothing");
+        assert!(!has_hint(3, 25, &lost), "another node crashed");
+        assert!(!has_hint(2, 15, &lost), "the crash came first");
+        assert!(!has_hint(2, 2 * NOTICED_WITHIN_NS, &lost));
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub(crate) struct FakeNetwork {
     pub(crate) next: AtomicU64,
     /// If true, no packets are sent, so partitions drop nothing.
     pub(crate) quiet: AtomicBool,
+    /// If true, no packet reaches a packet fault while there is a partition.
+    pub(crate) cuts_drop_everything: bool,
     pub(crate) install_fails: bool,
     pub(crate) healing_fails: bool,
     pub(crate) shapings: Mutex<BTreeMap<PacketFaultId, (BTreeSet<Edge>, Shaping)>>,
@@ -53,9 +55,10 @@ impl FakeNetwork {
 impl FakeNetwork {
     fn counts(&self, (edges, shaping): &(BTreeSet<Edge>, Shaping)) -> Shaped {
         let unhit = *self.unhit.lock().unwrap();
-        let met = |effect| (effect, u64::from(Some(effect) != unhit));
+        let has_traffic = !self.cuts_drop_everything || self.cuts().is_empty();
+        let met = |effect| (effect, u64::from(has_traffic && Some(effect) != unhit));
         let counts = PacketCounts {
-            packets: 2,
+            packets: if has_traffic { 2 } else { 0 },
             effects: shaping.effects().map(met).collect(),
         };
         Shaped {

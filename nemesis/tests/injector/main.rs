@@ -354,7 +354,7 @@ fn kill_without_recovery_is_indeterminate() {
 }
 
 #[test]
-fn crash_after_restart_quotes_last_output() {
+fn kill_is_confirmed_if_the_restarted_node_crashes() {
     let processes = FakeProcesses {
         dies_after_start: Some("corrupt log"),
         ..FakeProcesses::default()
@@ -365,8 +365,11 @@ fn crash_after_restart_quotes_last_output() {
     };
     fixture.observer.serving.store(false, Relaxed);
     let records = fixture.run(&["0+20 kill n1"]);
-    assert!(why(&records[0]).contains("corrupt log"), "{records:?}");
-    insta::assert_snapshot!(records[0].effect);
+    let Effect::Installed(Proof::Killed { processes }) = &records[0].effect else {
+        panic!("{records:?}")
+    };
+    assert_eq!(processes[0].successor, None);
+    assert!(matches!(fixture.processes.state(Node(1)), State::Died(_)));
 }
 
 /// An observer that sees only processes with at least this pid serve.

@@ -74,3 +74,21 @@ fn packet_event_round_trips_through_json() {
     );
     assert_eq!(serde_json::from_str::<FaultEvent>(&line).unwrap(), last);
 }
+
+#[test]
+fn packet_fault_outlasts_a_partition_that_hides_it() {
+    let fixture = Fixture {
+        network: Arc::new(FakeNetwork {
+            cuts_drop_everything: true,
+            ..FakeNetwork::default()
+        }),
+        serving_timeout: Some(Duration::from_secs(10)),
+        ..Fixture::default()
+    };
+    let records = fixture.run(&["0+1200 isolate n1", "300+300 packets all: delay 10ms"]);
+    assert!(records[1].effect.is_installed(), "{records:?}");
+    assert!(
+        records[1].window_ns.unwrap().1 > 1_200_000_000,
+        "{records:?}"
+    );
+}

@@ -5,7 +5,7 @@ use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath};
 use crate::facts::{Crashes, NodeCrash};
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
-use crate::run::steps;
+use crate::run::{page_cache, steps};
 use crate::verdict::AxisVerdict;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
@@ -63,7 +63,13 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     let (record, at) = (&evidence.record, &evidence.record.phases);
     let overload = record.machine_load.overload(at.last_heal, at.recovered);
     let mut findings = vec![recovery.finding(overload)];
-    findings.extend(deaths(&unplanned_deaths(evidence)));
+    let crashes = unplanned_deaths(evidence);
+    findings.extend(deaths(&crashes));
+    findings.extend(page_cache::crash_finding(
+        &crashes,
+        &record.faults,
+        &record.lost_files,
+    ));
     findings.extend(steps::check_expectations(evidence));
     AxisVerdict::of(findings)
 }

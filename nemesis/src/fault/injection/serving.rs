@@ -18,6 +18,9 @@ pub(crate) const STARTS_MAX: u32 = 5;
 
 impl Injection<'_> {
     /// Restarts all `ended` nodes, then waits until each serves and records its new process.
+    ///
+    /// A node that crashes instead gets no new process. That is no failure of the fault: the
+    /// process backend reports it as an unexpected exit.
     pub(crate) fn restart_all<'a, T: StoppedProcess + 'a>(
         &self,
         processes: &dyn Lifecycle,
@@ -40,6 +43,7 @@ impl Injection<'_> {
         for (process, pid) in waiting {
             match self.await_serving(processes, process.node(), pid, started) {
                 Ok(successor) => process.replace(successor),
+                Err(_) if matches!(processes.state(process.node()), State::Died(_)) => {}
                 Err(reason) => failures.push(reason),
             }
         }
