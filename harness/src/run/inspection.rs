@@ -101,8 +101,7 @@ async fn run_example(
         .outcome;
     // If this client violated the protocol, creating the next one fails.
     target.connect(node, REQUEST_TIMEOUT).await?;
-    let is_right = matches!(&outcome, Outcome::Ok(result) if is_expected(result, expected));
-    Ok(if is_right {
+    Ok(if is_correct(request, &outcome, expected) {
         Ok(describe(&outcome))
     } else {
         Err(format!(
@@ -119,6 +118,16 @@ async fn invoke_within(client: &mut dyn Client, request: &Request, within: Durat
     let reply = timeout(within.mul_f64(1.5), client.invoke_request(request)).await;
     let late = |_| Reply::info("TIMEOUT", format!("no response within {within:?}"));
     reply.unwrap_or_else(late)
+}
+
+/// Returns true if `outcome` is a correct answer to `request`. A mismatched compare-and-set may
+/// also fail: it had no effect, and not every system compares with a linearizable read.
+fn is_correct(request: &Request, outcome: &Outcome<Value>, expected: &Value) -> bool {
+    match outcome {
+        Outcome::Ok(result) => is_expected(result, expected),
+        Outcome::Fail(_) => request.f == "cas" && *expected == false,
+        Outcome::Info(_) => false,
+    }
 }
 
 /// Returns true if `result` matches `expected`. A list may have additional elements, and `"*"`
@@ -138,5 +147,22 @@ fn describe(outcome: &Outcome<Value>) -> String {
         Outcome::Ok(result) => result.to_string(),
         Outcome::Fail(error) => format!("fail ({})", error.0),
         Outcome::Info(error) => format!("info ({})", error.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ordeal_workloads::Key;
+    use serde_json::json;
+
+    #[test]
+    fn only_a_mismatched_cas_may_fail() {
+        let [cas, release] = ["cas", "release"].map(|f| Request::of(f, Key(1), json!([1, 2])));
+        let (fail, info) = (Reply::fail("FAIL", "no"), Reply::info("INFO", "late"));
+        assert!(is_correct(&cas, &fail.outcome, &json!(false)));
+        assert!(!is_correct(&cas, &fail.outcome, &json!(true)));
+        assert!(!is_correct(&cas, &info.outcome, &json!(false)));
+        assert!(!is_correct(&release, &fail.outcome, &json!(false)));
     }
 }
