@@ -9,7 +9,6 @@
 package main
 
 import (
-	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -22,34 +21,40 @@ import (
 )
 
 type request struct {
-	ID     uint64          `json:"id"`
-	F      string          `json:"f"`
-	Key    uint64          `json:"key"`
-	Value  json.RawMessage `json:"value"`
-	Within int64           `json:"timeout_ms"`
+	ID        uint64          `json:"id"`
+	F         string          `json:"f"`
+	Key       uint64          `json:"key"`
+	Value     json.RawMessage `json:"value"`
+	TimeoutMs int64           `json:"timeout_ms"`
 }
 
 // Keep-alives are disabled, because net/http silently retries a request on a reused connection.
 var transport = &http.Transport{DisableKeepAlives: true}
 
-func answer(node string, asked request) map[string]any {
+// text returns a value as the server stores it: an integer's digits, a string without its quotes,
+// or "" for null.
+func text(value json.RawMessage) string {
+	var decoded string
+	if json.Unmarshal(value, &decoded) == nil {
+		return decoded
+	}
+	return string(value)
+}
+
+func answer(node string, req request) map[string]any {
 	method, body, match := "GET", "", []string(nil)
-	switch asked.F {
+	switch req.F {
 	case "write":
-		method, body = "PUT", string(asked.Value)
+		method, body = "PUT", text(req.Value)
 	case "cas":
-		var values [2]*int64
-		if err := json.Unmarshal(asked.Value, &values); err != nil {
+		var values [2]json.RawMessage
+		if err := json.Unmarshal(req.Value, &values); err != nil {
 			return map[string]any{"fail": err.Error()}
 		}
-		match = []string{""}
-		if values[0] != nil {
-			match[0] = strconv.FormatInt(*values[0], 10)
-		}
-		method, body = "PUT", strconv.FormatInt(*values[1], 10)
+		method, body, match = "PUT", text(values[1]), []string{text(values[0])}
 	}
-	within := time.Duration(asked.Within) * time.Millisecond
-	url := fmt.Sprintf("http://%s/%d", node, asked.Key)
+	timeout := time.Duration(req.TimeoutMs) * time.Millisecond
+	url := fmt.Sprintf("http://%s/%d", node, req.Key)
 	message, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return map[string]any{"fail": err.Error()}
@@ -57,7 +62,7 @@ func answer(node string, asked request) map[string]any {
 	if match != nil {
 		message.Header["If-Match"] = match
 	}
-	client := http.Client{Transport: transport, Timeout: within}
+	client := http.Client{Transport: transport, Timeout: timeout}
 	response, err := client.Do(message)
 	if err != nil {
 		if cause, ok := unwrap(err).(*net.OpError); ok && cause.Op == "dial" {
@@ -66,23 +71,23 @@ func answer(node string, asked request) map[string]any {
 		return map[string]any{"info": err.Error()}
 	}
 	defer response.Body.Close()
-	said, err := io.ReadAll(response.Body)
+	content, err := io.ReadAll(response.Body)
 	status := response.StatusCode
 	switch {
 	case err != nil:
 		return map[string]any{"info": err.Error()}
 	case status == 503:
 		return map[string]any{"fail": "the node could not reach n1"}
-	case asked.F == "read" && status == 200:
-		if number, err := strconv.ParseInt(string(said), 10, 64); err == nil {
+	case req.F == "read" && status == 200:
+		if number, err := strconv.ParseInt(string(content), 10, 64); err == nil {
 			return map[string]any{"ok": number}
 		}
-		return map[string]any{"ok": string(said)} // report a non-numeric value as is, so that ordeal flags it
-	case asked.F == "read" && status == 404:
+		return map[string]any{"ok": string(content)} // report a non-numeric value as is, so that ordeal flags it
+	case req.F == "read" && status == 404:
 		return map[string]any{"ok": nil}
-	case asked.F == "cas" && (status == 200 || status == 412):
+	case req.F == "cas" && (status == 200 || status == 412):
 		return map[string]any{"ok": status == 200}
-	case asked.F == "write" && status == 200:
+	case req.F == "write" && status == 200:
 		return map[string]any{"ok": nil}
 	}
 	return map[string]any{"info": response.Status}
@@ -99,16 +104,17 @@ func unwrap(err error) error {
 
 func main() {
 	fmt.Println("ready")
-	lines := bufio.NewScanner(os.Stdin)
-	for lines.Scan() {
-		var asked request
-		if err := json.Unmarshal(lines.Bytes(), &asked); err != nil {
+	// Unlike a bufio.Scanner, a decoder does not limit the length of a request.
+	requests := json.NewDecoder(os.Stdin)
+	for requests.More() {
+		var req request
+		if err := requests.Decode(&req); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
-		told := answer(os.Args[1], asked)
-		told["id"] = asked.ID
-		line, _ := json.Marshal(told)
+		resp := answer(os.Args[1], req)
+		resp["id"] = req.ID
+		line, _ := json.Marshal(resp)
 		fmt.Println(string(line))
 	}
 }

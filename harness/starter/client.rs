@@ -90,6 +90,7 @@ fn execute(node: SocketAddr, line: &str) -> String {
                 .trim_matches(['[', ']'])
                 .split_once(',')
                 .expect("[old,new]");
+            let (old, new) = (old.trim_matches('"'), new.trim_matches('"'));
             let old = if old == "null" { "" } else { old };
             ("PUT", format!("If-Match: {old}\r\n"), new)
         }

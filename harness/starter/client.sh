@@ -24,14 +24,15 @@ while read -r line; do
     [[ $line =~ \"f\":\"([a-z-]+)\" ]] && f=${BASH_REMATCH[1]}
     [[ $line =~ \"id\":([0-9]+) ]] && id=${BASH_REMATCH[1]}
     [[ $line =~ \"key\":([0-9]+) ]] && key=${BASH_REMATCH[1]}
-    [[ $line =~ \"value\":([^]}]*)(,\"timeout_ms\"|\]|\}) ]] && value=${BASH_REMATCH[1]%%,\"timeout_ms*}
+    # A value is a number or a string without escapes. A `cas` has a list of two.
+    one='"?([^],"}]*)"?'
+    [[ $line =~ \"value\":\[?$one(,$one\])? ]] && value=${BASH_REMATCH[1]} new=${BASH_REMATCH[3]}
     [[ $line =~ \"timeout_ms\":([0-9]+) ]] && within=${BASH_REMATCH[1]}
     with=()
     case $f in
         write) with=(-X PUT -d "$value") ;;
         cas)
-            old=${value#[} new=${value#*,}
-            old=${old%%,*}
+            old=$value
             [[ $old == null ]] && old=
             # curl sends a header without a value where a semicolon ends it.
             header="If-Match: $old"

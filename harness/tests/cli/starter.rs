@@ -2,10 +2,10 @@
 
 use crate::{ordeal, skip_without, stderr};
 use serde_json::{Value, json};
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
 /// Each language, with the command that builds its client (if any) and the command that runs it.
@@ -92,7 +92,63 @@ fn starter_clients_forward_values_and_classify_errors() {
                 response == json!({"id": 1, expected: reason}) && !reason.is_empty();
             assert!(is_well_formed, "{language}, {http_response:?}: {response}");
         }
+        let large = format!("17:70000:{}", "x".repeat(70_000));
+        for (f, value, expected) in [
+            ("write", json!(large), (None, &*large)),
+            ("cas", json!([large, 5]), (Some(&*large), "5")),
+            ("cas", json!([null, large]), (Some(""), &*large)),
+        ] {
+            let (condition, body) = forwarded(directory.path(), start, f, &value);
+            // `assert_eq` would print the whole value.
+            assert!(
+                (condition.as_deref(), &*body) == expected,
+                "{language}, {f}"
+            );
+        }
     }
+}
+
+/// Starts a client for the node at `address`, and sends it one request.
+fn start_client(
+    directory: &Path,
+    start: &[&str],
+    address: SocketAddr,
+    f: &str,
+    value: &Value,
+) -> Child {
+    let mut client = Command::new(start[0])
+        .args(&start[1..])
+        .arg(address.to_string())
+        .current_dir(directory)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let request = format!(r#"{{"id":1,"f":"{f}","key":3,"value":{value},"timeout_ms":5000}}"#);
+    writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
+    client
+}
+
+/// Returns the `If-Match` header and the body of the HTTP request that a client sends for `f`.
+fn forwarded(directory: &Path, start: &[&str], f: &str, value: &Value) -> (Option<String>, String) {
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let client = start_client(directory, start, node.local_addr().unwrap(), f, value);
+    let (sender, receiver) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let mut connection = BufReader::new(node.accept().unwrap().0);
+        let lines = connection.by_ref().lines().map(Result::unwrap);
+        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+        let header = |name| {
+            let mut lines = head.iter();
+            lines.find_map(|line| Some(line.strip_prefix(name)?.trim().to_owned()))
+        };
+        let mut body = vec![0; header("Content-Length:").unwrap().parse().unwrap()];
+        connection.read_exact(&mut body).unwrap();
+        let request = (header("If-Match:"), String::from_utf8(body).unwrap());
+        sender.send(request).unwrap();
+    });
+    client.wait_with_output().unwrap();
+    receiver.try_recv().expect("the client sent no request")
 }
 
 /// Sends the request `f` to a client and returns its response. The stub node sends `http_response`
@@ -105,16 +161,7 @@ fn call_client(directory: &Path, start: &[&str], f: &str, http_response: Option<
         // addresses.
         address.set_ip([127, 0, 0, 2].into());
     }
-    let mut client = Command::new(start[0])
-        .args(&start[1..])
-        .arg(address.to_string())
-        .current_dir(directory)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let request = json!({"id": 1, "f": f, "key": 3, "value": 17, "timeout_ms": 5000});
-    writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
+    let client = start_client(directory, start, address, f, &json!(17));
     if let Some(http_response) = http_response.map(str::to_owned) {
         std::thread::spawn(move || {
             let (mut connection, _) = node.accept().unwrap();
