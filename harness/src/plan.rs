@@ -25,6 +25,7 @@ mod scenario;
 mod schedule;
 mod stored;
 mod timing;
+mod validation;
 mod worker;
 mod workload;
 

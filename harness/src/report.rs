@@ -31,6 +31,7 @@ mod operation;
 mod operation_diagram;
 mod plot;
 mod record;
+mod row;
 mod run_list;
 #[cfg(test)]
 mod sample;

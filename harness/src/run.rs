@@ -21,6 +21,7 @@ mod runner;
 // The cluster and its monitors.
 mod audit;
 mod backoff;
+mod cluster_view;
 mod deployment;
 mod disks;
 mod load_monitor;
@@ -35,6 +36,7 @@ mod worker;
 // Faults.
 mod administration;
 mod injection;
+mod injection_context;
 mod scenario;
 mod unhealed;
 

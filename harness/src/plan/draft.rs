@@ -1,54 +1,30 @@
-//! The draft of a plan: the settings from flags and plan files, and their validation.
+//! The draft of a plan: the settings from flags and plan files, before they are validated.
 
-#[cfg(test)]
-mod tests;
-
-use super::nemeses::Nemeses;
+use super::PlanError;
 use super::scenario::ScenarioDraft;
-use super::schedule::{self, ExcludedFaults};
+use super::schedule::ExcludedFaults;
 use super::timing::SpanRange;
-use super::worker::default_rate;
-use super::workload::check_stop_on_violation;
-use super::{FORMAT, Plan, PlanError, recipe};
 use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::capacity::Capacity;
-use crate::names;
 use crate::span::Span;
-use crate::target::system::{self, Description};
-use crate::target::{System, Target, Targets};
+use crate::target::system::Description;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
+use ordeal_nemesis::PlannedFault;
 use ordeal_nemesis::disk::Directories;
-use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
-use ordeal_nemesis::planner::Nemesis;
-use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
+use ordeal_nemesis::network::TcpBackoff;
 use ordeal_workloads::Mix;
-use ordeal_workloads::set::WORKERS_MAX;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
-use std::sync::Arc;
 
 /// The size limit of a plan file. It fits a day of faults at one per second.
 const PLAN_BYTES_MAX: u64 = 16 << 20;
-/// The allowed durations of the main phase. Longer tests should be split into several runs.
-const TIME: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(24 * 3600);
-const WARM_UP: RangeInclusive<Span> = Span::from_millis(0)..=Span::from_secs(300);
-const OP_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(60);
-const FULL_READ_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(600);
-const RECOVERY: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600);
-const PROMOTE_AFTER: RangeInclusive<Span> = Span::from_millis(50)..=Span::from_secs(600);
-const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32;
-const RATE: RangeInclusive<u32> = 1..=100_000;
-pub(super) const CONCURRENCY: RangeInclusive<u32> = 1..=WORKERS_MAX;
 
 pub(super) const LONG_TIMEOUT_CLIENTS: Alias = Alias::new("patient", "long_timeout_clients");
-const FULL_READ: Alias = Alias::new("whole_read_timeout", "full_read_timeout");
+pub(super) const FULL_READ: Alias = Alias::new("whole_read_timeout", "full_read_timeout");
 pub(super) const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     aliases: &[
         LONG_TIMEOUT_CLIENTS,
@@ -286,253 +262,4 @@ pub(super) fn parse(text: &str, path: &Path) -> Result<Draft, PlanError> {
         scenario.locate(&path.display().to_string(), text);
     }
     Ok(draft)
-}
-
-impl Draft {
-    /// Validates the draft, fills in the defaults and generates the fault schedule.
-    ///
-    /// `fresh_seed` is called only if the draft has no seed.
-    ///
-    /// # Errors
-    /// The first invalid setting.
-    pub(crate) fn validate(
-        mut self,
-        targets: &Targets,
-        fresh_seed: impl FnOnce() -> u64,
-    ) -> Result<Plan, PlanError> {
-        self.check_format()?;
-        let target = self.find_target(targets)?;
-        let defects = known_defects(&*target, self.defects.clone().unwrap_or_default())?;
-        let mut draft = recipe::apply(self, &defects)?;
-        draft.target = Some(target.name().to_owned());
-        let has_random_flags = draft.node_flags.is_none();
-        let is_generated = draft.fault.is_none() && draft.scenario.is_none();
-        let waits = [draft.await_elections, draft.await_recovery];
-        let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
-        if is_generated {
-            plan.follow_target(&*target, waits);
-        }
-        if has_random_flags && plan.schedule.classes().contains(&FaultClass::Memory) {
-            plan.node_flags.retain(|flag| !target.saves_memory(flag));
-        }
-        Ok(plan)
-    }
-
-    fn fill_defaults(
-        mut self,
-        target: &dyn Target,
-        defects: Vec<String>,
-        fresh_seed: impl FnOnce() -> u64,
-    ) -> Result<Plan, PlanError> {
-        let seed = self.seed.unwrap_or_else(fresh_seed);
-        let (workload, load) = self.select_workload(target)?;
-        let network = self.network.as_deref().map(BackendPreference::from_str);
-        let (node_binary, min_nodes) = (self.binary()?, self.min_nodes());
-        let nodes = self.nodes.unwrap_or(min_nodes.max(5));
-        let nodes = within("nodes", nodes, min_nodes..=*NODES.end())?;
-        let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
-        let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
-        let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
-        let workers = self.workers(workload, &*load, nodes)?;
-        let [concurrency, long_timeout_clients, readers] = workers;
-        let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
-        let stops = self.stop_on_violation.unwrap_or(false);
-        // Hand-written faults or steps, and a custom node binary, get no random variation.
-        let is_random = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
-        let random_flags = schedule::random_flags(target, seed, is_random);
-        let directories = || schedule::default_directories(target, is_random);
-        let mut plan = Plan {
-            format: FORMAT,
-            target: target.name().to_owned(),
-            workload,
-            nemesis: self.nemesis()?,
-            nodes: u16::try_from(nodes).expect("the node count is within NODES"),
-            network: network.transpose()?.unwrap_or_default(),
-            network_used: None,
-            disk: self.disk_setting()?,
-            disk_capacity: self.disk_capacity,
-            crash_first_start: self.crash_first_start.unwrap_or(false),
-            disk_used: None,
-            time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
-            timing: self.timing(),
-            warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
-            rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
-            concurrency,
-            long_timeout_clients,
-            readers,
-            op_timeout,
-            full_read_timeout: full_read,
-            recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
-            seed,
-            stop_on_violation: check_stop_on_violation(stops, workload, &*load)?,
-            defects,
-            directories: self.directories.unwrap_or_else(directories),
-            tcp_backoff: self.tcp_backoff.unwrap_or_default(),
-            unsurvivable: self.unsurvivable.unwrap_or(false),
-            node_binary,
-            node_flags: self.node_flags.unwrap_or(random_flags),
-            promote_after: check_promote_after(self.promote_after)?,
-            excluded_faults: ExcludedFaults::new(),
-            admin_commands: self.admin_commands.unwrap_or(false),
-            schedule: Schedule::default(),
-            scenario: None,
-            mix: self.mix,
-            options: self.options.unwrap_or_default(),
-            system: self.system,
-        };
-        if let Some(scenario) = self.scenario {
-            plan.scenario = Some(scenario.check(&plan, self.fault.as_deref())?);
-        } else {
-            let given = self.fault.map(|faults| (faults, self.excluded_faults));
-            schedule::assign(&mut plan, target, given)?;
-        }
-        check_admin_commands(plan.check_disk()?, target)
-    }
-
-    /// Resolves the target: the draft's own description, one of `targets`, or a built-in system.
-    /// For a built-in system, also stores its description in the draft.
-    fn find_target(&mut self, targets: &Targets) -> Result<Arc<dyn Target>, PlanError> {
-        let name = self.target.clone();
-        let embedded = self.system.as_ref().map(|system| system.name.clone());
-        let name = name.or(embedded).unwrap_or_else(|| "raft".to_owned());
-        let options = self.options.clone().unwrap_or_default();
-        if self.system.is_none() {
-            names::exact("target", &name, targets.names())?;
-            self.system = match targets.get(&name) {
-                None => system::built_in(&name),
-                Some(target) => match options.keys().next().cloned() {
-                    None => return Ok(target.clone()),
-                    Some(option) => {
-                        let reason =
-                            format!("target {name} has no options; remove the option {option}");
-                        return Err(PlanError::Invalid(reason));
-                    }
-                },
-            };
-        }
-        let system = self
-            .system
-            .clone()
-            .expect("a target that is not in Rust has a description");
-        let system = System::new(system, &options)
-            .map_err(|source| PlanError::Invalid(format!("target {name}: {source}")))?;
-        Ok(Arc::new(system))
-    }
-
-    fn default_time(&self) -> Span {
-        let longest = |scenario: &ScenarioDraft| Span(scenario.longest().min(TIME.end().0));
-        self.scenario.as_ref().map_or(secs(30), longest)
-    }
-
-    /// Returns the minimum cluster size for the target and its options.
-    fn min_nodes(&self) -> u32 {
-        let options = self.options.clone().unwrap_or_default();
-        let system = self.system.as_ref();
-        system.map_or(1, |system| system.min_nodes(&options))
-    }
-
-    fn binary(&self) -> Result<Option<PathBuf>, PlanError> {
-        match (&self.node_binary, &self.system) {
-            (Some(path), Some(_)) => Err(PlanError::Binary {
-                path: path.clone(),
-                reason: "this target is configured by a target.toml, whose `command` names the \
-                     executable; put your build first in PATH, or edit a copy of the target \
-                     (`ordeal target new DIR --like NAME`)"
-                    .to_owned(),
-            }),
-            (path, _) => path.as_deref().map(resolve_executable).transpose(),
-        }
-    }
-
-    fn nemesis(&self) -> Result<Nemeses, PlanError> {
-        Ok(match &self.nemesis {
-            Some(name) => name.parse()?,
-            None if self.scenario.is_some() => Nemesis::None.into(),
-            None => Nemesis::Mixed.into(),
-        })
-    }
-
-    fn check_format(&self) -> Result<(), PlanError> {
-        match self.format.filter(|format| *format != FORMAT) {
-            Some(format) => Err(PlanError::Format(format)),
-            None => Ok(()),
-        }
-    }
-}
-
-/// Returns `plan` if the target supports every admin command that its faults use.
-fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
-    let supported = target.orders(&plan.node_flags);
-    let needed = plan.faults().admin_command_kinds().into_iter();
-    match needed.filter(|kind| !supported.contains(kind)).min() {
-        None => Ok(plan),
-        Some(kind) => Err(PlanError::Invalid(format!(
-            "target {} does not support the admin command `{kind}` with these node flags; remove \
-             the faults that use it, or change node_flags",
-            plan.target
-        ))),
-    }
-}
-
-fn check_promote_after(after: Option<Span>) -> Result<Option<Span>, PlanError> {
-    after
-        .map(|after| within("promote_after", after, PROMOTE_AFTER))
-        .transpose()
-}
-
-/// Returns the default recovery bound. It allows a node that restarts at the last heal its full
-/// restart timeout, plus 5 s to serve a request.
-fn default_recovery(target: &dyn Target) -> Span {
-    let serve = target.times().serve.min(RECOVERY.end().0 - secs(5).0);
-    secs(15).max(Span(serve + secs(5).0))
-}
-
-const fn secs(count: u64) -> Span {
-    Span::from_secs(count)
-}
-
-/// Removes duplicates from `defects`, and checks that the target has all of them.
-fn known_defects(target: &dyn Target, mut defects: Vec<String>) -> Result<Vec<String>, PlanError> {
-    let mut seen = BTreeSet::new();
-    defects.retain(|defect| seen.insert(defect.clone()));
-    for defect in &defects {
-        let known = target.defects();
-        names::exact("defect", defect, known.iter().map(|(name, _)| *name))?;
-    }
-    Ok(defects)
-}
-
-/// Returns `value` if it is within `bounds`, and otherwise an error that names `key`.
-pub(super) fn within<T: PartialOrd + Display + Copy>(
-    key: &'static str,
-    value: T,
-    bounds: RangeInclusive<T>,
-) -> Result<T, PlanError> {
-    if bounds.contains(&value) {
-        return Ok(value);
-    }
-    Err(PlanError::OutOfRange {
-        key,
-        value: value.to_string(),
-        min: bounds.start().to_string(),
-        max: bounds.end().to_string(),
-    })
-}
-
-/// Checks that `path` is executable and makes it absolute, because nodes run in other directories.
-fn resolve_executable(path: &Path) -> Result<PathBuf, PlanError> {
-    use std::os::unix::fs::PermissionsExt;
-    let binary = |reason: String| PlanError::Binary {
-        path: path.to_owned(),
-        reason,
-    };
-    let metadata = path.metadata().map_err(|error| binary(error.to_string()))?;
-    if !metadata.is_file() {
-        return Err(binary("it is not a file".into()));
-    }
-    if metadata.permissions().mode() & 0o111 == 0 {
-        return Err(binary("it is not executable".into()));
-    }
-    path.canonicalize()
-        .map_err(|error| binary(error.to_string()))
 }

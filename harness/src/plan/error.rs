@@ -8,7 +8,9 @@ use ordeal_nemesis::network::NetworkNameError;
 use ordeal_nemesis::planner;
 use ordeal_nemesis::schedule::ScheduleError;
 use ordeal_workloads::WorkloadName;
+use std::fmt::Display;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 /// An invalid plan. Nothing has been started when this is returned.
@@ -88,4 +90,21 @@ pub(crate) enum PlanError {
     /// The node binary cannot be used.
     #[error("cannot use {path} as the node binary: {reason}", path = path.display())]
     Binary { path: PathBuf, reason: String },
+}
+
+/// Returns `value` if it is within `bounds`, and otherwise an error that names `key`.
+pub(super) fn within<T: PartialOrd + Display + Copy>(
+    key: &'static str,
+    value: T,
+    bounds: RangeInclusive<T>,
+) -> Result<T, PlanError> {
+    if bounds.contains(&value) {
+        return Ok(value);
+    }
+    Err(PlanError::OutOfRange {
+        key,
+        value: value.to_string(),
+        min: bounds.start().to_string(),
+        max: bounds.end().to_string(),
+    })
 }

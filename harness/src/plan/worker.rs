@@ -9,7 +9,8 @@
 //! If there are long-timeout workers, one in five standard workers pauses for seconds between
 //! bursts. If there are also no readers, another one in five has a reader's short timeout.
 
-use super::draft::{CONCURRENCY, LONG_TIMEOUT_CLIENTS, within};
+use super::draft::LONG_TIMEOUT_CLIENTS;
+use super::error::within;
 use super::{Draft, Plan, PlanError};
 use crate::target::system::UnsupportedOperation;
 use ordeal_checker::history::Outcome;
@@ -273,7 +274,11 @@ impl Draft {
         load: &dyn Workload,
         nodes: u32,
     ) -> Result<[u32; 3], PlanError> {
-        let concurrency = within("concurrency", self.concurrency.unwrap_or(10), CONCURRENCY)?;
+        let concurrency = within(
+            "concurrency",
+            self.concurrency.unwrap_or(10),
+            1..=WORKERS_MAX,
+        )?;
         let is_explicit = self.concurrency.is_some() || self.scenario.is_some();
         let default_nodes = if is_explicit { 0 } else { nodes };
         let reads = load.read_generator(0, 0).is_some();

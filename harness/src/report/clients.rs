@@ -7,7 +7,7 @@ use super::figure::millis;
 use super::lane::Lane;
 use super::loss::{LostWrite, lost_write_invocations};
 use super::plot::Series;
-use super::record::Selection;
+use super::record::{RecordedOperations, Selection};
 use super::sentence::anomalies;
 use crate::run::restore_values;
 use crate::verdict::Verdict;
@@ -51,6 +51,11 @@ pub(crate) struct HistoryView {
 }
 
 impl HistoryView {
+    /// Returns the operations that the page embeds, by lane.
+    pub(super) fn recorded(&self) -> impl Iterator<Item = &RecordedOperations> {
+        self.lanes.iter().map(|lane| &lane.lines)
+    }
+
     /// Builds the view of a run that lasted at least until `until`. Each call of `history` must
     /// return all events from the start.
     ///

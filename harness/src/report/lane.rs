@@ -3,19 +3,18 @@
 //! These SVG boxes are the fallback for browsers without scripts. The page's script replaces them
 //! with the embedded operations, which it draws individually at a sufficient zoom level.
 
-use super::clients::HistoryView;
 use super::record::RecordedOperations;
-use super::timeline::row;
+use super::row::row;
 use maud::{Markup, html};
 use ordeal_workloads::pairing::OperationStatus;
 use std::fmt::Write as _;
 
 /// Renders one timeline row per lane, and highlights the operations of anomalies.
-pub(super) fn client_rows(clients: &HistoryView) -> Markup {
+pub(super) fn client_rows(lanes: &[Lane], span: f64) -> Markup {
     html! {
-        @for (number, lane) in clients.lanes.iter().enumerate() {
+        @for (number, lane) in lanes.iter().enumerate() {
             @let name = format!("client {}", number + 1);
-            (row("client", &name, 14, &lane.render(number, clients.span())))
+            (row("client", &name, 14, &lane.render(number, span)))
         }
     }
 }

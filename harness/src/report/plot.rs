@@ -1,8 +1,7 @@
 //! The throughput and latency plots below the timeline.
 
-use super::clients::HistoryView;
 use super::figure::{float, length, millis, nice};
-use super::timeline::row;
+use super::row::row;
 use crate::latencies::Latencies;
 use maud::{Markup, html};
 use ordeal_checker::render::grouped;
@@ -86,11 +85,7 @@ fn index(at: f64, step: f64) -> usize {
 }
 
 /// Renders both plots as timeline rows.
-pub(super) fn plot_rows(clients: &HistoryView) -> Markup {
-    if clients.count == 0 {
-        return html! {};
-    }
-    let (series, span) = (&clients.series, clients.span());
+pub(super) fn plot_rows(series: &Series, span: f64) -> Markup {
     html! { (throughput(series, span)) (latency(series, span)) }
 }
 

@@ -9,8 +9,8 @@
 //! If a run has more than [`RECORDED_MAX`] operations, successful and unsuccessful operations are
 //! sampled separately, and the page reports the sampling rates.
 
-use super::clients::HistoryView;
 use super::operation::{completion_text, invocation_text, key_text};
+use super::plot::Series;
 use crate::printable;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -164,16 +164,16 @@ fn signed(moment: u64) -> i64 {
 }
 
 /// Renders the JSON script element that holds all data for the page's script.
-pub(super) fn record(clients: &HistoryView) -> Markup {
+pub(super) fn record<'a>(
+    lanes: impl Iterator<Item = &'a RecordedOperations>,
+    series: &Series,
+) -> Markup {
     let mut responders = BTreeMap::new();
-    let lanes = clients.lanes.iter();
-    let lanes: Vec<Value> = lanes
-        .map(|lane| lane.lines.columns(&mut responders))
-        .collect();
+    let lanes: Vec<Value> = lanes.map(|lane| lane.columns(&mut responders)).collect();
     let mut places: Vec<&Responder> = responders.keys().copied().collect();
     places.sort_by_key(|responder| responders[responder]);
     let operations = compress(&json!({ "lanes": lanes, "places": places }));
-    let record = json!({ "operations": operations, "series": clients.series.to_json() });
+    let record = json!({ "operations": operations, "series": series.to_json() });
     // Escape `<`, the only character that can end a script element.
     let record = record.to_string().replace('<', "\\u003c");
     html! { script #record type="application/json" { (PreEscaped(record)) } }
@@ -189,11 +189,12 @@ fn compress(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::clients::HistoryView;
     use crate::report::sample::Sample;
     use std::io::Read as _;
 
     fn decode(clients: &HistoryView) -> Value {
-        let page = record(clients).into_string();
+        let page = record(clients.recorded(), &clients.series).into_string();
         let json = &page[page.find('{').unwrap()..page.rfind("</script>").unwrap()];
         let record: Value = serde_json::from_str(json).unwrap();
         let bytes = STANDARD.decode(record["operations"].as_str().unwrap());

@@ -22,6 +22,7 @@ use super::figure::{at, millis, nice};
 use super::lane::client_rows;
 use super::plot::plot_rows;
 use super::record::record;
+use super::row::row;
 use super::{FaultView, RunView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
@@ -52,14 +53,14 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
                         (anomaly_row(anomalies))
                         (fault_rows(run.faults, end))
                         (node_rows(run, end))
-                        (client_rows(clients))
-                        (plot_rows(clients))
+                        (client_rows(&clients.lanes, clients.span()))
+                        @if clients.count > 0 { (plot_rows(&clients.series, clients.span())) }
                         (clock_row(run.clocks, span))
                         (axis_row(span))
                     }
                 }
                 div #found hidden {}
-                (record(clients))
+                (record(clients.recorded(), &clients.series))
             }
         }
     }
@@ -117,16 +118,6 @@ fn search(run: &RunView<'_>) -> Markup {
             (choice("node", nodes.collect()))
             (choice("outcome", statuses.to_vec()))
             button type="reset" { "clear" }
-        }
-    }
-}
-
-/// Renders a timeline row: `name` in the margin, and a track that is `height` pixels high.
-pub(super) fn row(class: &str, name: &str, height: usize, track: &Markup) -> Markup {
-    html! {
-        div class={ "row " (class) } {
-            div.name title=(name) { (name) }
-            div.track style={ "height:" (height) "px" } { (track) }
         }
     }
 }

@@ -1,23 +1,14 @@
 //! Runs the nemesis on its own thread during the main phase.
 
 use super::error::RunError;
-use super::gate::Gate;
-use super::live::Live;
-use super::observer::ClusterView;
-use super::recorder::{Counters, Recorder};
+use super::injection_context::InjectionContext;
 use super::scenario::{FaultStates, ScenarioRunner};
-use crate::clock::RunClock;
 use crate::evidence::FaultLine;
 use crate::facts::LostFiles;
-use crate::plan::Plan;
-use crate::target::Times;
 use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::backend::FaultBackends;
 use ordeal_nemesis::injector::internal::{PacedRun, Pacing, run_paced};
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase, Injector, Stop, Timeouts};
 use ordeal_nemesis::scenario::FaultState;
-use parking_lot::Mutex;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -28,23 +19,6 @@ pub(super) struct Injection {
     records: oneshot::Receiver<PacedRun>,
     /// Cancelled when the scenario has no more steps.
     ended: CancellationToken,
-}
-
-/// The state of the nemesis thread: the plan, the fault backends, the recipients of its events, and
-/// the workload controls that a scenario uses.
-pub(super) struct InjectionContext {
-    pub(super) plan: Plan,
-    pub(super) backends: FaultBackends,
-    pub(super) cluster: Arc<ClusterView>,
-    pub(super) clock: RunClock,
-    pub(super) lines: Recorder<FaultLine>,
-    pub(super) live: Arc<Live>,
-    pub(super) counters: Arc<Counters>,
-    pub(super) gate: Gate,
-    /// The target's timeouts.
-    pub(super) times: Times,
-    /// The files that power losses have changed so far.
-    pub(super) lost_files: Arc<Mutex<Vec<LostFiles>>>,
 }
 
 impl InjectionContext {

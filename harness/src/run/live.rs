@@ -4,7 +4,7 @@
 //! below the events is redrawn continuously. Otherwise it is printed every few seconds, which keeps
 //! CI logs readable.
 
-use super::observer::ClusterView;
+use super::cluster_view::ClusterView;
 use super::recorder::Counters;
 use crate::clock::RunClock;
 use crate::console::print_error_line;

@@ -9,11 +9,12 @@ mod main_phase;
 
 use super::RunSetting;
 use super::audit::Audit;
+use super::cluster_view::ClusterView;
 use super::deployment::Deployment;
 use super::error::RunError;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
-use super::observer::{ClusterObservers, ClusterView};
+use super::observer::ClusterObservers;
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
 use super::watch::watch;

@@ -4,7 +4,7 @@
 //! [`Interpreter`] makes all decisions. This module supplies the threads, the clock and the
 //! workers' gate.
 
-use super::injection::InjectionContext;
+use super::injection_context::InjectionContext;
 use crate::clock::millis;
 use crate::evidence::FaultLine;
 use ordeal_nemesis::backend::Observer as _;

@@ -21,7 +21,7 @@ use requests::Capability;
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use target_node::defect::SeededDefect;
 use target_node::protocol::admin::{PromoteRequest, PromoteResponse};
-use target_node::protocol::{ErrorBody, GetRequest, Role, Status};
+use target_node::protocol::{ErrorBody, GetRequest, Meta, Role, Status};
 use trace::TraceAuditor;
 
 /// The port on which a node listens for its peers, inside its own network namespace.
@@ -215,13 +215,27 @@ impl Target for Raft {
 fn supported_workloads(offered: Capability) -> Vec<WorkloadName> {
     let is_served = |workload: &WorkloadName| {
         let requests = workload.build(1).examples().into_iter();
-        let mut needed = requests.map(|(request, _)| Capability::for_request(&request));
+        // The size of a value is irrelevant here, and generating large ones is slow.
+        let requests = requests.map(|(request, _)| Request {
+            longest: 0,
+            ..request
+        });
+        let mut needed = requests.map(|request| Capability::for_request(&request));
         needed.all(|needed| needed.is_some_and(|needed| needed <= offered))
     };
     WorkloadName::all()
         .filter(|workload| !workload.is_mix())
         .filter(is_served)
         .collect()
+}
+
+/// Returns an ok reply with the term and log index from `meta`.
+fn ok(result: impl Into<Value>, meta: &Meta) -> Reply {
+    Reply {
+        term: Some(meta.term),
+        log_index: Some(meta.index),
+        ..Reply::ok(result)
+    }
 }
 
 struct RaftClient {

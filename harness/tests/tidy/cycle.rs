@@ -1,8 +1,8 @@
-//! Finds import cycles between directories.
+//! Finds import cycles between directories, and in the harness also between files.
 //!
 //! ```text
 //!   run/check.rs ──▶ evidence.rs ──▶ run.rs      a cycle between `run` and `evidence`
-//!   run/a.rs ◀──▶ run/b.rs                       allowed: files of one directory
+//!   run/a.rs ◀──▶ run/b.rs                       allowed only outside the harness
 //! ```
 //!
 //! `run.rs` and the files in `run/` count as one module. Imports from `compat` are ignored:
@@ -18,7 +18,7 @@ type Module = Vec<String>;
 /// The imports between sibling modules, each with the file and line of its first occurrence.
 type Imports<'a> = BTreeMap<(String, String), (&'a Source, usize)>;
 
-/// Returns the imports that are part of a cycle between directories of the crate in `directory`.
+/// Returns the imports that are part of a forbidden cycle in the crate in `directory`.
 pub(crate) fn cycles(directory: &str, sources: &[Source]) -> Vec<Offense> {
     let files = sources.iter();
     let files = files.filter_map(|source| Some((module_of(&source.path, directory)?, source)));
@@ -50,7 +50,8 @@ pub(crate) fn cycles(directory: &str, sources: &[Source]) -> Vec<Offense> {
         for ((from, to), (source, line)) in imports {
             let cycle = cycle(from, to, imports);
             let module = |name: &&str| [parent.as_slice(), &[(*name).to_owned()]].concat();
-            if cycle.iter().any(|name| is_directory(&module(name))) {
+            let is_forbidden = |name| directory == "harness" || is_directory(&module(name));
+            if cycle.iter().any(is_forbidden) {
                 let cycle = cycle.join(", ");
                 let rule = format!("{cycle} import each other; extract the shared part");
                 offenses.push(source.offense(*line, rule));
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_cycles_between_directories_but_not_files() {
+    fn reports_cycles_between_directories_and_harness_files() {
         let check = (
             "harness/src/run/check.rs",
             "//! A.\nuse crate::evidence::Evidence;\n",
@@ -152,6 +153,6 @@ mod tests {
             "harness/src/run/check.rs",
             "use super::{Setting, cluster::Cluster};\n",
         );
-        assert_eq!(lines([run, check, cluster]), []);
+        assert_eq!(lines([run, check, cluster]).len(), 2);
     }
 }

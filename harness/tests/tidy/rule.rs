@@ -383,6 +383,13 @@ fn terminology(source: &Source) -> Vec<Offense> {
     if source.path == file!() || source.path == "harness/tests/tidy/main.rs" {
         return Vec::new();
     }
+    // Most files contain none of the terms, which is much cheaper to rule out than line by line.
+    let text = source.text.to_lowercase();
+    let may_occur = |(term, _): &&(&str, &str)| text.contains(term);
+    let candidates: Vec<_> = NONSTANDARD_TERMS.iter().filter(may_occur).collect();
+    if candidates.is_empty() {
+        return Vec::new();
+    }
     source.offenses(&source.prose(), |line| {
         let outside_code = line.split('`').step_by(2);
         let words = outside_code.flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
@@ -391,7 +398,7 @@ fn terminology(source: &Source) -> Vec<Offense> {
             let mut forms = ["", "s", "ed", "ted"].iter();
             forms.any(|suffix| words.contains(&format!(" {term}{suffix} ")))
         };
-        let (term, standard) = NONSTANDARD_TERMS.iter().find(|(term, _)| is_used(term))?;
+        let (term, standard) = candidates.iter().find(|(term, _)| is_used(term))?;
         Some(format!("replace {term:?} with {standard:?}"))
     })
 }

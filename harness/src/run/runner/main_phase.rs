@@ -3,7 +3,8 @@
 use super::Runner;
 use crate::facts::{LostFiles, Unhealed};
 use crate::run::error::RunError;
-use crate::run::injection::{Injection, InjectionContext};
+use crate::run::injection::Injection;
+use crate::run::injection_context::InjectionContext;
 use crate::run::recovery::backoff_ms;
 use crate::run::unhealed::has_remaining_fault;
 use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};

@@ -6,8 +6,8 @@
 //!   queue  [16, "17:25000", 18]        queue/17:25000  "17:25000:kgepbd…"
 //! ```
 
-use super::requests::{equal, ok, read};
-use super::{RaftClient, get, register};
+use super::requests::{equal, read};
+use super::{RaftClient, get, ok, register};
 use crate::target::Reply;
 use crate::target::system::ForeignValues;
 use ordeal_checker::history::Outcome;

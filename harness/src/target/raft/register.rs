@@ -1,8 +1,7 @@
 //! The register workload on the bundled node. Some integers are stored as large values, which are
 //! verified when they are read back.
 
-use super::requests::ok;
-use super::{RaftClient, get};
+use super::{RaftClient, get, ok};
 use crate::target::Reply;
 use crate::target::system::ForeignValues;
 use ordeal_workloads::Key;

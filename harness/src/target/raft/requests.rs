@@ -9,28 +9,18 @@
 //! | `generate` | increment a counter and return the new value |
 //! | `add-once` | send the same write twice in one session |
 
-use super::{RaftClient, SET, get, register, unexpected_response};
+use super::{RaftClient, SET, get, ok, register, unexpected_response};
 use crate::target::Reply;
 use ordeal_workloads::{ACCOUNTS, INITIAL_BALANCE, Key, Request};
 use serde_json::{Map, Value, json};
 use std::time::Instant;
 use target_node::protocol::{
     AddRequest, AddResponse, AppendRequest, AppendResponse, ChangesRequest, ChangesResponse,
-    Compare, GetResponse, Guard, GuardTarget, Meta, MicroOp, TransactionRequest,
-    TransactionResponse,
+    Compare, GetResponse, Guard, GuardTarget, MicroOp, TransactionRequest, TransactionResponse,
 };
 
 /// The key of the counter that holds the last generated ID.
 const IDS: &str = "ids";
-
-/// Returns an ok reply with the term and log index from `meta`.
-pub(super) fn ok(result: impl Into<Value>, meta: &Meta) -> Reply {
-    Reply {
-        term: Some(meta.term),
-        log_index: Some(meta.index),
-        ..Reply::ok(result)
-    }
-}
 
 pub(super) fn equal(key: String, target: GuardTarget) -> Guard {
     Guard {

@@ -1,8 +1,7 @@
 //! The `add-once` operation: sends one write twice in a new session, with other session activity
 //! interleaved.
 
-use super::requests::ok;
-use super::{RaftClient, SET};
+use super::{RaftClient, SET, ok};
 use crate::target::Reply;
 use serde_json::Value;
 use target_node::protocol::{

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::fuzz::{finding_files, fuzz};
+use crate::plan::draft::{HIDDEN_KEYS, parse};
 use crate::plan::{SCENARIOS, layer};
 use crate::target::NodeSpec;
 use crate::target::system::Protocol;

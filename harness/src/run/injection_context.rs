@@ -1,0 +1,31 @@
+//! The state that schedules and scenarios need to inject faults.
+
+use super::cluster_view::ClusterView;
+use super::gate::Gate;
+use super::live::Live;
+use super::recorder::{Counters, Recorder};
+use crate::clock::RunClock;
+use crate::evidence::FaultLine;
+use crate::facts::LostFiles;
+use crate::plan::Plan;
+use crate::target::Times;
+use ordeal_nemesis::backend::FaultBackends;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// The state of the nemesis thread: the plan, the fault backends, the recipients of its events, and
+/// the workload controls that a scenario uses.
+pub(super) struct InjectionContext {
+    pub(super) plan: Plan,
+    pub(super) backends: FaultBackends,
+    pub(super) cluster: Arc<ClusterView>,
+    pub(super) clock: RunClock,
+    pub(super) lines: Recorder<FaultLine>,
+    pub(super) live: Arc<Live>,
+    pub(super) counters: Arc<Counters>,
+    pub(super) gate: Gate,
+    /// The target's timeouts.
+    pub(super) times: Times,
+    /// The files that power losses have changed so far.
+    pub(super) lost_files: Arc<Mutex<Vec<LostFiles>>>,
+}
