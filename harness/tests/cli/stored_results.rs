@@ -55,7 +55,11 @@ fn stored_findings_are_reproduced() {
             }
         }
         let is_violated = checked.iter().any(|one| one["validity"] == "invalid");
-        let code = if is_violated { 1 } else { 0 };
+        assert!(
+            is_violated || stored["progress"]["validity"] == "invalid",
+            "{path}"
+        );
+        let code = if is_violated { 1 } else { 3 };
         assert_eq!(output.status.code(), Some(code), "{path}");
     }
 }

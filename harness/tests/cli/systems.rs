@@ -247,6 +247,20 @@ fn zookeeper_cannot_restart_without_its_first_snapshot() {
 }
 
 #[test]
+#[ignore = "takes 15 s, and depends on timing"]
+fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
+    let (plan, expected) = ("zookeeper-failed-fsync", ["invalid", "_", "_", "_"]);
+    assert_validities("zookeeper", plan, "reads=quorum", Some(1), expected);
+}
+
+#[test]
+#[ignore = "takes 30 s, and the panic depends on page boundaries"]
+fn etcd_keeps_acknowledged_writes_after_a_failed_fsync() {
+    let (plan, expected) = ("etcd-failed-fsync", ["valid", "valid", "_", "_"]);
+    assert_validities("etcd", plan, "reads=linearizable", None, expected);
+}
+
+#[test]
 #[ignore = "takes 30 s"]
 fn redis_restarts_after_a_torn_power_loss() {
     let (plan, expected) = ("redis-torn-power-loss", ["valid", "valid", "valid", "_"]);
