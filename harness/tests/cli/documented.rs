@@ -63,7 +63,7 @@ fn snippets(page: &str) -> Vec<String> {
 
 /// Returns the arguments that `snippet` passes to `ordeal`, if it calls it.
 fn arguments(snippet: &str) -> Option<Vec<String>> {
-    let mut text = snippet.replace("cargo run --release -- ", "ordeal ");
+    let mut text = snippet.replace("cargo run -- ", "ordeal ");
     for (placeholder, value) in PLACEHOLDERS {
         text = text.replace(placeholder, value);
     }
