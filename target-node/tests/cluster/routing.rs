@@ -131,7 +131,8 @@ fn writes_resume_after_a_failed_transfer() {
 /// succeeds if it is sent to the leader.
 #[test]
 fn oversized_forwarded_response_fails_without_breaking_link() {
-    let cluster = Cluster::start(3, &[]);
+    // Building the response can stall the leader for longer than the default election timeout.
+    let cluster = Cluster::start(3, &["--profile", "etcd-default"]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let (leader, follower) = (cluster.node(leader), cluster.node(follower));
     let append = json!({"key": "l", "element": "x".repeat(1_000_000)});
