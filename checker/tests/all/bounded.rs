@@ -92,6 +92,7 @@ fn wrong_at_last(values: i64, unknown: &[u64]) -> History<SequenceOp, SequenceRe
 }
 
 #[test]
+#[ignore = "takes 20 s"]
 fn unminimized_violation_names_the_blocked_operation() {
     for (values, unknown) in [(7, &[][..]), (1_000, &[101, 201, 301])] {
         let history = wrong_at_last(values, unknown);

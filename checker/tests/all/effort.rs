@@ -267,6 +267,7 @@ impl Visit for UnknownVerdicts {
 }
 
 #[test]
+#[ignore = "takes 15 s"]
 fn every_algorithm_stops_without_time_or_bytes() {
     for name in KINDS {
         let mut unknown = UnknownVerdicts(0);

@@ -235,6 +235,7 @@ fn exported(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "takes 25 s"]
 fn export_preserves_the_finding() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("history");

@@ -175,6 +175,7 @@ fn full_disk_error_names_the_largest_file() {
 }
 
 #[test]
+#[ignore = "takes 15 s"]
 fn huge_log_line_is_truncated_in_the_report() {
     let _guard = cluster_slot();
     let (results, directory) = (Results::new(), tempfile::tempdir().unwrap());

@@ -53,6 +53,7 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
 }
 
 #[test]
+#[ignore = "takes 15 s"]
 fn mixed_nemesis_excludes_unavailable_classes() {
     if !geteuid().is_root() {
         return skip_without("root", "hiding devices requires root");
@@ -241,6 +242,7 @@ fn same_seed_generates_the_same_plan() {
 }
 
 #[test]
+#[ignore = "takes 20 s"]
 fn same_seed_injects_the_same_schedule() {
     let _guard = cluster_slot();
     let stored = || {

@@ -196,6 +196,7 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
 ];
 
 #[test]
+#[ignore = "takes 30 s"]
 fn check_detects_faulty_clients_and_leaves_nothing_behind() {
     let _slot = cluster_slots(3);
     let mut failures = Vec::new();

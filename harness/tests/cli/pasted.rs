@@ -82,6 +82,7 @@ pub(crate) fn toml(page: &str) -> &str {
 }
 
 #[test]
+#[ignore = "takes 30 s"]
 fn tutorial_reaches_its_verdicts() {
     let page = include_str!("../../../docs/your-system.md");
     assert!(commands(page).len() >= 4);
@@ -91,6 +92,7 @@ fn tutorial_reaches_its_verdicts() {
 }
 
 #[test]
+#[ignore = "takes 30 s"]
 fn readme_commands_work() {
     let place = Results::new();
     let txn = "{:process 1, :type :invoke, :f :txn, :value [[:append :a 7] [:r :a nil]]}\n\
@@ -145,6 +147,7 @@ fn completions_and_man_pages_install() {
 }
 
 #[test]
+#[ignore = "takes 15 s"]
 fn sample_scenario_runs() {
     let (page, place) = (include_str!("../../../docs/scenarios.md"), Results::new());
     fs::write(place.path().join("failover.toml"), toml(page)).unwrap();

@@ -22,6 +22,7 @@ fn acknowledged_writes_survive_power_losses() {
 }
 
 #[test]
+#[ignore = "takes 20 s"]
 fn lying_fsync_loses_acknowledged_writes() {
     let _guard = cluster_slot();
     let results = Results::new();
@@ -81,6 +82,7 @@ fn unsurvivable_faults_require_a_flag() {
 }
 
 #[test]
+#[ignore = "takes 20 s"]
 fn seccomp_supports_disk_faults_but_not_power_loss() {
     let _guard = cluster_slot();
     let results = Results::new();

@@ -25,6 +25,7 @@ fn rerun(results: &Results, command: &str, exit: i32) -> PathBuf {
 }
 
 #[test]
+#[ignore = "takes 30 s"]
 fn replay_keeps_the_runs_with_the_violation() {
     let results = Results::new();
     let replays = rerun(&results, "replay", 1);

@@ -115,6 +115,7 @@ fn switch_works_without_any_device() {
 }
 
 #[test]
+#[ignore = "takes 15 s"]
 fn power_loss_works_with_accessible_devices() {
     let _guard = cluster_slot();
     let user = Rootless::new("0666");

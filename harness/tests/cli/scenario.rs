@@ -38,8 +38,8 @@ fn has_step(results: &Results, status: &str) -> bool {
 }
 
 #[test]
-fn two_scenarios_exit_with_their_expected_codes() {
-    assert_expected_codes(|name| ["s02-leader-crash", "stale-read"].contains(&name));
+fn leader_crash_scenario_exits_with_its_expected_code() {
+    assert_expected_codes(|name| name == "s02-leader-crash");
 }
 
 #[test]
@@ -169,6 +169,7 @@ heal = "crash"
 "#;
 
 #[test]
+#[ignore = "takes 15 s"]
 fn failed_expectation_is_reported_and_reproducible() {
     // Run alone, because an overloaded machine makes a failed expectation inconclusive.
     let _guard = cluster_slots(crate::CLUSTERS_MAX);

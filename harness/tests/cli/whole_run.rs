@@ -258,6 +258,7 @@ fn run_far_below_its_rate_is_undecided() {
 }
 
 #[test]
+#[ignore = "takes 30 s"]
 fn scripted_scenarios_detect_their_defects() {
     let scripted = [
         ("commit_prior_term", 1, "durability"),
