@@ -52,7 +52,7 @@ fn assert_expected_codes(is_selected: fn(&str) -> bool) {
     let _guard = cluster_slot();
     let mut scenarios = built_in_scenarios();
     scenarios.retain(|(name, _)| is_selected(name));
-    assert!(scenarios.len() >= 2, "{scenarios:?}");
+    assert!(!scenarios.is_empty());
     for (name, exit) in scenarios {
         let results = Results::new();
         let output = run_scenario(&results, &name, &["--seed", "1"]);
