@@ -33,7 +33,7 @@ fn line<'a>(text: &'a str, label: &str) -> &'a str {
 
 #[test]
 fn connections_break_for_clients_that_use_peers() {
-    let starter = StarterTarget::new();
+    let starter = StarterTarget::with_plain_client();
     starter.change("target.toml", "\"{node}\"]", "\"--all={peers}\"]");
     starter.change(
         "client.py",
@@ -187,7 +187,7 @@ fn binary_client_runs_with_noexec_temp_directory() {
 
 #[test]
 fn client_log_is_quoted_before_removal() {
-    let starter = StarterTarget::new();
+    let starter = StarterTarget::with_plain_client();
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));

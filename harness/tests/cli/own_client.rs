@@ -42,7 +42,7 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
     assert!(created.status.success(), "{}", stderr(&created));
     let path = directory.join("client.py");
-    let text = fs::read_to_string(&path).unwrap();
+    let text = crate::own_target::plain_client();
     let (from, to) = (
         "for line in sys.stdin:\n",
         format!(

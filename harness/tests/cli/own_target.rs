@@ -7,6 +7,12 @@ use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
+/// Returns a client for the starter's server that implements the protocol without `ordeal_client`,
+/// so that a test can make it violate the protocol.
+pub(crate) fn plain_client() -> String {
+    include_str!("../released/e5442589/kv/client.py").replace("within_ms", "timeout_ms")
+}
+
 /// A target created by `ordeal target new` in a temporary directory, for a test to modify.
 pub(crate) struct StarterTarget(TempDir);
 
@@ -19,6 +25,13 @@ impl StarterTarget {
             .output()
             .unwrap();
         assert!(created.status.success(), "{}", stderr(&created));
+        starter
+    }
+
+    /// Returns a starter target whose client is [`plain_client`].
+    pub(crate) fn with_plain_client() -> Self {
+        let starter = StarterTarget::new();
+        fs::write(starter.path().join("client.py"), plain_client()).unwrap();
         starter
     }
 
@@ -214,7 +227,7 @@ fn check_detects_faulty_clients_and_leaves_nothing_behind() {
 
 /// Checks a modified client. Returns the first failed check, if any, with numbers masked.
 fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option<String> {
-    let starter = StarterTarget::new();
+    let starter = StarterTarget::with_plain_client();
     starter.change(
         "target.toml",
         "[client]",
