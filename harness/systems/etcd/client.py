@@ -31,6 +31,21 @@ REFUSED = {
     "etcdserver: request is too large",
     "etcdserver: no leader",
     "raft proposal dropped",
+    # The same interceptor returns this one, and its spelling differs between versions.
+    "etcdserver: rpc not supported for learner",
+    "etcdserver: RPC not supported for learner",
+    # These reject an admin request and change nothing.
+    "etcdserver: Peer URLs already exists",
+    "etcdserver: bad leader transferee",
+    "etcdserver: can only promote a learner member",
+    "etcdserver: can only promote a learner member which is in sync with leader",
+    "etcdserver: member ID already exist",
+    "etcdserver: member not found",
+    "etcdserver: mvcc: required revision has been compacted",
+    "etcdserver: not leader",
+    "etcdserver: re-configuration failed due to not enough started members",
+    "etcdserver: too many learner members in cluster",
+    "etcdserver: unhealthy cluster",
 }
 
 # As many as `at_once` in target.toml.
@@ -150,6 +165,15 @@ def values(found):
 # All of them. "0" is the character after "/".
 SET = {"key": encoded("s/"), "range_end": encoded("s0")}
 QUEUE = {"key": encoded("q/"), "range_end": encoded("q0")}
+REGISTERS = {"key": encoded("r/"), "range_end": encoded("r0")}
+
+# The key that holds the registers' changes up to the last compaction. See `do_compact`.
+ARCHIVE = "archive"
+
+
+def ip_of(member):
+    """Returns a member's IP address. A member has no name until it has started."""
+    return member["peerURLs"][0].split("//")[1].rsplit(":", 1)[0]
 
 
 class Etcd:
@@ -201,12 +225,23 @@ class Etcd:
         found = self.range(key=key)
         if not found:
             return seen
-        first, last = found[0]["create_revision"], int(found[0]["mod_revision"])
-        rest = b""
+        first, last = int(found[0]["create_revision"]), int(found[0]["mod_revision"])
+        # An archive that is older than the key has none of its changes.
+        if stored := self.range(key=encoded(ARCHIVE), min_mod_revision=first):
+            archive = json.loads(base64.b64decode(stored[0]["value"]))
+            seen, first = archive["changes"].get(key, []), max(first, archive["revision"] + 1)
+        return seen + [value for _, value in self.changes({"key": key}, first, last)]
+
+    def changes(self, keys, first, last):
+        """Watches `keys` from revision `first` to `last`, which must be a change of one of them.
+        Returns the encoded key and the value of each change."""
+        seen, rest = [], b""
+        if first > last:
+            return seen
         # The stream has no end: what comes after the last change is for nobody.
         watch = Connection(self.address, self.connection.deadline)
         try:
-            watch.ask("watch", {"create_request": {"key": key, "start_revision": first}})
+            watch.ask("watch", {"create_request": {**keys, "start_revision": first}})
             for chunk in watch.stream():
                 *lines, rest = (rest + chunk).split(b"\n")
                 for line in lines:
@@ -214,7 +249,8 @@ class Etcd:
                     if result.get("canceled"):
                         raise ValueError(f"the watch was canceled: {result}")
                     for event in result.get("events", []):
-                        seen.append(number(base64.b64decode(event["kv"]["value"])))
+                        value = number(base64.b64decode(event["kv"]["value"]))
+                        seen.append((event["kv"]["key"], value))
                         if int(event["kv"]["mod_revision"]) >= last:
                             return seen
         finally:
@@ -356,7 +392,65 @@ class Etcd:
         """What this node says of itself; it asks nobody else for that."""
         status = self.connection.post("maintenance/status", {})
         leads = status.get("leader") == status["header"]["member_id"]
-        return {"is_leader": leads, "term": int(status.get("raftTerm", 0))}
+        report = {"is_leader": leads, "term": int(status.get("raftTerm", 0))}
+        report["applied"] = int(status.get("raftAppliedIndex", 0))
+        if leads:  # Only the leader's view confirms a change, so followers save the request.
+            members = self.members()
+            report["members"] = [ip_of(one) for one in members if not one.get("isLearner")]
+            report["learners"] = [ip_of(one) for one in members if one.get("isLearner")]
+        return report
+
+    def members(self):
+        return self.connection.post("cluster/member/list", {})["members"]
+
+    def member_id(self, node):
+        for member in self.members():
+            if ip_of(member) == node["ip"]:
+                return member["ID"]
+        raise Refused(f"{node['name']} is not a member")
+
+    def do_transfer_leader(self, _, node):
+        self.connection.post("maintenance/transfer-leadership", {"targetID": self.member_id(node)})
+
+    def do_add_member(self, _, node):
+        learner = {"peerURLs": [f"http://{node['ip']}:2380"], "isLearner": True}
+        self.connection.post("cluster/member/add", learner)
+
+    def do_promote_member(self, _, node):
+        self.connection.post("cluster/member/promote", {"ID": self.member_id(node)})
+
+    def do_remove_member(self, _, node):
+        self.connection.post("cluster/member/remove", {"ID": self.member_id(node)})
+
+    def do_snapshot(self, _, __):
+        """Streams a backup of the database and discards it. No request triggers a Raft snapshot."""
+        status, _ = self.connection.ask("maintenance/snapshot", {})
+        last = self.connection.chunks().strip().rpartition(b"\n")[2] if status == "200" else b"{}"
+        if "result" not in json.loads(last):
+            raise ValueError(f"HTTP {status}: the snapshot is incomplete: {last[:200]}")
+
+    def do_compact(self, _, __):
+        """Compacts up to the current revision. `watch` must return a key's entire history, so this
+        first watches the changes that are about to be discarded, and stores them in ARCHIVE."""
+
+        def extended(stored):
+            archive = stored[0] or {"revision": 0, "changes": {}}
+            newest = {"sort_target": "MOD", "sort_order": "DESCEND", "limit": 1, "keys_only": True}
+            answer = self.connection.post("kv/range", {**REGISTERS, **newest})
+            last = int(answer["kvs"][0]["mod_revision"]) if "kvs" in answer else 0
+            changes = {key: list(values) for key, values in archive["changes"].items()}
+            for key, value in self.changes(REGISTERS, archive["revision"] + 1, last):
+                # Watched keys hold integers, so the start of any other value is enough.
+                changes.setdefault(key, []).append(value[:20] if isinstance(value, str) else value)
+            return [{"revision": int(answer["header"]["revision"]), "changes": changes}]
+
+        [archive] = self.revise([ARCHIVE], extended)
+        self.connection.post("kv/compaction", {"revision": archive["revision"], "physical": True})
+
+    def do_inject(self, _, fault):
+        if fault != "defragment":
+            raise Refused(f"unknown fault: {fault}")
+        self.connection.post("maintenance/defragment", {})
 
 
 def main():
