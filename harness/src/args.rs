@@ -403,9 +403,7 @@ impl RunArgs {
         {
             *name = names::meant("workload", name, names::workloads())?.to_owned();
         }
-        if let Some(name) = &mut draft.nemesis {
-            *name = names::expand_nemeses(name)?;
-        }
+        draft.complete_nemesis(self.plan.as_deref())?;
         // Without `--target`, the plan file may name any target, and it has not been read yet.
         let selected = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
         let selected = targets.iter().filter(|target| selected(target.name()));

@@ -2,7 +2,7 @@
 //! directory.
 //!
 //! ```text
-//!   plan.toml  history.jsonl  faults.jsonl  cluster.jsonl  clocks.jsonl   during the run
+//!   plan.toml  history.jsonl  faults.jsonl  cluster.jsonl  events.jsonl  clocks.jsonl
 //!                        course.json                                    before checking
 //!        └──────────────────────────────┴──▶ Evidence ──▶ checks ──▶ Verdict ──▶ report
 //! ```
@@ -12,6 +12,7 @@ mod lines;
 mod machine_load;
 mod record;
 
+use crate::facts::NodeEvent;
 pub(crate) use lines::{ClockReading, FaultLine, Observation};
 pub(crate) use machine_load::{CpuTime, MachineLoad};
 pub(crate) use record::{Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord};
@@ -35,6 +36,8 @@ pub(crate) struct Evidence {
     pub(crate) steps: Vec<StepEvent>,
     /// The changes in each node's role and term.
     pub(crate) cluster: Vec<Observation>,
+    /// The evidence from inside the nodes.
+    pub(crate) events: Vec<NodeEvent>,
     /// The offsets of the nodes' wall clocks, if the plan has clock faults.
     pub(crate) clocks: Vec<ClockReading>,
     /// The contents of `course.json`.
@@ -138,6 +141,7 @@ impl Evidence {
             history: HistoryFile::of(&directory, record.events),
             steps,
             cluster: lines::all(&path.join("cluster.jsonl"))?,
+            events: lines::all(&path.join("events.jsonl"))?,
             clocks: lines::all(&path.join("clocks.jsonl"))?,
             plan,
             record,

@@ -3,24 +3,29 @@
 //! These types are stored as `details` in `verdict.json`, so their field and variant names are part
 //! of that format. `crate::render` supplies their wording.
 
+mod assertions;
 mod coverage;
+mod events;
 mod progress;
 mod trace;
 
+pub(crate) use assertions::{AssertionSummary, ReachedEvents};
 pub(crate) use coverage::{
     ClassCount, ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, MissedRate,
     NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome,
     ShortTime, Shortfall, UnconfirmedFault,
 };
+pub(crate) use events::{Assertion, AssertionType, NodeEvent, NodeEventKind};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
     NodeOutput, NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,
+    StalledGroup, StalledGroups,
 };
 pub(crate) use trace::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
 
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::FaultReport;
 use serde::{Deserialize, Serialize};
 
 /// A planned fault.
@@ -32,8 +37,8 @@ pub(crate) struct FaultRef {
     pub(crate) fault: String,
 }
 
-impl From<&FaultRecord> for FaultRef {
-    fn from(record: &FaultRecord) -> Self {
+impl From<&FaultReport> for FaultRef {
+    fn from(record: &FaultReport) -> Self {
         FaultRef {
             id: record.planned.id,
             fault: record.planned.fault.to_string(),
@@ -82,7 +87,7 @@ pub(crate) struct Unhealed {
 
 impl Unhealed {
     /// Collects the faults in `records` whose heal failed.
-    pub(crate) fn new(records: &[FaultRecord], active: ActiveFaults) -> Self {
+    pub(crate) fn new(records: &[FaultReport], active: ActiveFaults) -> Self {
         let unhealed = records.iter().filter(|record| !record.healed);
         Unhealed {
             faults: unhealed.map(FaultRef::from).collect(),

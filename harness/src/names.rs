@@ -127,24 +127,15 @@ pub(crate) fn workload(name: &str) -> Result<WorkloadName, UnknownName> {
     Ok(name.parse().expect("the name is known"))
 }
 
-/// Returns the nemesis with exactly this name.
-///
-/// # Errors
-/// If there is none.
-pub(crate) fn nemesis(name: &str) -> Result<Nemesis, UnknownName> {
-    let name = exact("nemesis", name, nemeses())?;
-    Ok(name.parse().expect("the name is known"))
-}
-
 /// Expands each prefix in a comma-separated list of nemeses.
 ///
 /// # Errors
 /// If a prefix matches no name or several names.
-pub(crate) fn expand_nemeses(list: &str) -> Result<String, UnknownName> {
+pub(crate) fn expand_nemeses(list: &str, known: &[&str]) -> Result<String, UnknownName> {
     let names = list.split(',').map(|word| match word.trim() {
         // Validating the plan reports this, with the whole list.
         "" => Ok(""),
-        word => meant("nemesis", word, nemeses()),
+        word => meant("nemesis", word, known.iter().copied()),
     });
     Ok(names.collect::<Result<Vec<_>, _>>()?.join(","))
 }
@@ -176,7 +167,10 @@ mod tests {
     fn unique_prefix_resolves_and_exact_name_wins() {
         assert_eq!(resolve("client"), Ok("client-cut"));
         assert_eq!(resolve("kill"), Ok("kill"));
-        assert_eq!(expand_nemeses("kill, part").unwrap(), "kill,partition");
+        assert_eq!(
+            expand_nemeses("kill, part", &Vec::from_iter(nemeses())).unwrap(),
+            "kill,partition"
+        );
         let ambiguous = resolve("pause-").unwrap_err();
         assert!(ambiguous.is_ambiguous);
         assert_eq!(ambiguous.likely, ["pause-leader", "pause-all"]);

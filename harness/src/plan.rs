@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   flags ──────▶ Draft ─┐
-//!                        ├─ Draft::or ─▶ Draft ─ validate ─▶ Plan ─▶ plan.toml
+//!                        ├─ Draft::or ─▶ Draft ─ validate ─▶ Plan ─▶ ResolvedPlan ─▶ plan.toml
 //!   plan file ──▶ Draft ─┘                          │
 //!                                                   └ generates the fault schedule from the seed
 //! ```
@@ -16,11 +16,13 @@
 mod disk;
 mod draft;
 mod error;
+mod generation;
 mod header;
 mod layer;
 mod library;
 mod nemeses;
 mod recipe;
+mod resolved;
 mod scenario;
 mod schedule;
 mod stored;
@@ -36,19 +38,22 @@ pub(crate) use layer::over;
 #[cfg(test)]
 use library::SCENARIOS;
 pub(crate) use library::{is_built_in, scenario, summaries};
+pub(crate) use nemeses::Nemeses;
+pub(crate) use resolved::{BackendChoices, ResolvedPlan};
 pub(crate) use scenario::Scenario;
 pub(crate) use worker::Worker;
 
-use self::nemeses::Nemeses;
 use self::schedule::ExcludedFaults;
 use self::timing::FaultTiming;
 use crate::capacity::Capacity;
 use crate::span::Span;
+use crate::target::parts::Parts;
 use crate::target::system::Description;
-use crate::target::{System, Target, Targets, Times};
+use crate::target::{System, Targets, Times};
+use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::Directories;
+use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
-use ordeal_nemesis::{FaultClass, Node, PlannedFault, Schedule};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Serialize};
@@ -78,8 +83,6 @@ pub(crate) struct Plan {
     pub(crate) nodes: u16,
     /// The requested network backend.
     pub(crate) network: BackendPreference,
-    /// The network backend that was selected, and the reason. Set after probing the machine.
-    pub(crate) network_used: Option<String>,
     /// The requested disk fault backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) disk: DiskSetting,
@@ -88,8 +91,6 @@ pub(crate) struct Plan {
     /// Whether faults begin while the installation is still new, and has not been flushed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) crash_first_start: bool,
-    /// The disk fault backend that was selected, and the reason. Set after probing the machine.
-    pub(crate) disk_used: Option<String>,
     /// The duration of the main phase, during which faults are injected and healed.
     pub(crate) time: Span,
     /// The durations of the faults and the gaps between them.
@@ -151,7 +152,7 @@ pub(crate) struct Plan {
     pub(crate) admin_commands: bool,
     /// The faults in order of injection. Their times are relative to the start of the main phase.
     #[serde(default, rename = "fault")]
-    pub(crate) schedule: Schedule,
+    pub(crate) schedule: FaultPlan,
     /// A script that replaces the schedule.
     pub(crate) scenario: Option<Scenario>,
     /// The workloads and weights of the `mixed` workload, or `None` for the default mix.
@@ -161,6 +162,9 @@ pub(crate) struct Plan {
     pub(crate) options: BTreeMap<String, String>,
     /// The description of an external target, or `None` for a target that is implemented in Rust.
     pub(crate) system: Option<Description>,
+    /// See [`Draft::has_released_defaults`].
+    #[serde(skip)]
+    has_released_defaults: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -177,16 +181,38 @@ impl Plan {
     }
 
     /// Returns the target under test.
-    pub(crate) fn resolve_target(&self, targets: &Targets) -> Arc<dyn Target> {
+    pub(crate) fn resolve_target(&self, targets: &Targets) -> Parts {
         match &self.system {
             None => targets
                 .get(&self.target)
                 .expect("a validated plan names a known target")
-                .clone(),
+                .clone()
+                .into(),
             Some(system) => {
                 let system = System::new(system.clone(), &self.options);
-                Arc::new(system.expect("a validated plan has a valid description"))
+                let system = Arc::new(system.expect("a validated plan has a valid description"));
+                Parts {
+                    target: system.clone(),
+                    programs: system.clone(),
+                    driver: system,
+                }
             }
+        }
+    }
+
+    /// Returns the roles of the plan's nodes.
+    pub(crate) fn topology(&self) -> Topology {
+        match &self.system {
+            Some(system) => system.topology(self.nodes),
+            None => Topology::uniform(self.nodes),
+        }
+    }
+
+    /// Returns the topology, and the faults that the target's description declares.
+    pub(crate) fn model(&self) -> ClusterModel {
+        match &self.system {
+            Some(system) => system.model(self.nodes),
+            None => ClusterModel::new(self.topology()),
         }
     }
 
@@ -213,27 +239,27 @@ impl Plan {
     /// Returns the number of nodes to start: the initial cluster, plus the spares that membership
     /// changes add to it.
     pub(crate) fn processes(&self) -> u16 {
-        self.nodes + self.faults().spares(self.nodes)
+        self.nodes + self.faults().basic().spares(self.nodes)
     }
 
     /// Returns the planned faults. For a scenario, returns the faults that it may inject, with
     /// example nodes for the variables that are bound only at run time.
-    pub(crate) fn faults(&self) -> Cow<'_, Schedule> {
+    pub(crate) fn faults(&self) -> Cow<'_, FaultPlan> {
         match &self.scenario {
-            Some(scenario) => Cow::Owned(scenario.possible(self.nodes)),
+            Some(scenario) => Cow::Owned(scenario.possible(&self.model())),
             None => Cow::Borrowed(&self.schedule),
         }
     }
 
     /// Returns true if any planned fault changes a node's clock.
     pub(crate) fn sets_clocks(&self) -> bool {
-        self.classes().contains_key(&FaultClass::Clock)
+        self.classes().contains_key(&FaultKind::Clock)
     }
 
     /// Returns the number of planned faults in each class.
-    pub(crate) fn classes(&self) -> BTreeMap<FaultClass, usize> {
+    pub(crate) fn classes(&self) -> BTreeMap<FaultKind, usize> {
         let mut classes = BTreeMap::new();
-        for PlannedFault { fault, .. } in &self.faults().faults {
+        for ScheduledFault { fault, .. } in &self.faults().faults {
             *classes.entry(fault.class()).or_default() += 1;
         }
         classes

@@ -3,6 +3,7 @@
 //! No other code may depend on this wording. The first line of an anomaly stands alone, because
 //! reports use it as the headline of a violation.
 
+mod assertions;
 mod coverage;
 mod progress;
 #[cfg(test)]

@@ -131,4 +131,14 @@ pub(crate) struct NodeView {
     pub(crate) unplanned_deaths: Vec<(Time, String)>,
     /// The last lines of the node's log.
     pub(crate) log_tail: String,
+    /// The node's role, if the cluster has several.
+    pub(crate) role: Option<String>,
+}
+
+impl NodeView {
+    /// Returns the node's name, followed by its role if it has one.
+    pub(super) fn label(&self) -> String {
+        let role = self.role.iter().map(|role| format!(" {role}"));
+        self.name.clone() + &role.collect::<String>()
+    }
 }

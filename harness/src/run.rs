@@ -24,9 +24,11 @@ mod backoff;
 mod cluster_view;
 mod deployment;
 mod disks;
+mod events;
 mod load_monitor;
 mod namespace;
 mod observer;
+mod tasks;
 
 // Clients.
 mod gate;
@@ -34,7 +36,6 @@ mod inspection;
 mod worker;
 
 // Faults.
-mod administration;
 mod injection;
 mod injection_context;
 mod scenario;
@@ -56,17 +57,17 @@ mod steps;
 
 pub(crate) use check::{attach_operations, check_run, restore_values, unplanned_deaths};
 pub(crate) use disks::DiskKind;
-pub(crate) use error::RunError;
+pub(crate) use error::{DeclarationError, RunError};
 pub(crate) use finished::open_with_verdict;
-pub(crate) use inspection::{InspectionResult, inspect};
+pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
 pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use watch::FirstViolation;
 
 use crate::clock::RunClock;
 use crate::evidence::{Evidence, Rerun};
-use crate::plan::Plan;
+use crate::plan::{Plan, ResolvedPlan};
 use crate::store::RunDirectory;
-use crate::target::Target;
+use crate::target::parts::Parts;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::workload::Workload;
@@ -77,7 +78,9 @@ use std::sync::Arc;
 /// The resources that a run needs in addition to its plan.
 pub(crate) struct RunSetting {
     /// The system under test.
-    pub(crate) target: Arc<dyn Target>,
+    pub(crate) parts: Parts,
+    /// The first error in the target's own commands or reports.
+    pub(crate) declaration_error: DeclarationError,
     /// The workload that generates and checks the clients' operations.
     pub(crate) workload: Arc<dyn Workload>,
     /// The run directory.
@@ -101,8 +104,11 @@ pub(crate) struct RunSetting {
 ///
 /// # Errors
 /// If the harness fails. Misbehavior of the target after startup is evidence, not an error.
-pub(crate) async fn run(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
-    guard::while_writable(setting, phases(plan, setting)).await
+pub(crate) async fn run(
+    resolved: ResolvedPlan,
+    setting: &RunSetting,
+) -> Result<Evidence, RunError> {
+    guard::while_writable(setting, phases(resolved.plan, setting)).await
 }
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {

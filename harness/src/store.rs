@@ -244,9 +244,9 @@ fn node_log(node: Node) -> String {
 }
 
 /// The subdirectories of a node's directory that the node itself writes.
-const NODE_OWNED: [&str; 2] = ["data", "trace"];
+const NODE_OWNED: [&str; 4] = ["data", "trace", "tmp", "shm"];
 
-/// Returns the data and trace directories of all nodes in `run`. Symbolic links are skipped,
+/// Returns the directories that the nodes write in `run`. Symbolic links are skipped,
 /// because the run did not create their targets.
 pub(crate) fn node_data(run: &Path) -> Vec<PathBuf> {
     let is_directory = |path: &PathBuf| path.symlink_metadata().is_ok_and(|it| it.is_dir());

@@ -5,6 +5,7 @@
 //! it may report `Fail` only if the operation definitely did not take effect.
 
 pub mod http;
+pub(crate) mod parts;
 mod raft;
 mod reply;
 pub(crate) mod system;
@@ -25,6 +26,7 @@ pub use ordeal_workloads::{Key, Kind, Request, WorkloadName};
 
 use crate::compat;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind, NodeStatus};
+use ordeal_nemesis::internal::FaultDriver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::future::Future;
@@ -32,7 +34,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A boxed future, as returned by the methods of this module's traits.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -248,6 +250,8 @@ pub struct Times {
     pub elect: Duration,
     /// The time that replicas may take to converge after the last fault is healed.
     pub settle: Duration,
+    /// The time that a node has to exit after its stop signal, before it is killed.
+    pub stop: Duration,
 }
 
 impl Default for Times {
@@ -259,6 +263,7 @@ impl Default for Times {
             every: Duration::from_millis(50),
             elect: Duration::from_secs(3),
             settle: Duration::ZERO,
+            stop: FaultDriver::STOP_TIMEOUT,
         }
     }
 }
@@ -315,6 +320,9 @@ pub trait Client: Send {
         compat::invoke_request(self, request)
     }
 
+    /// Receives the context of the next request. Clients that do not need it keep the default.
+    fn set_context(&mut self, _context: RequestContext) {}
+
     /// Returns the IP address of the node that answered the most recent request, if the client
     /// knows it. That may be another node than its own, for example if a driver routes requests to
     /// the primary. Unless it is known for every ok reply, reports name only the node that a
@@ -322,6 +330,16 @@ pub trait Client: Send {
     fn answered_by(&self) -> Option<IpAddr> {
         None
     }
+}
+
+/// The facts about a request that are not part of the operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RequestContext {
+    /// The number of the logical process, as in the history.
+    pub process: u64,
+    /// Whether the request, if it is a transaction, is on lists instead of registers.
+    pub is_on_lists: bool,
 }
 
 /// A checker for the traces that the nodes of a cluster write during a run.
@@ -421,6 +439,25 @@ pub struct ClockOffset {
     pub ns: i64,
     /// The maximum error of `ns` in nanoseconds: half the round-trip time.
     pub within_ns: u64,
+}
+
+impl ClockOffset {
+    /// Estimates the offset of a clock that read `reported_ns` (since the Unix epoch) at some
+    /// moment between `sent` and `received`.
+    fn estimate(reported_ns: u64, sent: SystemTime, received: SystemTime) -> Option<ClockOffset> {
+        let nanos = |time: SystemTime| {
+            let since = time.duration_since(UNIX_EPOCH).ok()?;
+            i64::try_from(since.as_nanos()).ok()
+        };
+        let reported_ns = i64::try_from(reported_ns).ok().filter(|ns| *ns > 0)?;
+        let (sent, received) = (nanos(sent)?, nanos(received)?);
+        // The round trip is negative if the host's own clock was set back in the meantime.
+        let round_trip = u64::try_from(received - sent).ok()?;
+        Some(ClockOffset {
+            ns: reported_ns - sent - (received - sent) / 2,
+            within_ns: round_trip.div_ceil(2),
+        })
+    }
 }
 
 /// A failure to create or use a client. It ends the run without a verdict.

@@ -1,12 +1,12 @@
 //! The verdict of a run, and the exit code that follows from it.
 //!
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
-//! and, for targets whose nodes record one, trace.
+//! and, for targets that give evidence from inside their nodes, assertions and trace.
 
 use crate::facts::LostFiles;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::FaultClass;
+use ordeal_nemesis::internal::FaultKind;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -42,6 +42,10 @@ pub(crate) struct Verdict {
     /// no trace. An invalid trace fails the run, but an unknown one does not affect the exit code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<AxisVerdict>,
+    /// Whether the nodes' logs, SDK assertions and state digests show a violation, or `None` if the
+    /// target has none of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) assertions: Option<AxisVerdict>,
     /// The number of operations with each outcome.
     pub(crate) operations: OperationCounts,
     /// The reason why the run stopped early, if it did.
@@ -71,13 +75,16 @@ pub(crate) struct Verdict {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NotExercised {
     /// The classes without a confirmed fault.
-    pub(crate) fault_classes: Vec<FaultClass>,
+    pub(crate) fault_classes: Vec<FaultKind>,
     /// The workloads that the target supports, but of which no operation succeeded.
     pub(crate) workloads: Vec<String>,
 }
 
 /// The name of the check that every node serves requests again after the last heal.
 pub(crate) const RECOVERY: &str = "recovery";
+
+/// The name of the check that counts log events and reached assertions.
+pub(crate) const EVENTS: &str = "events";
 
 /// The version of the `verdict.json` format that this program writes.
 pub(crate) const FORMAT: u32 = 1;
@@ -163,10 +170,11 @@ impl Verdict {
         ]
     }
 
-    /// Returns the four [axes](Self::axes), followed by the trace if there is one.
+    /// Returns the four [axes](Self::axes), followed by the optional ones.
     pub(crate) fn all_axes(&self) -> impl Iterator<Item = (&'static str, &AxisVerdict)> {
         let trace = self.trace.as_ref().map(|trace| ("trace", trace));
-        self.axes().into_iter().chain(trace)
+        let assertions = self.assertions.as_ref().map(|axis| ("assertions", axis));
+        self.axes().into_iter().chain(assertions).chain(trace)
     }
 
     /// Merges this recomputed verdict with the one that an older version stored, for a run
@@ -205,7 +213,11 @@ impl Verdict {
         let is_safe = |finding: &Finding| safety_violations(finding) == Some(0);
         let mut traced = self.trace.iter().flat_map(|trace| &trace.findings);
         let is_stuck = is_broken && !valid(&self.progress) && traced.any(is_safe);
-        if invalid(&self.consistency) || invalid(&self.durability) || is_broken && !is_stuck {
+        let is_failed = [&self.consistency, &self.durability]
+            .into_iter()
+            .chain(&self.assertions)
+            .any(invalid);
+        if is_failed || is_broken && !is_stuck {
             Exit::Violated
         } else if invalid(&self.progress) || is_stuck {
             Exit::NoProgress
@@ -236,7 +248,7 @@ fn safety_violations(finding: &Finding) -> Option<u64> {
 pub(crate) enum Exit {
     /// All four axes are valid, and the trace has no violation.
     Valid,
-    /// Consistency, durability or a trace invariant is violated.
+    /// Consistency, durability, an assertion or a trace invariant is violated.
     Violated,
     /// No violation was found, but a check exhausted its budget or the run exercised too little.
     Undecided,
@@ -350,6 +362,7 @@ mod tests {
             progress,
             coverage,
             trace: None,
+            assertions: None,
             operations: OperationCounts::default(),
             interrupted: None,
             signal,

@@ -3,9 +3,11 @@
 
 mod admin;
 mod command;
+pub(crate) mod declared;
 
 use std::{sync::Arc, time::Instant};
 
+pub(crate) use self::declared::{CustomStep, DeclaredFaults};
 pub use self::{
     admin::{Admin, AdminError, NodeStatus},
     command::{AdminCommand, AdminCommandKind, ParseAdminCommandError},

@@ -3,6 +3,7 @@
 
 mod aliases;
 mod functions;
+mod injector;
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,8 @@
 //! Fault definitions and their one-line notation.
 //!
 //! A fault has the same text on the terminal, in a plan and in an event, and parsing that text
-//! returns the same fault. Each fault has a row in the table in this file. The rest of its code
+//! returns the same fault. Each fault has a row in the table in this file, which is released and
+//! cannot grow, or in the one in `actions.rs`. The rest of its code
 //! belongs to its family: [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
 //!
 //! | file | contents |
@@ -18,17 +19,21 @@
 //! seed and the fault's id. `all` means every node. If a role matches no node, the fault is
 //! skipped.
 
+pub(crate) mod actions;
 pub mod admin;
 pub mod clock;
+pub(crate) mod declared;
 pub mod disk;
 pub(crate) mod generator;
 pub(crate) mod injection;
+pub(crate) mod model;
 mod notation;
 pub(crate) mod packets;
 mod parameters;
 pub(crate) mod partition;
 mod planned;
 pub mod process;
+pub(crate) mod spec;
 mod target;
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
@@ -39,13 +44,18 @@ pub use self::admin::{AdminFault, CommandTarget, Follower, MemberChange, MemberF
 pub use self::clock::{ClockFault, Skew};
 pub use self::disk::{Damage, DamageFault, DiskFault, DiskFaultKind, Keep, PowerLoss};
 pub use self::packets::{Packets, Scope};
-pub(crate) use self::parameters::InvalidFault;
 pub use self::partition::Shape;
 pub use self::planned::PlannedFault;
 pub use self::process::{CrashLoop, MemoryLimit, SlowCpu, StartKill};
 pub use self::target::Targets;
+pub(crate) use self::{
+    actions::{FaultAction, FaultKind},
+    model::ClusterModel,
+    parameters::InvalidFault,
+    spec::{FaultSpec, ScheduledFault},
+};
 use self::{
-    injection::{FaultResult, Injection},
+    injection::{FaultResult, Injection, widen},
     notation::NotationError,
     parameters::FaultParameters,
 };
@@ -55,6 +65,7 @@ pub use crate::shaping::{self, PacketEffect, Shaping};
 use crate::{
     node::Node,
     probe::Probe,
+    proof::FaultEffect,
     text::{named_enum, stored_as_text},
 };
 
@@ -94,10 +105,13 @@ macro_rules! faults {
         }
 
         impl Injection<'_> {
-            /// Injects the planned fault on `nodes`, keeps it for its duration, and heals it.
-            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
-                match &self.planned.fault {
-                    $($(Fault::$variant(fault) => self.$inject(nodes, fault),)+)*
+            fn inject_basic(
+                &mut self,
+                nodes: &BTreeSet<Node>,
+                fault: &Fault,
+            ) -> FaultResult<FaultEffect> {
+                match fault {
+                    $($(Fault::$variant(fault) => self.$inject(nodes, fault).map(widen),)+)*
                 }
             }
         }
@@ -291,15 +305,23 @@ impl FromStr for Fault {
     type Err = FaultTextError;
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
-        let trimmed = text.trim();
-        let (keyword, rest) = trimmed
-            .split_once(char::is_whitespace)
-            .unwrap_or((trimmed, ""));
-        Self::parse(keyword, rest.trim()).map_err(|problem| FaultTextError {
-            text: text.to_owned(),
-            problem,
-        })
+        parse_notation(text, Self::parse)
     }
+}
+
+/// Splits `text` into its keyword and the rest, and passes both to `parse`.
+fn parse_notation<T>(
+    text: &str,
+    parse: fn(&str, &str) -> Result<T, NotationError>,
+) -> Result<T, FaultTextError> {
+    let trimmed = text.trim();
+    let (keyword, rest) = trimmed
+        .split_once(char::is_whitespace)
+        .unwrap_or((trimmed, ""));
+    parse(keyword, rest.trim()).map_err(|problem| FaultTextError {
+        text: text.to_owned(),
+        problem,
+    })
 }
 
 stored_as_text!(Fault);

@@ -1,11 +1,9 @@
-//! The injector, which runs a fault schedule through the backends and records each fault's outcome.
+//! The driver, which runs a fault schedule through the backends and records each fault's outcome.
 
-#[doc(hidden)]
-pub mod internal;
 mod lag;
-mod pacing;
+pub(crate) mod pacing;
 mod targeting;
-mod unhealed;
+pub(crate) mod unhealed;
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -13,19 +11,22 @@ use std::{
     time::{Duration, Instant},
 };
 
+pub(crate) use self::pacing::Pacing;
 use self::{
-    internal::PacedRun,
     lag::Lag,
-    pacing::{Pacer, Pacing, Progress},
+    pacing::{PacedRun, Pacer, Progress},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{Patience, Step, trusted_caches};
 pub use crate::fault::injection::{FaultEvent, FaultPhase, FaultRecord, Injector, Timeouts};
 pub use crate::sync::Stop;
 use crate::{
-    fault::injection::{Abort, Injection, NodeReservations},
-    proof::Effect,
-    schedule::{PlannedFault, Schedule},
+    fault::{
+        ScheduledFault,
+        injection::{Abort, FaultDriver, FaultReport, Injection, NodeReservations},
+    },
+    proof::FaultEffect,
+    schedule::FaultPlan,
     sync::millis,
 };
 
@@ -33,31 +34,21 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A fault's record, and whether it was skipped because the run was ending.
-type Outcome = (FaultRecord, bool);
+type Outcome = (FaultReport, bool);
 
 /// The thread that runs a fault, or the outcome of a fault that was not started.
 type Running<'scope> = Result<ScopedJoinHandle<'scope, Outcome>, Outcome>;
 
-impl Injector<'_> {
-    /// Runs `schedule`, with its times counted from now. Blocks until every fault has finished, and
-    /// returns the records in schedule order.
-    ///
-    /// Each fault runs on its own thread, so a slow fault does not delay the others, with two
-    /// exceptions. A fault that needs a reserved node waits until that node serves again. A fault
-    /// planned after the end of an admin command waits for that command, for at most a second.
-    ///
-    /// If a stop is requested, active faults are healed immediately and the remaining ones are
-    /// skipped.
-    pub fn run(&self, schedule: &Schedule) -> Vec<FaultRecord> {
-        self.run_paced(schedule, &Pacing::NONE).records
-    }
-
-    fn run_paced(&self, schedule: &Schedule, pacing: &Pacing<'_>) -> PacedRun {
-        if let Some(disks) = &self.levers.disks {
+impl FaultDriver<'_> {
+    /// Runs `schedule` as [`Injector::run`] describes, and delays it as `pacing` requires.
+    pub fn run(&self, schedule: &FaultPlan, pacing: &Pacing<'_>) -> PacedRun {
+        if let Some(disks) = &self.backends.disks {
             disks.remember();
         }
         let faults = schedule.faults.iter();
-        let faults: Vec<_> = faults.map(|one| Progress::new(one, pacing)).collect();
+        let faults: Vec<_> = faults
+            .map(|one| Progress::new(&self.model.topology, one, pacing))
+            .collect();
         let reservations = NodeReservations::default();
         let mut run = PacedRun::default();
         thread::scope(|scope| {
@@ -126,10 +117,9 @@ impl Injector<'_> {
             pacer.start(fault);
             let thread = thread::Builder::new().name(format!("fault {}", planned.id));
             let thread = thread.spawn_scoped(scope, move || {
-                let record = catch_unwind(AssertUnwindSafe(|| scheduled.run()));
-                let record = record.unwrap_or_else(|_| self.panicked(planned));
+                let record = self.execute(scheduled);
                 fault.finish(pacing);
-                let is_skipped = matches!(record.effect, Effect::Skipped(_));
+                let is_skipped = matches!(record.effect, FaultEffect::Skipped(_));
                 (record, is_skipped && self.stop.is_requested())
             });
             running.push(thread.map_err(|error| {
@@ -141,28 +131,26 @@ impl Injector<'_> {
         running
     }
 
-    /// Injects one fault immediately and heals it when its duration has elapsed or `until` is
-    /// requested. Blocks until then. Use this to choose faults at run time, as [`crate::scenario`]
-    /// does.
-    ///
-    /// Before the first fault, call [`Disks::remember`](crate::disk::Disks::remember) to checkpoint
-    /// the disks. After the last one, call [`Injector::retry_failed_heals`] to retry failed heals.
-    pub fn inject(&self, planned: &PlannedFault, until: &Stop) -> FaultRecord {
-        let injector = Injector {
+    /// Injects one fault immediately, as [`Injector::inject`] describes.
+    pub fn inject(&self, planned: &ScheduledFault, until: &Stop) -> FaultReport {
+        let driver = FaultDriver {
             stop: until,
-            patience: self.patience.clone(),
             ..*self
         };
         let offset = Duration::from_millis(planned.at_ms);
         let now = Instant::now();
         let start = now.checked_sub(offset).unwrap_or(now);
-        let ended = catch_unwind(AssertUnwindSafe(|| {
-            Injection::new(&injector, planned, start).run()
-        }));
+        self.execute(Injection::new(&driver, planned, start))
+    }
+
+    /// Runs one fault of a schedule or a scenario to its end. A panic leaves the fault unhealed.
+    fn execute(&self, injection: Injection<'_>) -> FaultReport {
+        let planned = injection.planned;
+        let ended = catch_unwind(AssertUnwindSafe(|| injection.run()));
         ended.unwrap_or_else(|_| self.panicked(planned))
     }
 
-    fn panicked(&self, planned: &PlannedFault) -> FaultRecord {
+    fn panicked(&self, planned: &ScheduledFault) -> FaultReport {
         let abort = Abort::unhealed("the fault's thread panicked".to_owned());
         Injection::new(self, planned, Instant::now()).abort(abort)
     }

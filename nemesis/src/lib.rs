@@ -17,6 +17,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`node`], [`grudge`] | nodes, network edges and sets of blocked edges |
+//! | `topology` | roles, replication groups and quorums |
 //! | [`shaping`] | packet effects such as delay and loss |
 //! | [`proof`] | fault outcomes and their evidence |
 //! | [`sandbox`] | namespaces that are destroyed when the harness exits |
@@ -43,6 +44,8 @@ pub mod doctor;
 pub mod fault;
 pub mod grudge;
 pub mod injector;
+#[doc(hidden)]
+pub mod internal;
 pub mod network;
 pub mod node;
 pub mod planner;
@@ -57,6 +60,7 @@ pub mod shaping;
 mod sync;
 mod sys;
 mod text;
+mod topology;
 
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use compat::{Addressee, Ailment, Asked, Whom, lever};

@@ -34,10 +34,13 @@ pub mod atlas;
 mod background;
 mod commands;
 mod compound;
+mod declared;
+mod groups;
 #[doc(hidden)]
 pub mod internal;
 mod nearby;
 mod nemesis;
+mod opening;
 mod pace;
 mod queue;
 mod selection;
@@ -70,6 +73,7 @@ use crate::{
     },
     node::Node,
     schedule::{PlannedFault, Schedule, missing},
+    topology::minority,
 };
 
 /// Generates the fault schedule for `spec`. The same spec always gives the same schedule.
@@ -351,7 +355,7 @@ impl<'a> ScheduleBuilder<'a> {
             .flat_map(|(_, nodes)| nodes)
             .copied()
             .collect();
-        let minority = usize::from((count.saturating_sub(1) / 2).max(1));
+        let minority = minority(count.into()).max(1);
         ClusterView {
             count,
             nodes: Node::first(count)

@@ -2,6 +2,7 @@
 
 mod admin;
 mod clock;
+pub(crate) mod confirmation;
 mod disk;
 mod packets;
 mod partition;
@@ -11,7 +12,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::process::StoppedProcess;
 pub use self::{
     admin::{LogIndexes, Members},
     clock::SkewedClock,
@@ -19,6 +19,10 @@ pub use self::{
     packets::{PacketCounts, Shaped},
     partition::Dropped,
     process::{CrashLooped, Killed, Paused, Slowed, StartKilled, Starved, Stopped, Successor},
+};
+pub(crate) use self::{
+    confirmation::{Confirmation, FaultEffect},
+    process::StoppedProcess,
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{ClockSeen, DiskMet, Fates, LogKept};

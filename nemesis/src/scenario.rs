@@ -26,8 +26,9 @@
 
 mod condition;
 mod duration;
+mod names;
 mod observation;
-mod play;
+pub(crate) mod play;
 mod script;
 mod step;
 mod template;

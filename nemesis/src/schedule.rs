@@ -11,10 +11,13 @@
 //! fault = "halves n1 n2 | n3 n4 n5"
 //! ```
 
+pub(crate) mod fault_plan;
+
 use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::fault_plan::FaultPlan;
 pub use crate::fault::PlannedFault;
 use crate::{
     backend::AdminCommandKind,

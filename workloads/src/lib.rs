@@ -74,6 +74,7 @@ pub use request::Request;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::declined::{DECLINED, is_declined};
+    pub use crate::mixed::{is_on_lists, mix_of_all};
     pub use crate::placeholder::{Placeholders, placeholder_note};
     pub use crate::window::PROBE_KEY;
 }

@@ -75,9 +75,8 @@ fn shares() -> String {
     let mut out = "| workload | weight |\n|---|---|\n".to_owned();
     for name in WorkloadName::all() {
         _ = match name.spec().share {
-            Share::Always(share) => writeln!(out, "| `{name}` | {share} |"),
-            Share::Optional(share) => {
-                writeln!(out, "| `{name}`, if the target supports it | {share} |")
+            Share::Always(share) | Share::Optional(share) => {
+                writeln!(out, "| `{name}` | {share} |")
             }
             Share::None => Ok(()),
         };

@@ -12,6 +12,7 @@ use crate::samples::SampleOperation;
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::line;
+use crate::window::PROBE_KEY;
 use crate::workload::{Generator, Workload};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Details, Finding, Validity};
@@ -34,11 +35,12 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     manual: Manual {
         clients: "run several of these workloads concurrently",
         guarantee: "the guarantee of each",
-        text: "Each component uses its own objects and is checked separately, and the verdict has \
-             one row per component. A target must support every component that is not marked as \
-             optional above. If two components share an operation name, the key identifies the \
-             component: each has a range of one billion keys, in the order of this page. For \
-             example, the keys of `watch` start at 10,000,000,000.",
+        text: "A run mixes all workloads that its target supports. Those that are not listed above \
+             have weight 1, and `set` is left out if the target has `session`, because they use \
+             the same object. Each component uses its own objects and is checked separately, and \
+             the verdict has one row per component. If two components share an operation name, \
+             the key identifies the component: each has a range of one billion keys, in the order \
+             of this page. For example, the keys of `watch` start at 10,000,000,000.",
         valid: || sample(Some([5])),
         violation: "the list is empty, although the register is correct.",
         invalid: || sample(None),
@@ -93,6 +95,39 @@ impl Mix {
             workloads,
         })
     }
+}
+
+/// Returns a mix of all workloads in `served`, except for one that would share its object with a
+/// workload that `mixed` already has.
+pub fn mix_of_all(served: &[WorkloadName]) -> Mix {
+    let mut names: Vec<WorkloadName> = served.iter().copied().filter(|it| !it.is_mix()).collect();
+    names.sort_by_key(|name| matches!(name.spec().share, Share::None));
+    let mut objects = BTreeSet::new();
+    let shares = names.into_iter().filter_map(|name| {
+        let forms = name.spec().requests.iter();
+        let keyless = forms.filter(|form| !form.has_key && form.f != "txn");
+        let keyless: BTreeSet<&str> = keyless.map(|form| form.f).collect();
+        let is_separate = objects.is_disjoint(&keyless);
+        objects.extend(keyless);
+        is_separate.then_some(match name.spec().share {
+            Share::Always(share) | Share::Optional(share) => (name, share),
+            Share::None => (name, 1),
+        })
+    });
+    Mix::with_shares(shares.collect())
+}
+
+/// Returns true if `request` is a transaction on lists. `workload` made it, and may be a mix.
+pub fn is_on_lists(workload: &dyn Workload, is_mix: bool, request: &Request) -> bool {
+    let Some((_, key, _)) = steps_in(&request.value).next().filter(|_| request.f == "txn") else {
+        return false;
+    };
+    if is_mix && key != PROBE_KEY {
+        let owner = WorkloadName::all().find(|name| name.index() == key.0 / KEYS_PER_PART);
+        return owner.is_some_and(|name| name.as_str() == "append");
+    }
+    let [write, _] = workload.probes(0);
+    write.value[0][0] == "append"
 }
 
 /// The size of each component's key range. The ranges are disjoint because a target may store all

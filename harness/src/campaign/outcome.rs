@@ -4,13 +4,14 @@ use super::matrix::CaseEntry;
 use crate::evidence::{Evidence, NodeDeath, StoredRun};
 use crate::run::unplanned_deaths;
 use crate::store::HistoryError;
-use crate::verdict::{AxisVerdict, Exit, Verdict};
+use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::FaultReport;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// The name of the check that reports nodes that exited unexpectedly.
@@ -39,6 +40,9 @@ pub(crate) struct CaseOutcome {
     /// The run's directory, relative to the journal's. A valid run's directory is not kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kept: Option<PathBuf>,
+    /// Whether the run reached each of the target's log events and coverage assertions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) events: BTreeMap<String, bool>,
 }
 
 /// A description of a run's problem without run-specific details. Runs are grouped by it.
@@ -74,6 +78,7 @@ impl CaseOutcome {
             operations: verdict.operations.total(),
             took_ms: verdict.timing.main_ms,
             kept: None,
+            events: reached_events(verdict),
         })
     }
 
@@ -92,6 +97,7 @@ impl CaseOutcome {
             operations: 0,
             took_ms: 0,
             kept: None,
+            events: BTreeMap::new(),
         }
     }
 
@@ -134,6 +140,19 @@ impl CaseOutcome {
     pub(crate) fn run(&self) -> (&str, &str) {
         (&self.case, &self.plan)
     }
+}
+
+fn reached_events(verdict: &Verdict) -> BTreeMap<String, bool> {
+    let finding = verdict
+        .coverage
+        .findings
+        .iter()
+        .find(|it| it.check == EVENTS);
+    let counts = finding.and_then(|it| it.details["counts"].as_object());
+    let counts = counts.into_iter().flatten();
+    counts
+        .map(|(name, count)| (name.clone(), *count != 0))
+        .collect()
 }
 
 impl Signature {
@@ -211,6 +230,11 @@ impl DecisiveFinding<'_> {
             }
             Some(death) => masked(death.death.exit_message().unwrap_or_default()),
             None if self.axis == "trace" => String::new(),
+            None if self.axis == "assertions" => {
+                let line = self.anomaly().and_then(|it| it.details["line"].as_str());
+                let key = self.anomaly().and_then(|it| it.key.clone());
+                key.unwrap_or_else(|| masked(line.unwrap_or_default()))
+            }
             None => cause(&evidence.record.faults, self.time(evidence)?),
         };
         Ok(Signature {
@@ -241,12 +265,14 @@ impl DecisiveFinding<'_> {
             }
         }
         let died = self.death(evidence).map(|death| death.time);
+        let asserted = self.anomaly().filter(|_| self.axis == "assertions");
+        let died = died.or_else(|| asserted?.details["time"].as_u64().map(Time));
         Ok(died.unwrap_or(evidence.record.phases.last_heal))
     }
 }
 
 /// Returns the class of the last fault that started at or before `at`.
-fn cause(faults: &[FaultRecord], at: Time) -> String {
+fn cause(faults: &[FaultReport], at: Time) -> String {
     let started = faults.iter().filter(|record| record.effect.is_installed());
     let started = started.filter_map(|record| Some((record.window_ns?.0, record)));
     let last = started
@@ -275,7 +301,8 @@ fn masked(words: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::{Effect, PlannedFault, Proof, proof::Dropped};
+    use ordeal_nemesis::internal::{FaultEffect, ScheduledFault};
+    use ordeal_nemesis::{Proof, proof::Dropped};
 
     #[test]
     fn masking_removes_run_specific_numbers() {
@@ -290,8 +317,8 @@ mod tests {
 
     #[test]
     fn cause_is_the_most_recent_fault() {
-        let record = |fault: &str, from| FaultRecord {
-            planned: PlannedFault {
+        let record = |fault: &str, from| FaultReport {
+            planned: ScheduledFault {
                 id: 1,
                 at_ms: 0,
                 for_ms: 1,
@@ -299,7 +326,7 @@ mod tests {
             },
             nodes: Vec::new(),
             window_ns: Some((from, from + 5)),
-            effect: Effect::Installed(Proof::Cut(Dropped::default())),
+            effect: FaultEffect::Installed(Proof::Cut(Dropped::default()).into()),
             healed: true,
             met_by: Vec::new(),
         };

@@ -12,7 +12,7 @@ use super::rate::Rate;
 use crate::plan::{Draft, Plan};
 use crate::span::Span;
 use crate::target::Targets;
-use ordeal_nemesis::PlannedFault;
+use ordeal_nemesis::internal::ScheduledFault;
 use std::collections::VecDeque;
 use std::fmt;
 
@@ -205,7 +205,7 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
             plan.time = time.min(plan.time);
         }
         Reduction::Shorter => {
-            let is_long = |fault: &&mut PlannedFault| fault.for_ms >= 2 * BETWEEN_MS;
+            let is_long = |fault: &&mut ScheduledFault| fault.for_ms >= 2 * BETWEEN_MS;
             faults
                 .iter_mut()
                 .filter(is_long)
@@ -223,6 +223,8 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
             plan.rate = (plan.rate * fewer).div_ceil(plan.concurrency).max(1);
             plan.concurrency = fewer;
         }
+        // With several roles, fewer nodes would give the faults' nodes other roles.
+        Reduction::Nodes(_) if plan.topology().roles.len() > 1 => return None,
         Reduction::Nodes(count) => plan.nodes = plan.nodes.min(*count),
     }
     Some(plan)
@@ -230,7 +232,7 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
 
 /// Shortens the gaps between faults, keeping overlapping faults aligned. Returns the time of the
 /// last heal.
-fn closer(faults: &mut [PlannedFault]) -> u64 {
+fn closer(faults: &mut [ScheduledFault]) -> u64 {
     // The end of the faults so far, before and after moving them.
     let (mut end, mut moved_end) = (0, BEFORE_MS.saturating_sub(BETWEEN_MS));
     let mut earlier = 0;

@@ -91,6 +91,15 @@ impl Summary {
             .collect()
     }
 
+    /// Returns the number of runs that reached each log event and coverage assertion.
+    pub(crate) fn events(&self) -> BTreeMap<&str, usize> {
+        let mut counts = BTreeMap::new();
+        for (name, is_reached) in self.runs.iter().flat_map(|run| &run.events) {
+            *counts.entry(name.as_str()).or_default() += usize::from(*is_reached);
+        }
+        counts
+    }
+
     /// Returns the exit status of each finished run.
     pub(crate) fn exits(&self) -> Vec<Exit> {
         self.runs.iter().map(CaseOutcome::ended).collect()
@@ -163,6 +172,7 @@ pub(crate) mod tests {
                 signature,
                 operations: 100,
                 took_ms,
+                events: BTreeMap::new(),
                 kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
             };
         let outcomes = cases.iter().zip(ends).map(outcome).collect();

@@ -52,7 +52,8 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
     } else {
         origin(&campaign)?
     };
-    let all = admitted_cases(&campaign, origin, args.yes, targets)?;
+    let mut all = admitted_cases(&campaign, origin, args.yes, targets)?;
+    keep_released_plans(&directory, &campaign, targets, &mut all);
     run_campaign(&campaign, all, &directory, &args.campaign, shard)
 }
 
@@ -81,6 +82,32 @@ fn admitted_cases(
     Ok(all)
 }
 
+/// If the last release started the campaign in `directory`, gives its runs the default workload and
+/// faults that they had then, so that finished runs are recognized.
+fn keep_released_plans(
+    directory: &Path,
+    campaign: &Campaign,
+    targets: &Targets,
+    cases: &mut [Case],
+) {
+    let stored: Vec<CaseEntry> = campaign::lines(&directory.join(CASES)).unwrap_or_default();
+    if stored
+        .iter()
+        .zip(&*cases)
+        .all(|(stored, case)| *stored == case.entry)
+    {
+        return;
+    }
+    let mut released = campaign.clone();
+    released.run.has_released_defaults = true;
+    let released = released.cases(targets).unwrap_or_default();
+    for ((case, released), stored) in cases.iter_mut().zip(released).zip(stored) {
+        if released.entry == stored {
+            *case = released;
+        }
+    }
+}
+
 /// Returns the shard to execute, from the flags or the environment.
 fn selected_shard(options: &CampaignOptions) -> Result<Shard, Failure> {
     match options.shard {
@@ -98,7 +125,8 @@ pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit,
     let campaign = with_seeds(args, runs, shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
     let directory = args.results.join(name);
-    let all = admitted_cases(&campaign, origin(&campaign)?, args.yes, targets)?;
+    let mut all = admitted_cases(&campaign, origin(&campaign)?, args.yes, targets)?;
+    keep_released_plans(&directory, &campaign, targets, &mut all);
     run_campaign(&campaign, all, &directory, &args.campaign, shard)
 }
 

@@ -7,6 +7,7 @@ use crate::target::Targets;
 use crate::verdict::Exit;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::doctor::{Row, Setting, examine_all, settings};
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox;
 use std::path::Path;
@@ -56,6 +57,7 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
     while let Some(class) = plan
         .classes()
         .into_keys()
+        .filter_map(FaultKind::basic)
         .find(|class| !is_available(class))
     {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
@@ -181,9 +183,9 @@ mod tests {
             default_run(&rows)
         };
         assert_eq!(here(&[]), Ok(Vec::new()));
-        // This plan has no such faults, so nothing is omitted.
-        let unused = [FaultClass::Clock, FaultClass::Memory];
-        assert_eq!(here(&unused), Ok(Vec::new()));
+        // This plan has no clock fault, so only the memory limit is omitted.
+        let missing = [FaultClass::Clock, FaultClass::Memory];
+        assert_eq!(here(&missing), Ok(vec![FaultClass::Memory]));
         let disks = [FaultClass::PowerLoss, FaultClass::Disk, FaultClass::Damage];
         let omitted = here(&disks).unwrap();
         assert!(omitted.contains(&FaultClass::PowerLoss) && omitted.contains(&FaultClass::Disk));

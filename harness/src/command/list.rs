@@ -70,7 +70,8 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
         .map(|target| (target.name().to_owned(), target.serves()));
     let built_in_systems = built_in_systems(targets).map(|system| (system.name, system.workloads));
     let all = own.chain(built_in_systems).map(|(name, served)| {
-        let workloads = WorkloadName::all().filter(|workload| workload.is_served(&served));
+        let can_run = |it: &WorkloadName| served.contains(it) || it.is_mix() && served.len() > 1;
+        let workloads = WorkloadName::all().filter(can_run);
         (name, workloads.collect())
     });
     all.collect()

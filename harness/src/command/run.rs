@@ -8,8 +8,10 @@ use crate::clock::RunClock;
 use crate::console::{exit_after_printing, print_document, print_error_line};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
-use crate::plan::{self, DiskSetting, Plan, PlanError};
-use crate::run::{self, DiskKind, FirstViolation, Interrupt, RunError, RunSetting, on_signals};
+use crate::plan::{self, BackendChoices, DiskSetting, Plan, PlanError, ResolvedPlan};
+use crate::run::{
+    self, DeclarationError, DiskKind, FirstViolation, Interrupt, RunError, RunSetting, on_signals,
+};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -38,6 +40,10 @@ impl From<RunError> for Failure {
             | RunError::NotSetUp { .. } => {
                 failure.meaning =
                     Some("the cluster must serve requests before faults can be injected");
+            }
+            RunError::Declaration(_) => {
+                failure.meaning =
+                    Some("the target's own commands or reports are wrong, so it was not tested");
             }
             RunError::Client(_) => {
                 failure.meaning = Some("the client failed, so the target was not tested");
@@ -108,7 +114,7 @@ fn attempt(
     clock: RunClock,
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
-    let (mut plan, is_generated, origin) = make(args, targets)?;
+    let (plan, is_generated, origin) = make(args, targets)?;
     if args.dry_run {
         let workload = plan.load();
         let printed = dry_run(&plan, is_generated, &*workload, args.operations);
@@ -119,8 +125,8 @@ fn attempt(
         Some(_) => approval::is_approved(&plan),
         None => approval::admit(&plan, origin, args.yes)?,
     };
-    let mut setting = set_up(
-        &mut plan,
+    let (plan, mut setting) = set_up(
+        plan,
         is_generated,
         &args.results,
         clock,
@@ -239,15 +245,15 @@ fn dry_run(
 
 /// Enters the sandbox, selects the fault backends and creates the run directory. Starts no node.
 pub(super) fn set_up(
-    plan: &mut Plan,
+    mut plan: Plan,
     is_generated: bool,
     results: &Path,
     clock: RunClock,
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
-) -> Result<RunSetting, Failure> {
-    let target = plan.resolve_target(targets);
-    if let Some(reason) = target.unavailable() {
+) -> Result<(ResolvedPlan, RunSetting), Failure> {
+    let parts = plan.resolve_target(targets);
+    if let Some(reason) = parts.target.unavailable() {
         let reason = format!(
             "target {} is not available on this machine: {reason}",
             plan.target
@@ -257,7 +263,7 @@ pub(super) fn set_up(
     // Processes outside the sandbox are not visible from inside it.
     let outer = ProcessIdentity::of(std::process::id());
     let sandbox = enter().map_err(Failure::harness)?;
-    let (backend, disks) = select_backends(plan, is_generated, &sandbox)?;
+    let (backend, disks, backends) = select_backends(&mut plan, is_generated, &sandbox)?;
     let name = format!("{}-{}-{}", plan.target, plan.workload, plan.seed);
     let directory = RunDirectory::create(results, &name)?;
     outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
@@ -267,10 +273,12 @@ pub(super) fn set_up(
             directory.error_context("copy the target's executables to", directory.path()),
         )?;
     }
-    directory.write("plan.toml", plan.to_toml().as_bytes())?;
-    Ok(RunSetting {
-        target,
-        workload: plan.load().into(),
+    let resolved = ResolvedPlan { plan, backends };
+    directory.write("plan.toml", resolved.to_toml().as_bytes())?;
+    let setting = RunSetting {
+        parts,
+        declaration_error: DeclarationError::default(),
+        workload: resolved.plan.load().into(),
         directory,
         clock,
         sandbox,
@@ -279,7 +287,8 @@ pub(super) fn set_up(
         interrupt: Interrupt::default(),
         violation: FirstViolation::default(),
         rerun: Rerun::default(),
-    })
+    };
+    Ok((resolved, setting))
 }
 
 /// Records the run's processes in its directory, so that `ordeal clean` can find them if the run is
@@ -290,22 +299,26 @@ fn record_processes(directory: &RunDirectory, outer: ProcessIdentity) -> Result<
     directory.write(PROCESSES_FILE, &processes)
 }
 
-/// Probes the fault backends that `plan` needs, and records the selected network and disk backends
-/// in it. If a generated schedule uses an unavailable fault class, generates a new schedule without
+/// Probes the fault backends that `plan` needs, and returns the selected network and disk backends.
+/// If a generated schedule uses an unavailable fault class, generates a new schedule without
 /// that class.
 fn select_backends(
     plan: &mut Plan,
     is_generated: bool,
     sandbox: &Sandbox,
-) -> Result<(Backend, Option<DiskKind>), Failure> {
+) -> Result<(Backend, Option<DiskKind>, BackendChoices), Failure> {
     loop {
-        let (network, mut rows) = choose(sandbox, plan.network, &plan.faults());
-        let (disks, disk_rows) = select_disks(plan, sandbox)?;
+        let (network, mut rows) = choose(sandbox, plan.network, &plan.faults().basic());
+        let (disk, disk_rows) = select_disks(plan, sandbox)?;
         rows.extend(disk_rows);
         let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
         if missing.is_empty() {
-            plan.network_used = Some(network.to_string());
-            return Ok((network.backend, disks));
+            let (kind, disk) = disk.unzip();
+            let choices = BackendChoices {
+                network: Some(network.to_string()),
+                disk,
+            };
+            return Ok((network.backend, kind, choices));
         }
         if !is_generated || !plan.exclude_unavailable(&missing)? {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
@@ -317,22 +330,26 @@ fn select_backends(
     }
 }
 
-/// Selects the disk backend and records it in `plan`. Also returns the results of its probes.
-fn select_disks(
-    plan: &mut Plan,
-    sandbox: &Sandbox,
-) -> Result<(Option<DiskKind>, Vec<Row>), Failure> {
+/// A disk backend, and the reason for choosing it.
+type DiskChoice = (DiskKind, String);
+
+/// Selects the disk backend. Also returns the results of its probes.
+fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
     match plan.disk {
         DiskSetting::Backend(preference) => {
-            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults());
-            plan.disk_used = choice.as_ref().map(ToString::to_string);
-            Ok((choice.map(|choice| choice.backend.into()), rows))
+            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().basic());
+            Ok((
+                choice.map(|choice| (choice.backend.into(), choice.to_string())),
+                rows,
+            ))
         }
         DiskSetting::Real(real) => {
             let unavailable = |error| Failure::usage(format!("cannot use --disk {real}: {error}"));
             real.check(sandbox).map_err(unavailable)?;
-            plan.disk_used = Some(format!("{real}: as requested"));
-            Ok((Some(DiskKind::Real(real)), Vec::new()))
+            Ok((
+                Some((DiskKind::Real(real), format!("{real}: as requested"))),
+                Vec::new(),
+            ))
         }
     }
 }
@@ -356,7 +373,11 @@ fn handle_signals(interrupt: &Interrupt) -> io::Result<()> {
 
 /// Runs the plan. If it is interrupted during startup, removes the node data unless `keep_data` is
 /// set.
-async fn run_plan(plan: Plan, setting: &RunSetting, keep_data: bool) -> Result<Evidence, Failure> {
+async fn run_plan(
+    plan: ResolvedPlan,
+    setting: &RunSetting,
+    keep_data: bool,
+) -> Result<Evidence, Failure> {
     let error = match run::run(plan, setting).await {
         Ok(evidence) => return Ok(evidence),
         Err(error) => error,

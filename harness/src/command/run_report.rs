@@ -8,8 +8,9 @@ use crate::printable;
 use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
 use crate::store::{HistoryError, RunDirectory, StoreError};
 use crate::verdict::{Exit, Verdict};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::Topology;
 use ordeal_nemesis::process::UnexpectedExit;
-use ordeal_nemesis::{Effect, Node};
 use std::path::Path;
 
 /// The number of trailing lines of each node's log that the report includes.
@@ -58,8 +59,9 @@ pub(super) fn with_report<T>(
     let faults = record.faults.iter();
     let faults = faults.map(|fault| FaultView::of(fault, record.phases.main));
     let faults: Vec<FaultView> = faults.collect();
+    let topology = evidence.plan.topology();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
-        .map(|node| node_view(node, dir, record))
+        .map(|node| node_view(node, &topology, dir, record))
         .collect();
     let path = display_path(dir.path());
     let program = shell_quote(match record.rerun.program.as_str() {
@@ -144,7 +146,7 @@ fn display_path(path: &Path) -> String {
     below.as_deref().unwrap_or(path).display().to_string()
 }
 
-fn node_view(node: Node, dir: &RunDirectory, record: &RunRecord) -> NodeView {
+fn node_view(node: Node, topology: &Topology, dir: &RunDirectory, record: &RunRecord) -> NodeView {
     let deaths = record.deaths.iter();
     NodeView {
         restarts: restarts(node, record),
@@ -154,6 +156,7 @@ fn node_view(node: Node, dir: &RunDirectory, record: &RunRecord) -> NodeView {
             .collect(),
         log_tail: dir.node_log_tail(node, LOG_LINES),
         name: node.to_string(),
+        role: (topology.roles.len() > 1).then(|| topology.role_of(node).name.clone()),
     }
 }
 
@@ -167,10 +170,11 @@ fn describe_exit(death: &UnexpectedExit) -> String {
 
 /// Counts how often `node` was restarted after a fault terminated it.
 fn restarts(node: Node, record: &RunRecord) -> u64 {
-    let restarted = record.faults.iter().flat_map(|fault| match &fault.effect {
-        Effect::Installed(proof) => proof.restarted(),
-        _ => Vec::new(),
-    });
+    let restarted = record
+        .faults
+        .iter()
+        .filter_map(|fault| fault.effect.proof());
+    let restarted = restarted.flat_map(ordeal_nemesis::Proof::restarted);
     restarted.filter(|restarted| *restarted == node).count() as u64
 }
 

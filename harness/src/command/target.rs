@@ -9,10 +9,10 @@ use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
 use crate::plan::Draft;
-use crate::run::{InspectionResult, RunError, inspect};
+use crate::run::{InspectionResult, RunError, inspect, schedule_declared};
 use crate::store::TemporaryDirectory;
 use crate::target::Targets;
-use crate::target::system::{build_command, built_in, built_in_files};
+use crate::target::system::{PYTHON_MODULE, build_command, built_in, built_in_files};
 use crate::verdict::Exit;
 use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::{Node, sandbox};
@@ -89,13 +89,17 @@ fn new(args: &NewArgs) -> io::Result<String> {
     let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
     let name: String = name.chars().filter(is_plain).collect();
     let name = if name.is_empty() { "my-system" } else { &name };
-    let files = match &args.like {
+    let mut files: Vec<(&str, String)> = match &args.like {
         Some(like) => {
             let files = built_in_files(like).into_iter();
             files.map(|(name, text)| (name, text.to_owned())).collect()
         }
         None => starter(name, args.client),
     };
+    // Every run has this module. The copy is for editors and type checkers.
+    if files.iter().any(|(_, text)| text.contains("ordeal_client")) {
+        files.push((PYTHON_MODULE.0, PYTHON_MODULE.1.to_owned()));
+    }
     for (file, text) in &files {
         let path = dir.join(file);
         fs::write(&path, text)?;
@@ -131,9 +135,12 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     draft.read_files()?;
     let description = draft.system.clone().or_else(|| built_in(&args.target));
     let options = draft.options.clone().unwrap_or_default();
-    let min_nodes = description.map_or(1, |system| system.min_nodes(&options));
+    let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
     let mut plan = draft.validate(targets, || 1)?;
+    if plan.system.is_some() {
+        schedule_declared(&mut plan);
+    }
     let temporary = match args.results {
         None => Some(TemporaryDirectory::create()?),
         Some(_) => None,
@@ -144,7 +151,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || drop(temporary_path.map(fs::remove_dir_all));
     let enter = || sandbox::enter_with_cleanup(remove);
-    let setting = set_up(&mut plan, false, results, RunClock::start(), targets, enter)?;
+    let (plan, setting) = set_up(plan, false, results, RunClock::start(), targets, enter)?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut failures = 0;
     let mut print_result = |inspection: InspectionResult| {
@@ -155,7 +162,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         };
         print_error_line(format_args!("{mark}  {:<32} {detail}", inspection.name));
     };
-    let nodes = plan.nodes;
+    let nodes = plan.plan.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
     if let (Err(error), Some(_)) = (&inspected, &temporary) {
         let logs = relevant_logs(error, nodes);
@@ -179,7 +186,10 @@ fn relevant_logs(error: &RunError, nodes: u16) -> Vec<String> {
         RunError::DiedAtStart { node, .. } => vec![node_log(*node)],
         RunError::NeverServed { .. } | RunError::NotSetUp { .. } => {
             let node_logs = Node::first(nodes).map(node_log);
-            [client_log].into_iter().chain(node_logs).collect()
+            [client_log, "commands.log".to_owned()]
+                .into_iter()
+                .chain(node_logs)
+                .collect()
         }
         RunError::Client(_) => vec![client_log],
         _ => Vec::new(),
@@ -215,7 +225,12 @@ mod tests {
         };
         assert_eq!(
             relevant_logs(&silent, 2),
-            ["clients.log", "nodes/n1/log.txt", "nodes/n2/log.txt"]
+            [
+                "clients.log",
+                "commands.log",
+                "nodes/n1/log.txt",
+                "nodes/n2/log.txt"
+            ]
         );
         assert!(relevant_logs(&RunError::InterruptedEarly, 2).is_empty());
     }

@@ -3,19 +3,19 @@
 //! The result is sufficient for a report, but not for repeating the progress and coverage checks.
 
 use super::{Milestones, RunRecord};
-use crate::plan::Plan;
+use crate::plan::{BackendChoices, Plan};
 use crate::store::{HistoryError, HistoryFile, RunDirectory};
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, Time};
-use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord};
-use ordeal_nemesis::{Effect, PlannedFault};
+use ordeal_nemesis::injector::FaultPhase;
+use ordeal_nemesis::internal::{FaultEffect, FaultReport, FaultUpdate, ScheduledFault};
 use std::path::Path;
 
 /// Derives a record from the run's other files. Fields that they do not determine keep their
 /// defaults.
 pub(super) fn record(
     plan: &Plan,
-    faults: &[FaultEvent],
+    faults: &[FaultUpdate],
     verdict: &Verdict,
     run: &Path,
 ) -> Result<RunRecord, HistoryError> {
@@ -27,8 +27,9 @@ pub(super) fn record(
     let healed = Time(span.main.0.saturating_add(ms(timing.main_ms)));
     let heals = faults.iter().filter_map(|record| record.window_ns);
     let mut facts = vec![("ordeal".to_owned(), verdict.ordeal.clone())];
-    for (name, used) in [("network", &plan.network_used), ("disks", &plan.disk_used)] {
-        facts.extend(used.clone().map(|used| (name.to_owned(), used)));
+    let backends = BackendChoices::stored(&run.join("plan.toml")).unwrap_or_default();
+    for (name, used) in [("network", backends.network), ("disks", backends.disk)] {
+        facts.extend(used.map(|used| (name.to_owned(), used)));
     }
     Ok(RunRecord {
         events: span.events,
@@ -78,10 +79,10 @@ fn span(
 }
 
 /// Derives the outcome of each planned fault from its events. Omits faults without events.
-fn records(planned: &[PlannedFault], events: &[FaultEvent]) -> Vec<FaultRecord> {
-    let record = |planned: &PlannedFault| {
+fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultReport> {
+    let record = |planned: &ScheduledFault| {
         let matching = events.iter().filter(|event| event.fault == planned.id);
-        let matching: Vec<&FaultEvent> = matching.collect();
+        let matching: Vec<&FaultUpdate> = matching.collect();
         let last = *matching.last()?;
         let at = |steps: &[FaultPhase]| {
             let mut matching = matching.iter().filter(|event| steps.contains(&event.what));
@@ -90,15 +91,15 @@ fn records(planned: &[PlannedFault], events: &[FaultEvent]) -> Vec<FaultRecord> 
         let start = at(&[FaultPhase::Injecting]).or(at(&[FaultPhase::Installed]));
         let end = at(&[FaultPhase::Healing]).unwrap_or(last.time_ns);
         let message = || last.message.clone();
-        Some(FaultRecord {
+        Some(FaultReport {
             planned: planned.clone(),
             nodes: last.nodes.clone(),
             window_ns: start.map(|from| (from, end.max(from))),
             effect: match (&last.proof, last.what) {
-                (Some(proof), _) => Effect::Installed(proof.clone()),
-                (None, FaultPhase::Skipped) => Effect::Skipped(message()),
-                (None, FaultPhase::NoEffect) => Effect::NoEffect(message()),
-                (None, _) => Effect::Indeterminate(message()),
+                (Some(proof), _) => FaultEffect::Installed(proof.clone()),
+                (None, FaultPhase::Skipped) => FaultEffect::Skipped(message()),
+                (None, FaultPhase::NoEffect) => FaultEffect::NoEffect(message()),
+                (None, _) => FaultEffect::Indeterminate(message()),
             },
             healed: last.what != FaultPhase::Indeterminate || start.is_none(),
             met_by: Vec::new(),
@@ -110,25 +111,26 @@ fn records(planned: &[PlannedFault], events: &[FaultEvent]) -> Vec<FaultRecord> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ordeal_nemesis::internal::FaultKind;
     use ordeal_nemesis::proof::Dropped;
-    use ordeal_nemesis::{FaultClass, Node, Proof};
+    use ordeal_nemesis::{Node, Proof};
 
-    fn event(fault: u32, time_ns: u64, what: FaultPhase, is_confirmed: bool) -> FaultEvent {
-        FaultEvent {
+    fn event(fault: u32, time_ns: u64, what: FaultPhase, is_confirmed: bool) -> FaultUpdate {
+        FaultUpdate {
             time_ns,
             fault,
-            class: FaultClass::Partition,
+            class: FaultKind::Partition,
             what,
             nodes: vec![Node(2)],
             edges: Vec::new(),
-            proof: is_confirmed.then(|| Proof::Cut(Dropped::default())),
+            proof: is_confirmed.then(|| Proof::Cut(Dropped::default()).into()),
             message: "reason".into(),
         }
     }
 
     #[test]
     fn fault_outcome_is_derived_from_its_last_event() {
-        let planned = |id| PlannedFault {
+        let planned = |id| ScheduledFault {
             id,
             at_ms: 0,
             for_ms: 1,
@@ -147,7 +149,7 @@ mod tests {
         assert_eq!(derived.len(), 3, "fault 4 has no events");
         assert!(derived[0].effect.is_installed() && derived[0].healed);
         assert_eq!(derived[0].window_ns, Some((10, 20)));
-        assert_eq!(derived[1].effect, Effect::Skipped("reason".into()));
+        assert_eq!(derived[1].effect, FaultEffect::Skipped("reason".into()));
         assert_eq!((derived[1].window_ns, derived[1].healed), (None, true));
         assert!(!derived[2].healed);
     }

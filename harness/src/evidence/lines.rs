@@ -2,7 +2,7 @@
 
 use crate::failure::Failure;
 use ordeal_checker::history::Time;
-use ordeal_nemesis::injector::FaultEvent;
+use ordeal_nemesis::internal::FaultUpdate;
 use ordeal_nemesis::scenario::StepEvent;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use std::path::Path;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum FaultLine {
-    Fault(FaultEvent),
+    Fault(FaultUpdate),
     Step(StepEvent),
 }
 
@@ -64,7 +64,7 @@ pub(super) fn all<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Failure> {
 
 impl FaultLine {
     /// Separates fault events from scenario step events.
-    pub(crate) fn split(lines: Vec<Self>) -> (Vec<FaultEvent>, Vec<StepEvent>) {
+    pub(crate) fn split(lines: Vec<Self>) -> (Vec<FaultUpdate>, Vec<StepEvent>) {
         let (mut faults, mut steps) = (Vec::new(), Vec::new());
         for line in lines {
             match line {

@@ -1,11 +1,11 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::facts::{ActiveFaults, LostFiles, MemberDoubt, Unhealed};
+use crate::facts::{ActiveFaults, LostFiles, MemberDoubt, StalledGroup, Unhealed};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::FaultReport;
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
@@ -30,13 +30,19 @@ pub(crate) struct RunRecord {
     pub(crate) events: u64,
     pub(crate) phases: Milestones,
     /// The outcome of each planned fault.
-    pub(crate) faults: Vec<FaultRecord>,
+    pub(crate) faults: Vec<FaultReport>,
     /// The ids of the faults for which no time was left after waiting for the system.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unstarted: Vec<u32>,
     /// Set if a node failed the recovery probe and a membership fault may be the cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) member_doubt: Option<MemberDoubt>,
+    /// The groups that did not work at the end of the recovery probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stalled_groups: Vec<StalledGroup>,
+    /// The number of state digests that were compared with another node's.
+    #[serde(default)]
+    pub(crate) digests_compared: u64,
     /// The node processes that exited without being stopped by the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) deaths: Vec<NodeDeath>,

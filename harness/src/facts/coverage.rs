@@ -1,7 +1,7 @@
 //! The facts of the coverage checks, which establish that a run exercised the system as planned.
 
 use super::{FailedStep, FaultRef, Overload, Unhealed};
-use ordeal_nemesis::{Effect, FaultClass};
+use ordeal_nemesis::internal::{FaultEffect, FaultKind};
 use ordeal_workloads::Kind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// The result of the `faults` check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct FaultCoverage {
-    pub(crate) classes: BTreeMap<FaultClass, ClassCount>,
+    pub(crate) classes: BTreeMap<FaultKind, ClassCount>,
     #[serde(flatten)]
     pub(crate) outcome: FaultOutcome,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,11 +63,11 @@ pub(crate) enum FaultOutcome {
     Confirmed,
     /// The classes in `missing` have no confirmed fault.
     Unconfirmed {
-        missing: Vec<FaultClass>,
+        missing: Vec<FaultKind>,
     },
     /// The run was interrupted before the classes in `missing` had a confirmed fault.
     Interrupted {
-        missing: Vec<FaultClass>,
+        missing: Vec<FaultKind>,
     },
     NotHealed {
         unhealed: Unhealed,
@@ -79,7 +79,7 @@ pub(crate) enum FaultOutcome {
 pub(crate) struct UnconfirmedFault {
     #[serde(flatten)]
     pub(crate) fault: FaultRef,
-    pub(crate) effect: Effect,
+    pub(crate) effect: FaultEffect,
     pub(crate) healed: bool,
 }
 

@@ -208,3 +208,18 @@ pub(crate) struct Expectations {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) overload: Option<Overload>,
 }
+
+/// The result of the `groups` check, which exists only if it fails.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct StalledGroups {
+    pub(crate) groups: Vec<StalledGroup>,
+}
+
+/// A replication group that did not work within the recovery bound.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StalledGroup {
+    pub(crate) group: String,
+    /// The nodes that did not respond to status polls.
+    pub(crate) silent: Vec<Node>,
+    pub(crate) lacks_leader: bool,
+}

@@ -4,6 +4,7 @@ use super::{Draft, Plan, PlanError};
 use crate::span::Span;
 use ordeal_nemesis::Fault;
 use ordeal_nemesis::disk::{DEFAULT_CAPACITY, DiskBackendPreference, FileSystem, LoopDisks};
+use ordeal_nemesis::internal::FaultSpec;
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -45,11 +46,11 @@ impl TryFrom<String> for DiskSetting {
 
 impl DiskSetting {
     /// Returns true if `fault` needs the simulated disk although a real file system is requested.
-    pub(crate) fn lacks(self, fault: &Fault) -> bool {
+    pub(crate) fn lacks(self, fault: &FaultSpec) -> bool {
         matches!(self, DiskSetting::Real(_))
-            && match fault {
-                Fault::Disk(fault) => !LoopDisks::supports(fault.ailment),
-                Fault::Damage(_) => true,
+            && match fault.basic() {
+                Some(Fault::Disk(fault)) => !LoopDisks::supports(fault.ailment),
+                Some(Fault::Damage(_)) => true,
                 _ => false,
             }
     }

@@ -10,8 +10,8 @@ use crate::span::Span;
 use crate::target::system::Description;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
-use ordeal_nemesis::PlannedFault;
 use ordeal_nemesis::disk::Directories;
+use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::TcpBackoff;
 use ordeal_workloads::Mix;
 use serde::de::DeserializeOwned;
@@ -45,7 +45,7 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) target: Option<String>,
     /// Workload to run: a name from `ordeal list`, or the path of a workload mix file [default:
-    /// mixed, if the target supports it; register with --node-binary]
+    /// a mix of all that the target supports; register with --node-binary]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) workload: Option<String>,
     /// Kinds of faults to inject: a nemesis from `ordeal list`, or several, such as kill,partition
@@ -60,7 +60,7 @@ pub(crate) struct Draft {
     /// every 1s..5s, and wait for the cluster to recover unless they overlap]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) fault_interval: Option<SpanRange>,
-    /// Number of nodes [default: 5]
+    /// Number of nodes [default: 5, or the total of the target's roles]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
     /// Network backend: auto, iptables (with tc) or switch [default: auto, which uses iptables if
@@ -79,7 +79,8 @@ pub(crate) struct Draft {
     /// nodes and flushing their new installation
     #[arg(long, num_args = 0, default_missing_value = "true")]
     pub(crate) crash_first_start: Option<bool>,
-    /// Duration of the fault injection phase [default: 30s]
+    /// Duration of the fault injection phase [default: 30s; longer for a target with several groups
+    /// or with its own faults]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) time: Option<Span>,
     /// Time that clients run before the first fault [default: 1s]
@@ -173,7 +174,7 @@ pub(crate) struct Draft {
     pub(crate) await_recovery: Option<bool>,
     /// An explicit fault schedule. If absent, one is generated.
     #[arg(skip)]
-    pub(crate) fault: Option<Vec<PlannedFault>>,
+    pub(crate) fault: Option<Vec<ScheduledFault<String>>>,
     /// A script that replaces the schedule.
     #[serde(skip_serializing)]
     #[arg(skip)]
@@ -187,6 +188,11 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(skip)]
     pub(crate) spellings: Spellings,
+    /// Whether the default workload and faults are those of the last release, so that a campaign
+    /// which it started can be resumed.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(crate) has_released_defaults: bool,
 }
 
 impl Serialize for Draft {

@@ -1,17 +1,29 @@
 //! The reasons why a plan is rejected.
 
 use super::FORMAT;
-use super::nemeses::ListProblem;
 use crate::names::UnknownName;
 use crate::target::SystemError;
 use ordeal_nemesis::network::NetworkNameError;
-use ordeal_nemesis::planner;
+use ordeal_nemesis::planner::{self, Nemesis};
 use ordeal_nemesis::schedule::ScheduleError;
 use ordeal_workloads::WorkloadName;
 use std::fmt::Display;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+
+/// The reason why a name cannot be in a list of nemeses.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ListProblem {
+    #[error("it has an empty name; remove the extra comma")]
+    EmptyName,
+    #[error("{0} is listed twice; remove one")]
+    Repeated(Nemesis),
+    #[error("{0} cannot be combined with another nemesis; use it alone, or list kinds of faults")]
+    NotAlone(Nemesis),
+    #[error("the run is too short for a fault of {0}; raise --time, or shorten the list")]
+    NoTime(Nemesis),
+}
 
 /// An invalid plan. Nothing has been started when this is returned.
 #[derive(Debug, thiserror::Error)]

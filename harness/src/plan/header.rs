@@ -1,6 +1,7 @@
 //! The header that a run prints before it starts: one line for each fact of its plan.
 
-use super::Plan;
+use super::{BackendChoices, Plan};
+use crate::target::system::Description;
 use ordeal_checker::render::{counted, grouped};
 use ordeal_workloads::WorkloadName;
 use std::fmt;
@@ -12,7 +13,7 @@ const LISTED_CLASSES_MAX: usize = 4;
 
 impl Plan {
     /// Returns the label of each header line, and its text if the plan has that line.
-    fn header(&self) -> Vec<(&'static str, Option<String>)> {
+    fn header(&self, backends: &BackendChoices) -> Vec<(&'static str, Option<String>)> {
         let list = |items: &[String], separator| (!items.is_empty()).then(|| items.join(separator));
         let options = self.options.iter();
         let options: Vec<_> = options
@@ -28,13 +29,14 @@ impl Plan {
         let promotion = |after| format!("after a majority has had no primary for {after}");
         let stop = || "at the first violation".to_owned();
         let binary = self.node_binary.as_ref();
-        let network = self.network_used.clone();
+        let network = backends.network.clone();
         let phases = format!(
             "{} warm-up, {} of faults, recovery within {}",
             self.warm_up, self.time, self.recovery_bound
         );
         vec![
             ("target", Some(self.describe_cluster())),
+            ("roles", self.describe_roles()),
             ("options", list(&options, ", ")),
             ("binary", binary.map(|path| path.display().to_string())),
             ("flags", list(&self.node_flags, " ")),
@@ -61,7 +63,7 @@ impl Plan {
                 "network",
                 network.or_else(|| Some(self.network.to_string())),
             ),
-            ("disks", self.disk_used.clone()),
+            ("disks", backends.disk.clone()),
             ("seed", Some(self.seed.to_string())),
         ]
     }
@@ -72,6 +74,20 @@ impl Plan {
             0 => cluster,
             spares => format!("{cluster} and {}", counted(spares, "spare")),
         }
+    }
+
+    /// Lists the nodes of each role, if there are several roles: `db n1–n3, etcd n4`.
+    pub(crate) fn describe_roles(&self) -> Option<String> {
+        let (roles, mut last) = (self.topology().roles, 0);
+        let each = roles.iter().map(|role| {
+            let first = last + 1;
+            last = first + role.count - 1;
+            match role.count {
+                1 => format!("{} n{first}", role.name),
+                _ => format!("{} n{first}–n{last}", role.name),
+            }
+        });
+        (roles.len() > 1).then(|| each.collect::<Vec<_>>().join(", "))
     }
 
     fn describe_workload(&self) -> String {
@@ -119,7 +135,7 @@ impl Plan {
     /// is assumed to report it.
     pub(super) fn reports_leader(&self) -> bool {
         let system = self.system.as_ref();
-        system.is_none_or(|system| system.client.reports_leader)
+        system.is_none_or(Description::reports_leader)
     }
 
     /// Returns true if some fault targets the leader although the target does not report one.
@@ -140,9 +156,13 @@ impl Plan {
     }
 }
 
-impl fmt::Display for Plan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (label, text) in self.header() {
+impl Plan {
+    pub(super) fn write_header(
+        &self,
+        backends: &BackendChoices,
+        f: &mut fmt::Formatter<'_>,
+    ) -> fmt::Result {
+        for (label, text) in self.header(backends) {
             if let Some(text) = text {
                 writeln!(f, "  {label:<9} {text}")?;
             }
@@ -172,7 +192,8 @@ mod tests {
         let headers = plans.map(|text| {
             let draft: Draft = toml::from_str(text).unwrap();
             let plan = draft.validate(&Targets::default(), || 7).unwrap();
-            plan.to_string()
+            let backends = crate::plan::BackendChoices::default();
+            super::super::ResolvedPlan { plan, backends }.to_string()
         });
         insta::assert_snapshot!(headers.join("\n"));
     }

@@ -187,6 +187,7 @@ impl Draft {
             scenario,
             system,
             spellings,
+            has_released_defaults: self.has_released_defaults,
             ..merged.expect("the keys of two drafts form a valid draft")
         }
     }

@@ -1,67 +1,95 @@
 //! The nemesis of a plan: one name, or a comma-separated list.
 
 use super::PlanError;
-use crate::names;
+use super::draft::{Draft, read};
+use super::error::ListProblem;
+use crate::names::{self, UnknownName};
+use crate::target::system::{Description, built_in};
+use ordeal_nemesis::internal::ClusterModel;
 use ordeal_nemesis::planner::Nemesis;
+use ordeal_nemesis::planner::internal::declared_names;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
-use std::str::FromStr;
+use std::path::Path;
 
 /// One or more distinct nemeses. `none` and the combined nemeses occur only alone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub(crate) struct Nemeses(Vec<Nemesis>);
-
-/// The reason why a name cannot be in a list of nemeses.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ListProblem {
-    #[error("it has an empty name; remove the extra comma")]
-    EmptyName,
-    #[error("{0} is listed twice; remove one")]
-    Repeated(Nemesis),
-    #[error("{0} cannot be combined with another nemesis; use it alone, or list kinds of faults")]
-    NotAlone(Nemesis),
-    #[error("the run is too short for a fault of {0}; raise --time, or shorten the list")]
-    NoTime(Nemesis),
+pub(crate) struct Nemeses {
+    /// The built-in nemeses. If there are only declared ones, this is `none`.
+    members: Vec<Nemesis>,
+    /// The names of the target's own faults, and `upgrade`.
+    declared: BTreeSet<String>,
 }
 
 impl Nemeses {
     pub(super) fn members(&self) -> &[Nemesis] {
-        &self.0
+        &self.members
+    }
+
+    pub(super) fn declared(&self) -> &BTreeSet<String> {
+        &self.declared
     }
 
     /// Returns true for `mixed`, `swarm` and `flip-flop`, which choose their own fault classes.
     pub(crate) fn is_combined(&self) -> bool {
-        self.0.iter().any(|member| member.is_combined())
+        self.members.iter().any(|member| member.is_combined())
     }
 }
 
 impl From<Nemesis> for Nemeses {
     fn from(nemesis: Nemesis) -> Self {
-        Nemeses(vec![nemesis])
+        Nemeses {
+            members: vec![nemesis],
+            declared: BTreeSet::new(),
+        }
     }
 }
 
 impl PartialEq<Nemesis> for Nemeses {
     fn eq(&self, other: &Nemesis) -> bool {
-        self.0 == [*other]
+        self.members == [*other] && self.declared.is_empty()
     }
 }
 
-impl FromStr for Nemeses {
-    type Err = PlanError;
+impl Nemeses {
+    /// Returns the names of the built-in nemeses, and of the faults that `model` declares.
+    pub(crate) fn names(model: &ClusterModel) -> Vec<&str> {
+        let mut names: Vec<&str> = names::nemeses().collect();
+        names.extend(declared_names(model));
+        names
+    }
 
-    fn from_str(text: &str) -> Result<Self, PlanError> {
+    /// Parses a list of nemeses, in which the faults that `model` declares may occur.
+    pub(super) fn parse(text: &str, model: &ClusterModel) -> Result<Self, PlanError> {
+        let known = Nemeses::names(model);
+        for name in text
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+        {
+            names::exact("nemesis", name, known.iter().copied())?;
+        }
+        Nemeses::parse_any(text)
+    }
+
+    /// Parses a list of nemeses, and takes every unknown name for a declared fault.
+    fn parse_any(text: &str) -> Result<Self, PlanError> {
         let invalid = |problem| PlanError::NemesisList {
             list: text.to_owned(),
             problem,
         };
-        let (is_list, mut members) = (text.contains(','), Vec::new());
+        let (is_list, mut members, mut declared) =
+            (text.contains(','), Vec::new(), BTreeSet::new());
         for name in text.split(',').map(str::trim) {
             if is_list && name.is_empty() {
                 return Err(invalid(ListProblem::EmptyName));
             }
-            let member = names::nemesis(name)?;
+            let Ok(member) = name.parse::<Nemesis>() else {
+                declared.insert(name.to_owned());
+                continue;
+            };
             if is_list && (member == Nemesis::None || member.is_combined()) {
                 return Err(invalid(ListProblem::NotAlone(member)));
             }
@@ -70,13 +98,64 @@ impl FromStr for Nemeses {
             }
             members.push(member);
         }
-        Ok(Nemeses(members))
+        if members.is_empty() {
+            members.push(Nemesis::None);
+        }
+        Ok(Nemeses { members, declared })
+    }
+}
+
+impl Draft {
+    /// Expands the prefixes in the `--nemesis` flag. The target, or else the one in `plan`,
+    /// may declare further names. If one of these cannot be read, validation will say so.
+    pub(crate) fn complete_nemesis(&mut self, plan: Option<&Path>) -> Result<(), UnknownName> {
+        let Some(list) = &mut self.nemesis else {
+            return Ok(());
+        };
+        let named = |name: &str| {
+            if names::is_path(name) {
+                Description::read(name.as_ref()).map(Some).ok()
+            } else {
+                Some(built_in(name))
+            }
+        };
+        let system = match (&self.target, plan) {
+            (Some(name), _) => named(name),
+            // A pipe can be read only once.
+            (None, Some(plan)) => Some(plan)
+                .filter(|it| it.is_file())
+                .and_then(|it| read(it).ok())
+                .and_then(|file| match file.system {
+                    Some(system) => Some(Some(system))
+                        .filter(|it| it.iter().all(|it| it.check_roles(None).is_ok())),
+                    None => named(&file.target.unwrap_or_default()),
+                }),
+            (None, None) => Some(None),
+        };
+        let model = system
+            .as_ref()
+            .and_then(Option::as_ref)
+            .map(|system| system.model(0));
+        let known = model
+            .as_ref()
+            .map_or_else(|| names::nemeses().collect(), Nemeses::names);
+        match names::expand_nemeses(list, &known) {
+            Ok(expanded) => *list = expanded,
+            Err(unknown) if system.is_some() => return Err(unknown),
+            Err(_) => {}
+        }
+        Ok(())
     }
 }
 
 impl fmt::Display for Nemeses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<&str> = self.0.iter().map(|member| member.name()).collect();
+        let members = self
+            .members
+            .iter()
+            .filter(|it| **it != Nemesis::None || self.declared.is_empty());
+        let mut names: Vec<&str> = members.map(|member| member.name()).collect();
+        names.extend(self.declared.iter().map(String::as_str));
         f.write_str(&names.join(","))
     }
 }
@@ -85,7 +164,7 @@ impl TryFrom<String> for Nemeses {
     type Error = PlanError;
 
     fn try_from(text: String) -> Result<Self, PlanError> {
-        text.parse()
+        Nemeses::parse_any(&text)
     }
 }
 
@@ -99,7 +178,7 @@ impl From<Nemeses> for String {
 mod tests {
     use super::*;
     use crate::plan::timing::tests::plan;
-    use ordeal_nemesis::FaultClass;
+    use ordeal_nemesis::internal::FaultKind;
 
     #[test]
     fn every_member_of_a_list_occurs_first() {
@@ -111,7 +190,7 @@ mod tests {
             classes.sort();
             assert_eq!(
                 classes,
-                [FaultClass::Kill, FaultClass::Partition, FaultClass::Clock]
+                [FaultKind::Kill, FaultKind::Partition, FaultKind::Clock]
             );
         }
     }
@@ -126,7 +205,7 @@ mod tests {
         ];
         let mut messages = Vec::new();
         for (list, expected) in cases {
-            let error = list.parse::<Nemeses>().unwrap_err();
+            let error = Nemeses::parse_any(list).unwrap_err();
             assert!(
                 matches!(&error, PlanError::NemesisList { problem, .. } if *problem == expected)
             );

@@ -3,10 +3,10 @@
 use super::{Plan, PlanError};
 use crate::verdict::Exit;
 use ordeal_checker::render::counted;
+use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::atlas::{self, CATCH_UP_MS};
 use ordeal_nemesis::scenario::{Condition, Script, Step, StepDraft};
-use ordeal_nemesis::{PlannedFault, Schedule};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -64,23 +64,19 @@ impl ScenarioDraft {
         self.origin = (file.to_owned(), lines.collect());
     }
 
-    /// Validates the scenario against `plan`. `faults` is the plan's explicit schedule, which must
-    /// be absent or empty.
+    /// Validates the scenario against `plan`. `faults` is the number of its `[[fault]]` tables,
+    /// which must be 0.
     ///
     /// # Errors
     /// The first problem, with its line number.
-    pub(super) fn check(
-        self,
-        plan: &Plan,
-        faults: Option<&[PlannedFault]>,
-    ) -> Result<Scenario, PlanError> {
+    pub(super) fn check(self, plan: &Plan, faults: usize) -> Result<Scenario, PlanError> {
         if plan.nemesis != Nemesis::None {
             return Err(PlanError::ScenarioConflict("a nemesis"));
         }
-        if faults.is_some_and(|faults| !faults.is_empty()) {
+        if faults > 0 {
             return Err(PlanError::ScenarioConflict("[[fault]] tables"));
         }
-        let (nodes, unsurvivable) = (plan.nodes, plan.unsurvivable);
+        let (model, unsurvivable) = (plan.model(), plan.unsurvivable);
         let (file, lines) = self.origin;
         let error = |step: usize, message: String| {
             let line = lines.get(step.saturating_sub(1)).copied().unwrap_or(1);
@@ -103,15 +99,19 @@ impl ScenarioDraft {
         });
         let steps = steps.collect::<Result<Vec<_>, _>>()?;
         let script = Script { steps };
-        if let Err(problem) = script.check(nodes) {
+        if let Err(problem) = script.check_in(&model) {
             return Err(error(problem.step, problem.to_string()));
         }
-        if let Some((step, problem)) =
-            first_unsurvivable_step(&script, nodes).filter(|_| !unsurvivable)
+        if let Some((step, problem)) = model
+            .topology
+            .groups()
+            .into_iter()
+            .find_map(|group| first_unsurvivable_step(&script, &model, group))
+            .filter(|_| !unsurvivable)
         {
             return Err(error(step, format!("step {step}: {problem}")));
         }
-        if let Some(close) = script.too_close(nodes).filter(|_| !unsurvivable) {
+        if let Some(close) = script.too_close_in(&model).filter(|_| !unsurvivable) {
             let [(step, data_loss), (other_step, other)] = close;
             let message = too_close((step, &data_loss), (other_step, &other));
             return Err(error(step, message));
@@ -132,11 +132,16 @@ impl ScenarioDraft {
     }
 }
 
-/// Returns the first step at which the script has destroyed more disks than the cluster tolerates,
+/// Returns the first step at which the script has destroyed more disks than `group` tolerates,
 /// and an error with the total for the whole script.
-fn first_unsurvivable_step(script: &Script, nodes: u16) -> Option<(usize, PlanError)> {
+fn first_unsurvivable_step(
+    script: &Script,
+    model: &ClusterModel,
+    group: &str,
+) -> Option<(usize, PlanError)> {
+    let nodes = model.topology.size(group);
     let tolerated = atlas::max_expendable(nodes);
-    let destroys = script.destroys(nodes);
+    let destroys = script.destroys_in(model, group);
     let total: usize = destroys.iter().map(|(_, disks)| disks).sum();
     let mut so_far = 0;
     let (step, _) = destroys.into_iter().find(|(_, disks)| {
@@ -179,9 +184,9 @@ const SLACK: Duration = Duration::from_secs(60);
 
 impl Scenario {
     /// Returns the faults that the scenario may inject, with example nodes for its variables.
-    pub(super) fn possible(&self, nodes: u16) -> Schedule {
+    pub(super) fn possible(&self, model: &ClusterModel) -> FaultPlan {
         self.script
-            .check(nodes)
+            .check_in(model)
             .expect("the scenario was validated with its plan")
     }
 

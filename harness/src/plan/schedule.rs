@@ -4,19 +4,18 @@
 //! the machine or the target does not support, and the plan records each with the reason. An
 //! unsupported class that the user requested by name is an error.
 
-use super::nemeses::ListProblem;
-use super::timing::SpanRange;
+use super::generation::{controls_elections, draw};
 use super::{DiskSetting, Plan, PlanError};
 use crate::target::Target;
+use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
 use ordeal_nemesis::doctor::Row;
-use ordeal_nemesis::planner::internal::{Spacing, classes, plan_list};
-use ordeal_nemesis::planner::{self, Nemesis, PlanSpec, atlas};
-use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
+use ordeal_nemesis::internal::{FaultKind, FaultPlan, ScheduledFault};
+use ordeal_nemesis::planner::{Nemesis, atlas};
 use ordeal_workloads::seed;
 use rand::seq::SliceRandom;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The duration of the power loss that `--crash-first-start` adds.
 const FIRST_CRASH_MS: u64 = 1000;
@@ -29,10 +28,16 @@ pub(crate) type ExcludedFaults = BTreeMap<FaultClass, String>;
 pub(super) fn assign(
     plan: &mut Plan,
     target: &dyn Target,
-    given: Option<(Vec<PlannedFault>, Option<ExcludedFaults>)>,
+    given: Option<(Vec<ScheduledFault<String>>, Option<ExcludedFaults>)>,
 ) -> Result<(), PlanError> {
     if let Some((faults, excluded_faults)) = given {
-        plan.schedule = validate(plan, Schedule { faults })?;
+        let model = plan.model();
+        let faults = faults.iter().map(|one| match model.parse(&one.fault) {
+            Ok(fault) => Ok(one.with(fault)),
+            Err(problem) => Err(PlanError::Invalid(format!("fault {}: {problem}", one.id))),
+        });
+        let faults = faults.collect::<Result<_, _>>()?;
+        plan.schedule = validate(plan, FaultPlan { faults })?;
         plan.excluded_faults = excluded_faults.unwrap_or_default();
         return Ok(());
     }
@@ -57,7 +62,7 @@ pub(super) fn assign(
     plan.schedule = generate(plan, target.distrusts_disks() && plan.node_binary.is_none())?;
     let faults = plan.schedule.faults.iter();
     let mut classes = faults.map(|planned| planned.fault.class());
-    match classes.find_map(|class| unsupported.get(&class)) {
+    match classes.find_map(|class| unsupported.get(&class.basic()?)) {
         None => Ok(()),
         Some(reason) => Err(PlanError::Invalid(format!(
             "target {1} does not support nemesis {0}: {reason}",
@@ -96,26 +101,21 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 }
 
 /// Returns true if admin commands are generated between the faults. This requires the `mixed`
-/// nemesis with its default timing, and a target that supports commands for elections and
+/// nemesis with its default timing. A target in Rust must support all commands for elections and
 /// membership changes.
 fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
     let supported = target.orders(&plan.node_flags);
-    let needed = [
-        AdminCommandKind::Campaign,
-        AdminCommandKind::Transfer,
-        AdminCommandKind::StepDown,
-        AdminCommandKind::Membership,
-    ];
-    has_extra_faults(plan) && needed.iter().all(|kind| supported.contains(kind))
+    let is_declared = plan.system.is_some() && !supported.is_empty();
+    plan.has_extra_faults() && (is_declared || controls_elections(&supported))
 }
 
-fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError> {
+fn generate(plan: &Plan, detects_corruption: bool) -> Result<FaultPlan, PlanError> {
     let detects_corruption = detects_corruption && !matches!(plan.disk, DiskSetting::Real(_));
     let time_ms = plan.time.as_millis();
     let mut faults = Vec::new();
     if plan.crash_first_start {
         let fault = "power-loss all".parse().expect("the notation is valid");
-        faults.push(PlannedFault {
+        faults.push(ScheduledFault {
             id: 1,
             at_ms: 0,
             for_ms: FIRST_CRASH_MS,
@@ -131,79 +131,29 @@ fn generate(plan: &Plan, detects_corruption: bool) -> Result<Schedule, PlanError
         }
     }
     faults.retain(|planned| !(plan.nemesis.is_combined() && plan.disk.lacks(&planned.fault)));
-    validate(plan, Schedule { faults })
+    validate(plan, FaultPlan { faults })
 }
 
-/// Draws the faults of the plan's nemesis for a period of `time_ms`.
-fn draw(plan: &Plan, time_ms: u64, detects_corruption: bool) -> Result<Schedule, PlanError> {
-    let mut without: BTreeSet<FaultClass> = plan.excluded_faults.keys().copied().collect();
-    if plan.nemesis == Nemesis::Mixed && !plan.admin_commands {
-        without.extend([FaultClass::Admin, FaultClass::Membership]);
-    }
-    let (members, timing) = (plan.nemesis.members(), plan.timing);
-    let default = PlanSpec::new(members[0], plan.nodes, time_ms, plan.seed);
-    let or = |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
-    let spec = PlanSpec {
-        without,
-        duration_ms: or(timing.fault_duration, default.duration_ms),
-        interval_ms: or(timing.fault_interval, default.interval_ms),
-        ..default
-    };
-    if !has_extra_faults(plan) {
-        let spacing = if timing.is_custom() {
-            Spacing::Sequential
-        } else {
-            Spacing::Overlapping
-        };
-        let schedule = plan_list(&spec, members, spacing)?;
-        check_members(plan, &schedule)?;
-        return Ok(schedule);
-    }
-    let schedule = planner::plan_with_compound_faults(&spec)?;
-    let mut schedule = planner::with_background_faults(schedule, &spec);
-    if plan.admin_commands {
-        schedule = planner::with_admin_commands(schedule, &spec);
-    }
-    if detects_corruption {
-        schedule = planner::with_bit_rot(schedule, &spec);
-    }
-    Ok(schedule)
-}
-
-/// Returns true if the schedule has faults with fixed timing in addition to the random ones.
-fn has_extra_faults(plan: &Plan) -> bool {
-    plan.nemesis == Nemesis::Mixed && !plan.timing.is_custom()
-}
-
-/// Checks that `schedule` has a fault class of every member of a list of nemeses.
-fn check_members(plan: &Plan, schedule: &Schedule) -> Result<(), PlanError> {
-    let (members, planned) = (plan.nemesis.members(), schedule.classes());
-    let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
-    match members.iter().find(is_absent) {
-        Some(member) if members.len() > 1 => Err(PlanError::NemesisList {
-            list: plan.nemesis.to_string(),
-            problem: ListProblem::NoTime(*member),
-        }),
-        _ => Ok(()),
-    }
-}
-
-fn validate(plan: &Plan, schedule: Schedule) -> Result<Schedule, PlanError> {
-    schedule.validate(plan.nodes, plan.time.as_millis())?;
+fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
+    let topology = plan.topology();
+    schedule.validate(&topology, plan.time.as_millis())?;
     if plan.unsurvivable {
         return Ok(schedule);
     }
-    let destroyed = atlas::max_destroyed(&schedule, plan.nodes);
-    let tolerated = atlas::max_expendable(plan.nodes);
-    if destroyed > tolerated {
-        return Err(PlanError::Unsurvivable {
-            destroyed,
-            nodes: plan.nodes,
-            tolerated,
-        });
+    for group in topology.groups() {
+        let nodes = topology.size(group);
+        let destroyed = atlas::max_destroyed(&schedule.of_group(&topology, group), nodes);
+        let tolerated = atlas::max_expendable(nodes);
+        if destroyed > tolerated {
+            return Err(PlanError::Unsurvivable {
+                destroyed,
+                nodes,
+                tolerated,
+            });
+        }
     }
     let seconds = atlas::CATCH_UP_MS / 1000;
-    match atlas::too_close(&schedule, plan.nodes) {
+    match atlas::too_close(&schedule.footprint(&topology), plan.nodes) {
         None => Ok(schedule),
         Some((one, other)) => Err(PlanError::Invalid(format!(
             "fault {} (`{}`) makes a node lose acknowledged data that other nodes may not have \
@@ -227,6 +177,11 @@ fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults
             AdminCommandKind::Membership => FaultClass::Membership,
             _ => FaultClass::Admin,
         };
+        // A description can declare some of a class's operations, and only those are generated.
+        let is_other = |other: &AdminCommandKind| *other != AdminCommandKind::Membership;
+        if class == FaultClass::Admin && plan.system.is_some() && supported.iter().any(is_other) {
+            continue;
+        }
         let reason = || plan.unsupported_command_reason(*kind);
         excluded_faults.entry(class).or_insert_with(reason);
     }
@@ -264,7 +219,7 @@ impl Plan {
             let reason = row.reason().unwrap_or_default();
             self.excluded_faults.insert(row.fault, reason.to_owned());
         }
-        self.schedule = generate(self, self.schedule.classes().contains(&FaultClass::Damage))?;
+        self.schedule = generate(self, self.schedule.classes().contains(&FaultKind::Damage))?;
         Ok(true)
     }
 }

@@ -4,6 +4,7 @@
 //! that it names. A plan that is to be run again goes through [`Draft`](super::Draft) instead.
 
 use super::draft::read_text;
+use super::nemeses::Nemeses;
 use super::{FORMAT, Plan, PlanError};
 use crate::span::Span;
 use crate::store::confined;
@@ -73,8 +74,16 @@ impl Plan {
         if plan.nodes == 0 {
             return invalid("nodes must be at least 1, got 0".to_owned());
         }
+        if let Some(system) = &plan.system
+            && let Err(error) = system.check_roles(Some(plan.nodes))
+        {
+            return invalid(error.to_string());
+        }
+        if let Err(error) = Nemeses::parse(&plan.nemesis.to_string(), &plan.model()) {
+            return invalid(error.to_string());
+        }
         if let Some(scenario) = &plan.scenario
-            && let Err(error) = scenario.script.check(plan.nodes)
+            && let Err(error) = scenario.script.check_in(&plan.model())
         {
             return invalid(format!("step {}: {error}", error.step));
         }
@@ -88,6 +97,7 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::{BackendChoices, ResolvedPlan};
     use crate::plan::{Draft, scenario};
     use crate::target::Targets;
 
@@ -110,12 +120,28 @@ mod tests {
             },
         ];
         for draft in drafts {
-            let mut plan = draft.validate(&targets, || 7).unwrap();
-            plan.network_used = Some("iptables, because it is here".into());
-            let text = plan.to_toml();
+            let plan = draft.validate(&targets, || 7).unwrap();
+            let network = Some("iptables, because it is here".into());
+            let backends = BackendChoices {
+                network,
+                disk: None,
+            };
+            let text = ResolvedPlan {
+                plan: plan.clone(),
+                backends: backends.clone(),
+            }
+            .to_toml();
+            assert_eq!(toml::from_str::<BackendChoices>(&text).unwrap(), backends);
             let reread = read(&text).unwrap();
             assert_eq!(reread, plan);
-            assert_eq!(reread.to_toml(), text);
+            assert_eq!(
+                ResolvedPlan {
+                    plan: reread,
+                    backends
+                }
+                .to_toml(),
+                text
+            );
         }
     }
 

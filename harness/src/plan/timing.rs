@@ -8,9 +8,6 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-/// The smallest cluster that has a majority without its leader.
-const FAILOVER_NODES_MIN: u16 = 3;
-
 /// The plan keys that determine when faults start and end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FaultTiming {
@@ -50,8 +47,7 @@ impl Plan {
     /// the draft's `await_elections` and `await_recovery`. The bundled node is fast enough for the
     /// planned times.
     pub(super) fn follow_target(&mut self, target: &dyn Target, written: [Option<bool>; 2]) {
-        let is_bundled = self.has_bundled_api() && self.node_binary.is_none();
-        let default = !is_bundled && !self.schedule.faults.is_empty();
+        let default = !self.is_bundled() && !self.schedule.faults.is_empty();
         let [elections, recovery] = written.map(|key| key.unwrap_or(default));
         let elects = self.has_visible_failover() && target.tells_leader();
         let timing = &mut self.timing;
@@ -59,18 +55,25 @@ impl Plan {
         timing.await_recovery = recovery && timing.fault_interval.is_none();
     }
 
+    /// Returns true if the nodes are the bundled one.
+    pub(super) fn is_bundled(&self) -> bool {
+        self.has_bundled_api() && self.node_binary.is_none()
+    }
+
     fn has_bundled_api(&self) -> bool {
         self.system.is_none() && self.target == Raft.name()
     }
 
-    /// Returns true if the cluster can replace its leader, and reports which node leads.
+    /// Returns true if some group can replace its leader, and reports which node leads.
     pub(crate) fn has_visible_failover(&self) -> bool {
         let is_other_mode =
             |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
         let needs_promotion = self.has_bundled_api() && self.node_flags.iter().any(is_other_mode);
-        self.nodes >= FAILOVER_NODES_MIN
-            && self.reports_leader()
-            && self.fixed_primary().is_none()
+        let topology = self.topology();
+        topology
+            .groups()
+            .iter()
+            .any(|group| topology.can_fail_over(group))
             && (!needs_promotion || self.promote_after.is_some())
     }
 
@@ -203,10 +206,10 @@ pub(super) mod tests {
             let timing = "time = '2m'; fault_duration = '6s..8s'; fault_interval = '10s'";
             let plan = plan(&format!("nemesis = '{nemesis}'; {timing}")).unwrap();
             let faults = &plan.schedule.faults;
-            assert!(faults.len() >= 6, "{}", plan.schedule);
+            assert!(faults.len() >= 6, "{}", plan.schedule.basic());
             assert!(faults.iter().all(|one| (6000..=8000).contains(&one.for_ms)));
             let mut gaps = faults.windows(2).map(|two| two[1].at_ms - two[0].heal_ms());
-            assert!(gaps.all(|gap| gap == 10_000), "{}", plan.schedule);
+            assert!(gaps.all(|gap| gap == 10_000), "{}", plan.schedule.basic());
         }
     }
 

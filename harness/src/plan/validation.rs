@@ -5,6 +5,7 @@ mod tests;
 
 use super::draft::{Draft, FULL_READ};
 use super::error::{PlanError, within};
+use super::generation::declared_ms;
 use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
@@ -13,10 +14,11 @@ use super::workload::check_stop_on_violation;
 use super::{FORMAT, Plan, recipe};
 use crate::names;
 use crate::span::Span;
+use crate::target::system::Description;
 use crate::target::{System, Target, Targets, system};
+use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, Topology};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
-use ordeal_nemesis::{FaultClass, Schedule};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -57,7 +59,7 @@ impl Draft {
         if is_generated {
             plan.follow_target(&*target, waits);
         }
-        if has_random_flags && plan.schedule.classes().contains(&FaultClass::Memory) {
+        if has_random_flags && plan.schedule.classes().contains(&FaultKind::Memory) {
             plan.node_flags.retain(|flag| !target.saves_memory(flag));
         }
         Ok(plan)
@@ -72,13 +74,13 @@ impl Draft {
         let seed = self.seed.unwrap_or_else(fresh_seed);
         let (workload, load) = self.select_workload(target)?;
         let network = self.network.as_deref().map(BackendPreference::from_str);
-        let (node_binary, min_nodes) = (self.binary()?, self.min_nodes());
-        let nodes = self.nodes.unwrap_or(min_nodes.max(5));
-        let nodes = within("nodes", nodes, min_nodes..=*NODES.end())?;
+        let (node_binary, nodes) = (self.binary()?, self.node_count()?);
+        let model = self.system.as_ref().map(|system| system.model(nodes));
+        let model = model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(nodes)));
         let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
         let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
         let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
-        let workers = self.workers(workload, &*load, nodes)?;
+        let workers = self.workers(workload, &*load, model.topology.serving_count().into())?;
         let [concurrency, long_timeout_clients, readers] = workers;
         let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
         let stops = self.stop_on_violation.unwrap_or(false);
@@ -90,18 +92,16 @@ impl Draft {
             format: FORMAT,
             target: target.name().to_owned(),
             workload,
-            nemesis: self.nemesis()?,
-            nodes: u16::try_from(nodes).expect("the node count is within NODES"),
+            nemesis: self.nemesis(&model)?,
+            nodes,
             network: network.transpose()?.unwrap_or_default(),
-            network_used: None,
             disk: self.disk_setting()?,
             disk_capacity: self.disk_capacity,
             crash_first_start: self.crash_first_start.unwrap_or(false),
-            disk_used: None,
-            time: within("time", self.time.unwrap_or(self.default_time()), TIME)?,
+            time: within("time", self.time.unwrap_or(self.default_time(&model)), TIME)?,
             timing: self.timing(),
             warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
-            rate: within("rate", self.rate.unwrap_or(default_rate(workers)), RATE)?,
+            rate: within("rate", self.rate(workers), RATE)?,
             concurrency,
             long_timeout_clients,
             readers,
@@ -119,14 +119,15 @@ impl Draft {
             promote_after: check_promote_after(self.promote_after)?,
             excluded_faults: ExcludedFaults::new(),
             admin_commands: self.admin_commands.unwrap_or(false),
-            schedule: Schedule::default(),
+            schedule: FaultPlan::default(),
             scenario: None,
             mix: self.mix,
             options: self.options.unwrap_or_default(),
             system: self.system,
+            has_released_defaults: self.has_released_defaults,
         };
         if let Some(scenario) = self.scenario {
-            plan.scenario = Some(scenario.check(&plan, self.fault.as_deref())?);
+            plan.scenario = Some(scenario.check(&plan, self.fault.iter().flatten().count())?);
         } else {
             let given = self.fault.map(|faults| (faults, self.excluded_faults));
             schedule::assign(&mut plan, target, given)?;
@@ -164,16 +165,35 @@ impl Draft {
         Ok(Arc::new(system))
     }
 
-    fn default_time(&self) -> Span {
+    /// Returns the default length of the main phase. Each further group and each declared fault
+    /// adds to it.
+    fn default_time(&self, model: &ClusterModel) -> Span {
+        let further_groups = model.topology.groups().len() as u64 - 1;
+        let is_mixed = self
+            .nemesis
+            .as_deref()
+            .is_none_or(|name| name == Nemesis::Mixed.name());
+        let declared_s = u64::from(is_mixed) * declared_ms(model).div_ceil(5000) * 5;
+        let generated = secs(30 + 20 * further_groups + declared_s);
         let longest = |scenario: &ScenarioDraft| Span(scenario.longest().min(TIME.end().0));
-        self.scenario.as_ref().map_or(secs(30), longest)
+        self.scenario.as_ref().map_or(generated, longest)
     }
 
-    /// Returns the minimum cluster size for the target and its options.
-    fn min_nodes(&self) -> u32 {
-        let options = self.options.clone().unwrap_or_default();
-        let system = self.system.as_ref();
-        system.map_or(1, |system| system.min_nodes(&options))
+    fn rate(&self, workers: [u32; 3]) -> u32 {
+        let declared = self.system.as_ref().and_then(|system| system.rate);
+        let rate = self.rate.or(declared.map(|rate| rate.get().into()));
+        rate.unwrap_or(default_rate(workers))
+    }
+
+    fn node_count(&self) -> Result<u16, PlanError> {
+        let (options, system) = (
+            self.options.clone().unwrap_or_default(),
+            self.system.as_ref(),
+        );
+        let min = system.map_or(1, |system| system.min_nodes(&options));
+        let default = min.max(system.map_or(5, Description::default_nodes));
+        let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
+        Ok(u16::try_from(nodes).expect("the node count is within NODES"))
     }
 
     fn binary(&self) -> Result<Option<PathBuf>, PlanError> {
@@ -189,9 +209,9 @@ impl Draft {
         }
     }
 
-    fn nemesis(&self) -> Result<Nemeses, PlanError> {
+    fn nemesis(&self, model: &ClusterModel) -> Result<Nemeses, PlanError> {
         Ok(match &self.nemesis {
-            Some(name) => name.parse()?,
+            Some(name) => Nemeses::parse(name, model)?,
             None if self.scenario.is_some() => Nemesis::None.into(),
             None => Nemesis::Mixed.into(),
         })
@@ -208,9 +228,18 @@ impl Draft {
 /// Returns `plan` if the target supports every admin command that its faults use.
 fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
     let supported = target.orders(&plan.node_flags);
-    let needed = plan.faults().admin_command_kinds().into_iter();
+    let faults = plan.faults().into_owned();
+    let needed = faults
+        .faults
+        .iter()
+        .filter_map(|one| one.fault.admin_kind());
     match needed.filter(|kind| !supported.contains(kind)).min() {
         None => Ok(plan),
+        Some(kind) if plan.system.is_some() => Err(PlanError::Invalid(format!(
+            "target {} does not support the admin command `{kind}`; remove the faults that use it, \
+             or declare it under [admin]",
+            plan.target
+        ))),
         Some(kind) => Err(PlanError::Invalid(format!(
             "target {} does not support the admin command `{kind}` with these node flags; remove \
              the faults that use it, or change node_flags",

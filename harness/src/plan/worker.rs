@@ -224,7 +224,10 @@ impl Plan {
     /// Returns all workers. Standard workers, long-timeout workers and readers are each assigned to
     /// nodes round-robin.
     pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
-        let (nodes, timeout) = (usize::from(self.nodes), self.op_timeout.0);
+        let (nodes, timeout) = (
+            usize::from(self.topology().serving_count()),
+            self.op_timeout.0,
+        );
         let (has_cas, has_large_values) = (self.has_cas(), self.scenario.is_none());
         let (bursty, short_timeout) = self.special_role_counts();
         let full_timeout = self.concurrency - short_timeout;

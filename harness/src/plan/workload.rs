@@ -5,28 +5,39 @@ use super::{Draft, PlanError};
 use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
+use ordeal_workloads::internal::mix_of_all;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use std::path::PathBuf;
 
 impl Draft {
-    /// Returns the requested workload, or else the first of `mixed`, `register` and the target's
-    /// own workloads that the target supports. For `mixed`, also stores the mix in the draft.
-    /// A scenario or a custom node binary never defaults to `mixed`.
+    /// Returns the requested workload, or else a mix of all that the target supports. For `mixed`,
+    /// also stores the mix in the draft.
     pub(super) fn select_workload(
         &mut self,
         target: &dyn Target,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
-        // Scenarios are written for `register` unless they name a workload.
-        // A node binary may have only the first release's HTTP API, which `mixed` exceeds.
-        let allows_mixed = self.scenario.is_none() && self.node_binary.is_none();
-        let mixed = allows_mixed.then_some(WorkloadName::MIXED);
-        let mut default = mixed.into_iter().chain([WorkloadName::REGISTER]);
-        let default = default.find(|workload| workload.is_served(&served));
-        let default = default.or(served.first().copied());
-        let default = default.unwrap_or(WorkloadName::REGISTER);
+        // A stored plan that names `mixed` without its parts keeps the parts that it had.
+        let is_released =
+            self.has_released_defaults || self.format.is_some() && self.workload.is_some();
+        let can_mix = if is_released {
+            WorkloadName::MIXED.is_served(&served)
+        } else {
+            served.len() > 1
+        };
+        // A node binary may have only the first release's HTTP API, which a mix exceeds.
+        let default = match served.first() {
+            _ if can_mix
+                && self.node_binary.is_none()
+                && !(is_released && self.scenario.is_some()) =>
+            {
+                WorkloadName::MIXED
+            }
+            Some(first) if !served.contains(&WorkloadName::REGISTER) => *first,
+            _ => WorkloadName::REGISTER,
+        };
         let workload = self
             .workload
             .as_deref()
@@ -38,6 +49,7 @@ impl Draft {
                 )));
             }
             Some(mix) => mix.parts().into_iter().find(|part| !served.contains(part)),
+            None if workload == WorkloadName::MIXED && can_mix => None,
             None => (!workload.is_served(&served)).then_some(workload),
         };
         let target = if served == target.serves() {
@@ -54,7 +66,11 @@ impl Draft {
             None => Ok(match &self.mix {
                 Some(mix) => (WorkloadName::MIXED, mix.build(1)),
                 None if workload == WorkloadName::MIXED => {
-                    let mix = Mix::of_served(&served);
+                    let mix = if is_released || !can_mix {
+                        Mix::of_served(&served)
+                    } else {
+                        mix_of_all(&served)
+                    };
                     let load = mix.build(1);
                     self.mix = Some(mix);
                     (workload, load)

@@ -7,7 +7,7 @@ use crate::facts::{
     UnconfirmedFault,
 };
 use ordeal_checker::render::{counted, grouped};
-use ordeal_nemesis::Effect;
+use ordeal_nemesis::internal::FaultEffect;
 use std::fmt::{self, Display};
 
 impl Display for FaultCoverage {
@@ -82,10 +82,10 @@ impl Display for NoFailover {
 impl Display for UnconfirmedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (outcome, evidence): (_, &dyn Display) = match &self.effect {
-            Effect::Installed(proof) => ("took effect", proof),
-            Effect::Skipped(reason) => ("was skipped", reason),
-            Effect::NoEffect(reason) => ("had no effect", reason),
-            Effect::Indeterminate(reason) => ("has an unknown outcome", reason),
+            FaultEffect::Installed(proof) => ("took effect", proof),
+            FaultEffect::Skipped(reason) => ("was skipped", reason),
+            FaultEffect::NoEffect(reason) => ("had no effect", reason),
+            FaultEffect::Indeterminate(reason) => ("has an unknown outcome", reason),
         };
         write!(f, "{} {outcome}", self.fault)?;
         if !self.healed {

@@ -3,7 +3,8 @@
 use super::{duration, list, timestamp};
 use crate::facts::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeOutput,
-    NodeReport, Overload, Promptness, RecoveryOutcome, RecoverySummary,
+    NodeReport, Overload, Promptness, RecoveryOutcome, RecoverySummary, StalledGroup,
+    StalledGroups,
 };
 use ordeal_checker::render::counted;
 use std::fmt::{self, Display};
@@ -175,5 +176,24 @@ impl Display for Expectations {
             Some(first) => write!(f, "{} of {expected} failed; {first}", self.failed),
         }?;
         write_overload(f, self.overload)
+    }
+}
+
+impl Display for StalledGroups {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&list(&self.groups))
+    }
+}
+
+impl Display for StalledGroup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let silent =
+            (!self.silent.is_empty()).then(|| format!("no response from {}", list(&self.silent)));
+        let problems = self
+            .lacks_leader
+            .then(|| "no leader".to_owned())
+            .into_iter()
+            .chain(silent);
+        write!(f, "{} did not recover ({})", self.group, list(problems))
     }
 }

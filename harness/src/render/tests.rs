@@ -2,7 +2,8 @@
 
 use crate::facts::*;
 use ordeal_checker::history::{EventError, Time};
-use ordeal_nemesis::{Effect, FaultClass, Node};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{FaultEffect, FaultKind};
 use ordeal_workloads::Kind;
 use serde::Serialize;
 use std::fmt::{Display, Write as _};
@@ -56,10 +57,10 @@ fn fault_findings() {
     let mut cases = Cases::default();
     let count = |planned, confirmed| ClassCount { planned, confirmed };
     let classes = [
-        (FaultClass::Kill, count(2, 2)),
-        (FaultClass::Partition, count(3, 1)),
+        (FaultKind::Kill, count(2, 2)),
+        (FaultKind::Partition, count(3, 1)),
     ];
-    let missing = || vec![FaultClass::Pause, FaultClass::Disk];
+    let missing = || vec![FaultKind::Pause, FaultKind::Disk];
     let not_healed = |count| FaultOutcome::NotHealed {
         unhealed: unhealed(count),
     };
@@ -79,9 +80,9 @@ fn fault_findings() {
         });
     }
     for (effect, healed) in [
-        (Effect::Skipped("there is no leader".into()), true),
-        (Effect::NoEffect("no packet was dropped".into()), true),
-        (Effect::Indeterminate("iptables failed".into()), false),
+        (FaultEffect::Skipped("there is no leader".into()), true),
+        (FaultEffect::NoEffect("no packet was dropped".into()), true),
+        (FaultEffect::Indeterminate("iptables failed".into()), false),
     ] {
         cases.add(&UnconfirmedFault {
             fault: faults(1).remove(0),
@@ -199,7 +200,7 @@ fn timing_and_membership_findings() {
         confirmed: 2,
     };
     cases.add(&FaultCoverage {
-        classes: [(FaultClass::Kill, count)].into(),
+        classes: [(FaultKind::Kill, count)].into(),
         outcome: FaultOutcome::Confirmed,
         short_time: Some(ShortTime {
             unstarted: 7,

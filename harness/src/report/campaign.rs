@@ -40,6 +40,16 @@ fn word(exit: Exit) -> &'static str {
 }
 
 impl CampaignView<'_> {
+    /// Returns each log event and coverage assertion, with the share of runs that reached it.
+    fn events(&self) -> Vec<(&str, String)> {
+        let (all, events) = (
+            counted(self.summary.runs.len(), "run"),
+            self.summary.events(),
+        );
+        let share = |(name, runs)| (name, format!("{} of {all}", grouped(runs)));
+        events.into_iter().map(share).collect()
+    }
+
     /// Returns the overall result and a summary of the counts.
     fn headline(&self) -> (&'static str, String) {
         let (exits, planned) = (self.summary.exits(), self.summary.planned);

@@ -6,6 +6,7 @@ use super::fault::TimeInterval;
 use super::figure::at;
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::{FaultAction, majority};
 use ordeal_nemesis::{Fault, Shape};
 use std::collections::BTreeMap;
 
@@ -120,7 +121,14 @@ impl<'a> NodeFault<'a> {
         let window = window.map_or(String::new(), |(from, to)| {
             format!(", {} – {}", at(from), at(to))
         });
-        let effect = effect(&fault.what, run.nodes.len());
+        // With roles, a side of a partition need not be a majority of anything.
+        let is_uniform = run.nodes.iter().all(|node| node.role.is_none());
+        let group_size = is_uniform.then_some(run.nodes.len());
+        let effect = match &fault.what.action {
+            FaultAction::Basic(basic) => effect(basic, group_size),
+            FaultAction::Version(_) => "was restarted in another version",
+            _ => "was affected by a fault",
+        };
         format!("{prefix}{node} {effect} ({}{window})", fault.what)
     }
 
@@ -164,17 +172,17 @@ fn faults_on<'a>(
 
 /// Ranks how completely `fault` keeps a node from learning about other nodes' writes.
 fn isolation(fault: &FaultView) -> u8 {
-    match fault.what {
-        Fault::Partition(_) => 2,
-        Fault::Packets(_) | Fault::Pause(_) => 1,
+    match fault.what.basic() {
+        Some(Fault::Partition(_)) => 2,
+        Some(Fault::Packets(_) | Fault::Pause(_)) => 1,
         _ => 0,
     }
 }
 
 /// Describes the effect of `fault` on an affected node, in a cluster of `nodes` nodes.
-fn effect(fault: &Fault, nodes: usize) -> &'static str {
+fn effect(fault: &Fault, nodes: Option<usize>) -> &'static str {
     match fault {
-        Fault::Partition(shape) if leaves_majority(shape, nodes) => {
+        Fault::Partition(shape) if nodes.is_some_and(|nodes| leaves_majority(shape, nodes)) => {
             "was partitioned from the majority"
         }
         Fault::Partition(Shape::ClientCut(_)) => "was partitioned from the clients",
@@ -201,7 +209,7 @@ fn leaves_majority(shape: &Shape, nodes: usize) -> bool {
         Shape::Halves { left, right } => left.len().max(right.len()),
         _ => 0,
     };
-    other_side * 2 > nodes
+    other_side >= majority(nodes).max(1)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The view of one fault, from its plan to its heal.
 
 use ordeal_checker::history::Time;
-use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::{Edge, Effect, Endpoint, Fault, Node, Packets, Proof, Scope, Shape, Targets};
+use ordeal_nemesis::internal::{FaultEffect, FaultReport, FaultSpec};
+use ordeal_nemesis::{Edge, Endpoint, Fault, Node, Packets, Proof, Scope, Shape, Targets};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A start time and an end time.
@@ -37,7 +37,7 @@ impl FaultStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FaultView {
     /// The fault as planned, such as `isolate leader`.
-    pub(crate) what: Fault,
+    pub(crate) what: FaultSpec,
     /// The affected nodes, with roles such as `leader` resolved. Empty if they are unknown or the
     /// fault is not specific to any node.
     pub(crate) nodes: Vec<String>,
@@ -57,21 +57,21 @@ pub(crate) struct FaultView {
 
 impl FaultView {
     /// Creates the view of `record`. `main` is the start time of the run's main phase.
-    pub(crate) fn of(record: &FaultRecord, main: Time) -> Self {
+    pub(crate) fn of(record: &FaultReport, main: Time) -> Self {
         let planned = &record.planned;
         let (status, evidence) = match &record.effect {
-            Effect::Installed(proof) => (FaultStatus::Confirmed, proof.to_string()),
-            Effect::NoEffect(why) => (FaultStatus::NoEffect, why.clone()),
-            Effect::Indeterminate(why) => (FaultStatus::Indeterminate, why.clone()),
-            Effect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
+            FaultEffect::Installed(proof) => (FaultStatus::Confirmed, proof.to_string()),
+            FaultEffect::NoEffect(why) => (FaultStatus::NoEffect, why.clone()),
+            FaultEffect::Indeterminate(why) => (FaultStatus::Indeterminate, why.clone()),
+            FaultEffect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
         };
-        let restarted = match &record.effect {
+        let restarted = match record.effect.proof() {
             // These faults restart all their nodes. The proof omits one that crashed again.
-            Effect::Installed(
-                Proof::Killed { .. } | Proof::Stopped { .. } | Proof::PowerLost { .. },
-            ) => record.nodes.clone(),
-            Effect::Installed(proof) => proof.restarted(),
-            _ => Vec::new(),
+            Some(Proof::Killed { .. } | Proof::Stopped { .. } | Proof::PowerLost { .. }) => {
+                record.nodes.clone()
+            }
+            Some(proof) => proof.restarted(),
+            None => Vec::new(),
         };
         FaultView {
             what: planned.fault.clone(),
@@ -161,20 +161,20 @@ pub(super) fn levels(bands: &[Band<'_>]) -> usize {
 ///
 /// The plan does not record which node was the leader, so an isolated leader is identified as the
 /// node that every dropped edge touches.
-fn affected_nodes(record: &FaultRecord) -> Vec<Node> {
+fn affected_nodes(record: &FaultReport) -> Vec<Node> {
     let smaller = |left: &BTreeSet<Node>, right: &BTreeSet<Node>| {
         let side = std::cmp::min_by_key(left, right, |side| side.len());
         side.iter().copied().collect()
     };
-    let shape = match &record.planned.fault {
-        Fault::Partition(shape) => shape,
-        Fault::Packets(packets) => return packet_targets(record, packets),
+    let shape = match record.planned.fault.basic() {
+        Some(Fault::Partition(shape)) => shape,
+        Some(Fault::Packets(packets)) => return packet_targets(record, packets),
         _ => return record.nodes.clone(),
     };
     match shape {
         Shape::Isolate(node) => vec![*node],
-        Shape::IsolateLeader => match &record.effect {
-            Effect::Installed(Proof::Cut(dropped)) => {
+        Shape::IsolateLeader => match record.effect.proof() {
+            Some(Proof::Cut(dropped)) => {
                 common_endpoints(record, &dropped.packets.keys().collect::<Vec<_>>())
             }
             _ => Vec::new(),
@@ -189,9 +189,9 @@ fn affected_nodes(record: &FaultRecord) -> Vec<Node> {
 }
 
 /// Returns the nodes that a packet fault targeted: the named nodes, or the leader.
-fn packet_targets(record: &FaultRecord, packets: &Packets) -> Vec<Node> {
-    match (&packets.scope, &record.effect) {
-        (Scope::Around(Targets::Leader), Effect::Installed(Proof::Shaped(shaped))) => {
+fn packet_targets(record: &FaultReport, packets: &Packets) -> Vec<Node> {
+    match (&packets.scope, record.effect.proof()) {
+        (Scope::Around(Targets::Leader), Some(Proof::Shaped(shaped))) => {
             common_endpoints(record, &shaped.edges.keys().collect::<Vec<_>>())
         }
         (Scope::Around(Targets::Leader), _) => Vec::new(),
@@ -204,7 +204,7 @@ fn packet_targets(record: &FaultRecord, packets: &Packets) -> Vec<Node> {
 }
 
 /// Returns the nodes of `record` that are an endpoint of every edge in `edges`.
-fn common_endpoints(record: &FaultRecord, edges: &[&Edge]) -> Vec<Node> {
+fn common_endpoints(record: &FaultReport, edges: &[&Edge]) -> Vec<Node> {
     let is_end = |node: &Node| {
         let end = Endpoint::from(*node);
         edges.iter().all(|edge| edge.from == end || edge.to == end)
@@ -221,8 +221,9 @@ pub(super) fn count_confirmed(faults: &[FaultView]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ordeal_nemesis::Grudge;
+    use ordeal_nemesis::internal::{FaultKind, ScheduledFault};
     use ordeal_nemesis::proof::{Dropped, PacketCounts, Shaped};
-    use ordeal_nemesis::{FaultClass, Grudge, PlannedFault};
 
     fn fault(what: &str, nodes: &[&str]) -> FaultView {
         FaultView {
@@ -253,8 +254,8 @@ mod tests {
 
     #[test]
     fn view_reflects_the_fault_record() {
-        let record = FaultRecord {
-            planned: PlannedFault {
+        let record = FaultReport {
+            planned: ScheduledFault {
                 id: 4,
                 at_ms: 1_500,
                 for_ms: 3_000,
@@ -262,7 +263,7 @@ mod tests {
             },
             nodes: vec![Node(1), Node(2), Node(3)],
             window_ns: Some((2_501_000_000, 5_502_000_000)),
-            effect: Effect::NoEffect("no packets were dropped".into()),
+            effect: FaultEffect::NoEffect("no packets were dropped".into()),
             healed: true,
             met_by: Vec::new(),
         };
@@ -270,7 +271,7 @@ mod tests {
         assert_eq!(view.label(), "isolate leader");
         assert_eq!(
             (view.what.class(), view.status),
-            (FaultClass::Partition, FaultStatus::NoEffect)
+            (FaultKind::Partition, FaultStatus::NoEffect)
         );
         assert_eq!(view.planned, Time(2_500_000_000));
         assert_eq!(
@@ -284,8 +285,8 @@ mod tests {
     fn isolated_leader_is_identified_from_edges() {
         let grudge = Grudge::isolate(Node(2), 3);
         let edges = grudge.edges().map(|edge| (edge, 4));
-        let record = FaultRecord {
-            planned: PlannedFault {
+        let record = FaultReport {
+            planned: ScheduledFault {
                 id: 1,
                 at_ms: 0,
                 for_ms: 1,
@@ -293,10 +294,13 @@ mod tests {
             },
             nodes: vec![Node(1), Node(2), Node(3)],
             window_ns: Some((1, 2)),
-            effect: Effect::Installed(Proof::Cut(Dropped {
-                packets: edges.collect(),
-                resumed_after_ms: None,
-            })),
+            effect: FaultEffect::Installed(
+                Proof::Cut(Dropped {
+                    packets: edges.collect(),
+                    resumed_after_ms: None,
+                })
+                .into(),
+            ),
             healed: true,
             met_by: Vec::new(),
         };
@@ -308,8 +312,8 @@ mod tests {
 
     #[test]
     fn packet_fault_target_is_identified() {
-        let record = |text: &str, edges: &[&str], nodes: &[u16]| FaultRecord {
-            planned: PlannedFault {
+        let record = |text: &str, edges: &[&str], nodes: &[u16]| FaultReport {
+            planned: ScheduledFault {
                 id: 1,
                 at_ms: 0,
                 for_ms: 1,
@@ -317,12 +321,15 @@ mod tests {
             },
             nodes: nodes.iter().copied().map(Node).collect(),
             window_ns: Some((1, 2)),
-            effect: Effect::Installed(Proof::Shaped(Shaped {
-                edges: edges
-                    .iter()
-                    .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))
-                    .collect(),
-            })),
+            effect: FaultEffect::Installed(
+                Proof::Shaped(Shaped {
+                    edges: edges
+                        .iter()
+                        .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))
+                        .collect(),
+                })
+                .into(),
+            ),
             healed: true,
             met_by: Vec::new(),
         };

@@ -193,6 +193,7 @@ impl Sample {
                 durability: axis(durability),
                 progress: axis(valid("recovery", "all 3 nodes recovered within 800 ms")),
                 trace: None,
+                assertions: None,
                 coverage: axis(coverage),
                 operations: OperationCounts::default(),
                 interrupted: None,
@@ -348,6 +349,7 @@ fn observations(ms: u64) -> Vec<Observation> {
 
 fn nodes() -> Vec<NodeView> {
     let node = |number: u64| NodeView {
+        role: None,
         name: format!("n{number}"),
         restarts: u64::from(number == 1),
         unplanned_deaths: Vec::new(),

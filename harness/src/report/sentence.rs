@@ -4,7 +4,7 @@ use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::FaultClass;
+use ordeal_nemesis::internal::FaultKind;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -26,9 +26,11 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         Exit::Valid => NO_VIOLATIONS,
         Exit::Violated => {
             return violations(&verdict.consistency, Some(&verdict.durability))
-                .unwrap_or_else(|| "the nodes' traces violate an invariant".to_owned());
+                .unwrap_or_else(|| internal_violation(verdict).to_owned());
         }
-        Exit::NoProgress if has_failed(RECOVERY) => "the cluster did not recover after healing",
+        Exit::NoProgress if has_failed(RECOVERY) || has_failed("groups") => {
+            "the cluster did not recover after healing"
+        }
         Exit::NoProgress if has_failed("unplanned_deaths") => "a node exited unexpectedly",
         Exit::NoProgress if has_failed("expectations") => "a scenario expectation failed",
         Exit::NoProgress => "the cluster stopped making progress",
@@ -47,6 +49,17 @@ pub(super) fn history_headline(
         Exit::Valid => NO_VIOLATIONS.to_owned(),
         _ => format!("{NO_VIOLATIONS}, but a check was inconclusive"),
     })
+}
+
+fn internal_violation(verdict: &Verdict) -> &'static str {
+    let findings = verdict.assertions.iter().flat_map(failed);
+    let mut anomalies = findings.flat_map(|finding| &finding.anomalies);
+    match anomalies.next().map(|anomaly| anomaly.kind.as_str()) {
+        None => "the nodes' traces violate an invariant",
+        Some("failed_assertion") => "an assertion inside a node failed",
+        Some("diverged_state") => "the replicas diverged",
+        Some(_) => "a node's log reports an error",
+    }
 }
 
 const NO_VIOLATIONS: &str = "no violations found";
@@ -153,15 +166,17 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
 /// Lists what a run did not exercise: `faults: all except kill; workloads: lock, queue`. Returns
 /// `None` if it exercised everything.
 pub(super) fn not_exercised(missing: &NotExercised) -> Option<String> {
-    let classes = FaultClass::ALL.iter();
-    let (absent, present): (Vec<&FaultClass>, Vec<_>) =
+    // Few targets declare the added classes, so these are named only if they are missing.
+    let is_named =
+        |class: &&FaultKind| class.basic().is_some() || missing.fault_classes.contains(class);
+    let classes = FaultKind::ALL.iter().filter(is_named);
+    let (absent, present): (Vec<&FaultKind>, Vec<_>) =
         classes.partition(|class| missing.fault_classes.contains(class));
-    let names = |classes: &[&FaultClass]| {
-        Vec::from_iter(classes.iter().map(ToString::to_string)).join(", ")
-    };
+    let names =
+        |classes: &[&FaultKind]| Vec::from_iter(classes.iter().map(ToString::to_string)).join(", ");
     let faults = match (absent.len(), present.len()) {
         (0, _) => None,
-        (_, 0) => Some("faults: all".to_owned()),
+        (_, 0) => Some("faults: all built-in classes".to_owned()),
         (more, fewer) if more > fewer => Some(format!("faults: all except {}", names(&present))),
         _ => Some(format!("faults: {}", names(&absent))),
     };

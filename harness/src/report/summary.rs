@@ -7,7 +7,7 @@ use super::lost_files::lost_files;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
 use crate::facts::ShortTime;
-use crate::verdict::{AxisVerdict, Exit, Verdict};
+use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
@@ -127,7 +127,8 @@ impl Summary {
         lines.push(durability_line(durability, consistency));
         lines.push(axis_line("progress", &verdict.progress));
         lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
-        lines.extend(verdict.trace.iter().map(|trace| axis_line("trace", trace)));
+        let optional = verdict.all_axes().skip(verdict.axes().len());
+        lines.extend(optional.map(|(name, axis)| axis_line(name, axis)));
         Summary {
             exit: verdict.exit(),
             exit_code: Some(verdict.exit_status().code()),
@@ -332,6 +333,7 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
 fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     let (label, text) = match (finding.check.as_str(), finding.validity) {
         ("faults", _) => ("faults", faults_text(finding)),
+        (EVENTS, _) => ("events", finding.details.to_string()),
         ("rate", _) => ("rate", finding.details.to_string()),
         (_, Validity::Valid) => return None,
         _ => ("coverage", finding.details.to_string()),

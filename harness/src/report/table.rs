@@ -132,7 +132,7 @@ pub(super) fn nodes_section(run: &RunView<'_>) -> Markup {
                 @for node in run.nodes {
                     @if !node.log_tail.is_empty() {
                         details {
-                            summary { "End of the log of " (node.name) }
+                            summary { "End of the log of " (node.label()) }
                             pre { (node.log_tail) }
                         }
                     }
@@ -145,7 +145,7 @@ pub(super) fn nodes_section(run: &RunView<'_>) -> Markup {
 fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
     let last = run.observations.iter().rfind(|seen| seen.node == node.name);
     TableRow::from(vec![
-        html! { (node.name) },
+        html! { (node.label()) },
         figure(grouped(node.restarts)),
         html! {
             @if node.unplanned_deaths.is_empty() { "none" }
@@ -205,7 +205,7 @@ mod tests {
     use ordeal_nemesis::FaultClass;
 
     #[test]
-    fn every_fault_class_has_a_color() {
+    fn basic_fault_classes_have_their_own_colors() {
         let style = include_str!("page.css");
         for class in FaultClass::ALL.map(|class| class.to_string()) {
             let rule = format!(".{class} {{ --class: var(--{class}); }}");

@@ -7,13 +7,14 @@ use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
+use ordeal_nemesis::injector::FaultPhase;
+use ordeal_nemesis::internal::{FaultKind, FaultUpdate};
 use ordeal_nemesis::proof::{
     CrashLooped, Damaged, DamagedNode, DiskHits, Dropped, Killed, Lost, Paused, PowerLost, Slowed,
     StartKilled, Starved, Stopped, Successor,
 };
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
-use ordeal_nemesis::{Edge, FaultClass, Node, Proof};
+use ordeal_nemesis::{Edge, Node, Proof};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -32,7 +33,7 @@ fn keys(value: &Value, found: &mut BTreeSet<String>) {
     }
 }
 
-fn disk_events(killed: Killed) -> [FaultEvent; 3] {
+fn disk_events(killed: Killed) -> [FaultUpdate; 3] {
     let lost = PowerLost {
         killed: killed.clone(),
         lost: Lost::default(),
@@ -57,7 +58,7 @@ fn disk_events(killed: Killed) -> [FaultEvent; 3] {
     .map(fault_event)
 }
 
-fn process_events(successor: Option<Successor>) -> [FaultEvent; 5] {
+fn process_events(successor: Option<Successor>) -> [FaultUpdate; 5] {
     let (node, pid) = (Node(1), 1);
     let stopped = Stopped {
         node,
@@ -116,15 +117,15 @@ fn process_events(successor: Option<Successor>) -> [FaultEvent; 5] {
     proofs.map(fault_event)
 }
 
-fn fault_event(proof: Proof) -> FaultEvent {
-    FaultEvent {
+fn fault_event(proof: Proof) -> FaultUpdate {
+    FaultUpdate {
         time_ns: 1,
         fault: 1,
-        class: FaultClass::Kill,
+        class: FaultKind::Kill,
         what: FaultPhase::Healed,
         nodes: vec![Node(1)],
         edges: vec![Edge::new(Node(1), Node(2))],
-        proof: Some(proof),
+        proof: Some(proof.into()),
         message: String::new(),
     }
 }
@@ -205,7 +206,7 @@ fn mixed() -> Sample {
     (counts.lost, counts.unexpected, counts.duplicated) = (Some(0), Some(0), Some(2));
     verdict.workload = "mixed".into();
     verdict.not_exercised = Some(NotExercised {
-        fault_classes: vec![FaultClass::Memory, FaultClass::Clock],
+        fault_classes: vec![FaultKind::Memory, FaultKind::Clock],
         workloads: vec!["lock".into()],
     });
     verdict.consistency = AxisVerdict::of(vec![
@@ -247,7 +248,7 @@ fn stuck() -> Sample {
     )];
     sample.verdict.progress = AxisVerdict::of(vec![recovery]);
     sample.verdict.not_exercised = Some(NotExercised {
-        fault_classes: FaultClass::ALL[3..].to_vec(),
+        fault_classes: FaultKind::ALL[3..].to_vec(),
         workloads: Vec::new(),
     });
     let coverage = &mut sample.verdict.coverage;

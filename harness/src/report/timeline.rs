@@ -232,7 +232,7 @@ fn tooltip(fault: &FaultView, (from, to): TimeInterval) -> String {
 fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
     html! {
         @for node in run.nodes {
-            (row("node", &node.name, 26, &html! {
+            (row("node", &node.label(), 26, &html! {
                 @for (window, role, term) in role_intervals(run, &node.name, end) {
                     @let label = role_label(role, term);
                     div class={ "role " (class_of_role(role)) } style=(interval_style(window))

@@ -1,10 +1,12 @@
 //! Runs the target's auditor on the nodes' traces while the nodes write them.
 
 use super::RunSetting;
+use super::events::EventStream;
+use crate::facts::NodeEventKind;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;
 use ordeal_nemesis::planner::atlas;
-use ordeal_nemesis::{Damage, DiskFaultKind, Fault};
+use ordeal_nemesis::{Damage, DiskFaultKind, Fault, Node};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
@@ -27,17 +29,18 @@ pub(super) struct Audit {
 
 impl Audit {
     /// Starts the task. It does nothing if the target has no auditor.
-    pub(super) fn start(setting: &RunSetting, plan: &Plan) -> Self {
-        let auditor = setting.target.auditor(setting.directory.path());
-        let violation = setting.violation.clone();
-        let stops = plan.stop_on_violation && is_auditable(plan);
+    pub(super) fn start(setting: &RunSetting, plan: &Plan, stream: EventStream) -> Self {
+        let auditor = setting.parts.target.auditor(setting.directory.path());
+        let mut stops = plan.stop_on_violation && is_auditable(plan);
         let (stop, stopped) = mpsc::channel();
         let task = spawn_blocking(move || {
             let mut auditor = auditor?;
             while stopped.recv_timeout(READ_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 auditor.read_on();
-                if let Some(violation_text) = stops.then(|| auditor.first_violation()).flatten() {
-                    drop(violation.set(violation_text));
+                if let Some(description) = stops.then(|| auditor.first_violation()).flatten() {
+                    // An auditor does not say which node it was.
+                    stream.publish(Node(1), NodeEventKind::TraceViolation { description });
+                    stops = false;
                 }
             }
             auditor.into_finding()
@@ -61,7 +64,7 @@ impl Audit {
 /// fsyncs and a few flipped bits do not count as destruction: a node that writes a trace must
 /// rewrite and verify the data that it reads back.
 fn is_auditable(plan: &Plan) -> bool {
-    let mut schedule = plan.faults().into_owned();
+    let mut schedule = plan.faults().basic();
     schedule.faults.retain(|planned| match &planned.fault {
         Fault::Disk(fault) => fault.ailment != DiskFaultKind::FsyncError,
         Fault::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),

@@ -5,9 +5,9 @@
 //! connection after 254 s. If faults last longer, the nodes get a larger bound.
 
 use crate::plan::{Plan, Scenario};
+use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
 use ordeal_nemesis::process::Prepare;
-use ordeal_nemesis::schedule::PlannedFault;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(super) fn bound_for(plan: &Plan) -> Duration {
 }
 
 /// Returns the longest continuous period with an active fault, in milliseconds.
-fn longest_overlap_ms(faults: &[PlannedFault]) -> u64 {
+fn longest_overlap_ms(faults: &[ScheduledFault]) -> u64 {
     let mut times: Vec<_> = faults
         .iter()
         .map(|one| (one.at_ms, one.heal_ms()))
@@ -65,7 +65,7 @@ pub(super) fn with_backoff_hook(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::schedule::Schedule;
+    use ordeal_nemesis::internal::FaultPlan;
 
     #[test]
     fn overlapping_faults_form_one_period() {
@@ -77,7 +77,7 @@ mod tests {
                 })
             };
             let faults: Vec<_> = (1..).zip(times).map(fault).collect();
-            let schedule: Schedule = serde_json::from_value(faults.into()).unwrap();
+            let schedule: FaultPlan = serde_json::from_value(faults.into()).unwrap();
             longest_overlap_ms(&schedule.faults)
         };
         assert_eq!(longest(&[]), 0);

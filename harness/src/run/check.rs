@@ -5,14 +5,17 @@
 //!              ├─▶ durability    the workload's checks, and the final reads
 //!   Evidence ──┼─▶ progress      recovery, unplanned exits, scenario expectations
 //!              ├─▶ coverage      confirmed faults, served operations (`run/coverage.rs`)
+//!              ├─▶ assertions    log patterns, SDK assertions, state digests
 //!              └─▶ trace         the result that the auditor recorded during the run
 //! ```
 
+mod assertions;
 mod durability;
 mod exercised;
 mod progress;
 mod witness;
 
+pub(super) use assertions::may_excuse;
 pub(crate) use progress::unplanned_deaths;
 pub(crate) use witness::{attach_operations, restore_values};
 
@@ -127,7 +130,8 @@ pub(crate) fn check_run(
             ok_during_faults: coverage.ok_during_faults(),
             ..outcomes.all
         },
-        coverage: coverage.finish(),
+        coverage: coverage.finish(assertions::reached(evidence)),
+        assertions: assertions::axis(evidence),
         trace: record
             .trace
             .clone()
@@ -163,7 +167,10 @@ fn attach_witnesses(verdict: &mut Verdict, evidence: &Evidence) -> Result<(), Fa
         &mut verdict.durability,
         &mut verdict.progress,
     ];
-    let axes = axes.into_iter().chain(&mut verdict.trace);
+    let axes = axes
+        .into_iter()
+        .chain(&mut verdict.assertions)
+        .chain(&mut verdict.trace);
     let mut findings: Vec<&mut Finding> = axes.flat_map(|axis| &mut axis.findings).collect();
     let history = || Ok(evidence.history.events()?.map(|event| Ok(event?)));
     attach_operations(findings.iter_mut().map(|finding| &mut **finding), history)?;

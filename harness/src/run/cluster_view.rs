@@ -1,9 +1,11 @@
 //! The latest status of every node, which observers write and faults read.
 
 use crate::plan::Plan;
+use crate::target::parts::Status;
 use crate::target::{NodeReport, Target};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{ClockReport, Observer};
+use ordeal_nemesis::internal::majority;
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::RngExt;
@@ -15,36 +17,41 @@ use std::time::{Duration, Instant};
 /// leader.
 const SUBSTITUTE_PERIOD: Duration = Duration::from_secs(5);
 
+/// The longest wait for the next poll of a node.
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The latest status of every node.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterView {
     /// Each node's latest status, or `None` if it did not respond.
-    views: Mutex<Vec<Option<NodeReport>>>,
+    views: Mutex<Vec<Option<Status>>>,
+    /// The start time of each node's latest poll that got a response.
+    responded_at: Mutex<Vec<Option<Instant>>>,
     /// The start time of the poll that produced each entry of `views`.
     polled_at: Mutex<Vec<Option<Instant>>>,
     /// Each node's latest report of its wall clock.
     clock_reports: Mutex<Vec<Option<ClockReport>>>,
-    /// Set if the target does not report its leader.
-    substitute: Option<SubstituteLeader>,
+    /// One for each group that does not report its leader.
+    substitutes: Vec<SubstituteLeader>,
+    reports_leader: bool,
+    /// The nodes outside the group that `leader` means if no group is named.
+    other_groups: Vec<Node>,
 }
 
-/// Selects the node that faults treat as the leader if the target does not report one: the fixed
+/// Selects the node that faults treat as the leader of a group that does not report one: the fixed
 /// primary, or else a random node that changes periodically.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct SubstituteLeader {
-    primary: Option<Node>,
+    candidates: Vec<Node>,
     seed: u64,
     since: Instant,
 }
 
 impl SubstituteLeader {
-    fn now(self, nodes: usize) -> Option<usize> {
-        if let Some(primary) = self.primary {
-            return Some(usize::from(primary.0) - 1);
-        }
+    fn now(&self) -> Node {
         let turn = self.since.elapsed().as_secs() / SUBSTITUTE_PERIOD.as_secs();
         let mut rng = seed::derive(self.seed, "stand-in", turn);
-        (nodes > 0).then(|| rng.random_range(0..nodes))
+        self.candidates[rng.random_range(0..self.candidates.len())]
     }
 }
 
@@ -55,27 +62,43 @@ impl ClusterView {
             views: Mutex::new(vec![None; usize::from(nodes)]),
             polled_at: Mutex::new(vec![None; usize::from(nodes)]),
             clock_reports: Mutex::new(vec![None; usize::from(nodes)]),
-            substitute: None,
+            responded_at: Mutex::new(vec![None; usize::from(nodes)]),
+            substitutes: Vec::new(),
+            reports_leader: true,
+            other_groups: Vec::new(),
         }
     }
 
     /// Creates a view of the nodes of `plan`, with a substitute leader if `target` does not report
     /// one.
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
-        let substitute = (!target.tells_leader()).then(|| SubstituteLeader {
-            primary: plan.fixed_primary(),
-            seed: plan.seed,
-            since: Instant::now(),
+        let (topology, reports_leader) = (plan.topology(), target.tells_leader());
+        let groups = topology.groups().into_iter();
+        let groups = groups.filter(|group| !reports_leader || !topology.reports_leader(group));
+        let substitutes = groups.map(|group| {
+            let primary = topology
+                .primary
+                .filter(|node| topology.contains(group, *node));
+            SubstituteLeader {
+                candidates: primary
+                    .map_or_else(|| topology.members(Some(group)), |node| vec![node]),
+                seed: plan.seed,
+                since: Instant::now(),
+            }
         });
+        let nodes = Node::first(plan.processes());
+        let others = nodes.filter(|node| !topology.contains(topology.group(None), *node));
         ClusterView {
-            substitute,
+            other_groups: others.collect(),
+            substitutes: substitutes.collect(),
+            reports_leader,
             ..ClusterView::new(plan.processes())
         }
     }
 
     /// Returns true if the nodes report whether they are the leader.
     pub(super) fn reports_leader(&self) -> bool {
-        self.substitute.is_none()
+        self.reports_leader
     }
 
     /// Returns the first node whose seeded defects differ from `planned`, with the defects that it
@@ -84,7 +107,7 @@ impl ClusterView {
         let views = self.views.lock();
         let set = |defects: &[String]| defects.iter().cloned().collect::<BTreeSet<String>>();
         views.iter().enumerate().find_map(|(index, view)| {
-            let defects = &view.as_ref()?.defects;
+            let defects = &view.as_ref()?.report.defects;
             (set(defects) != set(planned)).then(|| (node_at(index), defects.clone()))
         })
     }
@@ -96,17 +119,22 @@ impl ClusterView {
         let views = self.views.lock();
         let nodes = views.iter().enumerate();
         let orphans = nodes.filter_map(|(node, view)| {
-            let silent_ms = view.as_ref()?.silent_ms?;
-            let last = view.as_ref()?.last;
+            let silent_ms = view.as_ref()?.report.silent_ms?;
+            let last = view.as_ref()?.report.last;
             (u128::from(silent_ms) >= after.as_millis()).then_some((last, Reverse(node)))
         });
         let orphans: Vec<_> = orphans.collect();
         let successor = orphans.iter().max().map(|(_, Reverse(node))| *node);
-        orphans.len() > views.len() / 2 && successor == Some(index)
+        orphans.len() >= majority(views.len()) && successor == Some(index)
     }
 
     /// Returns the latest status of `node`, or `None` if it did not respond.
     pub(super) fn view(&self, node: Node) -> Option<NodeReport> {
+        self.status(node).map(|status| status.report)
+    }
+
+    /// Returns the latest status of `node` with all its fields.
+    pub(super) fn status(&self, node: Node) -> Option<Status> {
         self.views
             .lock()
             .get(usize::from(node.0) - 1)
@@ -121,20 +149,41 @@ impl ClusterView {
         self.polled_at.lock().iter().all(is_fresh)
     }
 
+    /// Returns true if `node` has responded to a poll that started after `moment`.
+    pub(super) fn has_responded_since(&self, node: Node, moment: Instant) -> bool {
+        self.responded_at.lock()[usize::from(node.0) - 1].is_some_and(|time| time > moment)
+    }
+
+    /// Blocks until a poll of `node` that started after `moment` has ended. Returns false if that
+    /// takes too long.
+    pub(super) fn await_poll(&self, node: Node, moment: Instant) -> bool {
+        let is_done =
+            || self.polled_at.lock()[usize::from(node.0) - 1].is_some_and(|time| time > moment);
+        while !is_done() && moment.elapsed() < POLL_TIMEOUT {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        is_done()
+    }
+
     /// Stores the latest wall-clock report of the node at `index`.
     pub(super) fn update_clock(&self, index: usize, report: Option<ClockReport>) {
         self.clock_reports.lock()[index] = report;
     }
 
     /// Stores the result of a poll of the node at `index`.
-    pub(super) fn update(&self, index: usize, polled_at: Instant, view: Option<NodeReport>) {
+    pub(super) fn update(&self, index: usize, polled_at: Instant, view: Option<Status>) {
+        if view.is_some() {
+            self.responded_at.lock()[index] = Some(polled_at);
+        }
         self.views.lock()[index] = view;
         self.polled_at.lock()[index] = Some(polled_at);
     }
 
-    /// Returns the zero-based index and the term of the leader with the highest term.
+    /// Returns the zero-based index and the term of the default group's leader with the highest
+    /// term.
     pub(crate) fn leader(&self) -> Option<(usize, u64)> {
-        self.leaders().first().copied()
+        let mut leaders = self.leaders().into_iter();
+        leaders.find(|(index, _)| !self.other_groups.contains(&node_at(*index)))
     }
 
     /// Returns the index and term of every node that claims leadership, highest term first.
@@ -142,8 +191,8 @@ impl ClusterView {
         let views = self.views.lock();
         let leaders = views.iter().enumerate().filter_map(|(node, view)| {
             view.as_ref()
-                .filter(|view| view.leads)
-                .map(|view| (node, view.term))
+                .filter(|view| view.report.leads)
+                .map(|view| (node, view.report.term))
         });
         let mut leaders: Vec<_> = leaders.collect();
         leaders.sort_by_key(|(node, term)| (Reverse(*term), Reverse(*node)));
@@ -158,11 +207,11 @@ impl Observer for ClusterView {
 
     fn leaders(&self) -> Vec<Node> {
         let leaders = ClusterView::leaders(self).into_iter();
-        let leaders = leaders.map(|(index, _)| index);
-        let substitute = self
-            .substitute
-            .and_then(|all| all.now(self.views.lock().len()));
-        leaders.chain(substitute).map(node_at).collect()
+        let substitutes = self.substitutes.iter().map(SubstituteLeader::now);
+        leaders
+            .map(|(index, _)| node_at(index))
+            .chain(substitutes)
+            .collect()
     }
 
     fn clock_told(&self, node: Node) -> Option<ClockReport> {
@@ -178,7 +227,7 @@ impl Observer for ClusterView {
         // If the target does not report its pid, trust the response: the previous process was seen
         // to exit.
         let view = views[usize::from(node.0) - 1].as_ref();
-        view.is_some_and(|view| view.pid.is_none_or(|serves| serves == pid))
+        view.is_some_and(|view| view.report.pid.is_none_or(|serves| serves == pid))
     }
 
     fn serves_since(&self, node: Node, _pid: u32, since: Instant) -> bool {
@@ -202,12 +251,12 @@ mod tests {
         let cluster = ClusterView::new(3);
         assert_eq!(cluster.leader(), None);
         let view = |leads, term| {
-            Some(NodeReport {
+            Some(Status::from(NodeReport {
                 role: "x".into(),
                 leads,
                 term,
                 ..NodeReport::default()
-            })
+            }))
         };
         *cluster.views.lock() = vec![view(true, 3), view(false, 9), view(true, 4)];
         assert_eq!(cluster.leader(), Some((2, 4)));
@@ -234,13 +283,13 @@ mod tests {
         let moment = Duration::from_millis(50);
         let [before, since] = [killed - moment, killed + moment];
         let view = |pid| {
-            Some(NodeReport {
+            Some(Status::from(NodeReport {
                 role: "x".into(),
                 leads: false,
                 term: 1,
                 pid,
                 ..NodeReport::default()
-            })
+            }))
         };
         let serves = || cluster.serves_since(Node(1), 7, killed);
         assert!(!serves(), "the node has not been polled");
@@ -258,14 +307,14 @@ mod tests {
     fn orphaned_majority_promotes_the_longest_log() {
         let cluster = ClusterView::new(3);
         let view = |silent_ms: Option<u64>, last| {
-            Some(NodeReport {
+            Some(Status::from(NodeReport {
                 role: "x".into(),
                 leads: silent_ms.is_none(),
                 term: 1,
                 silent_ms,
                 last,
                 ..NodeReport::default()
-            })
+            }))
         };
         let is_successor = |index| cluster.is_successor(index, Duration::from_millis(500));
         *cluster.views.lock() = vec![view(None, 9), view(Some(600), 7), view(Some(700), 8)];

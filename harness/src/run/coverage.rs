@@ -16,8 +16,7 @@ use crate::facts::{
 use crate::verdict::AxisVerdict;
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::{Effect, FaultClass};
+use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use rate::RequestRate;
@@ -71,7 +70,8 @@ impl<'a> Coverage<'a> {
         self.service.ok_during_faults()
     }
 
-    pub(super) fn finish(self) -> AxisVerdict {
+    /// Returns the coverage axis. `events` is the finding on log events and reached assertions.
+    pub(super) fn finish(self, events: Option<Finding>) -> AxisVerdict {
         let (evidence, record) = (self.evidence, &self.evidence.record);
         let faults = check_faults(
             &record.faults,
@@ -86,6 +86,7 @@ impl<'a> Coverage<'a> {
         let rate = self.request_rate.finding(evidence);
         findings.extend(rate.clone());
         findings.extend(self.activity.finding());
+        findings.extend(events);
         let axis = AxisVerdict::of(findings);
         match rate {
             // The summary mentions a missed rate even if another finding is worse.
@@ -105,13 +106,13 @@ impl<'a> Coverage<'a> {
 /// faults. Their classes need no confirmation as long as some other fault was confirmed, and
 /// neither do the optional classes of `unreached`.
 fn check_faults(
-    records: &[FaultRecord],
+    records: &[FaultReport],
     interrupted: bool,
     unhealed: Option<Unhealed>,
     has_admin_commands: bool,
     unreached: &Unreached,
 ) -> Finding {
-    let mut classes: BTreeMap<FaultClass, ClassCount> = BTreeMap::new();
+    let mut classes: BTreeMap<FaultKind, ClassCount> = BTreeMap::new();
     let mut anomalies = Vec::new();
     for record in records {
         let count = classes.entry(record.planned.fault.class()).or_default();
@@ -123,11 +124,11 @@ fn check_faults(
         }
     }
     let is_any_confirmed = classes.values().any(|count| count.confirmed > 0);
-    let is_optional = |class: FaultClass| {
+    let is_optional = |class: FaultKind| {
         let is_extra = has_admin_commands && class.uses_admin_commands();
         is_any_confirmed && (is_extra || unreached.optional.contains(&class))
     };
-    let missing: Vec<FaultClass> = classes
+    let missing: Vec<FaultKind> = classes
         .iter()
         .filter(|(class, count)| count.confirmed == 0 && !is_optional(**class))
         .map(|(class, _)| *class)
@@ -162,13 +163,13 @@ fn check_faults(
 }
 
 /// Returns the anomaly for a fault that was not confirmed or not healed.
-fn fault_anomaly(record: &FaultRecord) -> Anomaly {
+fn fault_anomaly(record: &FaultReport) -> Anomaly {
     let kind = match (&record.effect, record.healed) {
         // A failed heal takes precedence over the fault's effect.
-        (Effect::Installed(_), _) | (_, false) => "fault_not_healed",
-        (Effect::Skipped(_), true) => "fault_skipped",
-        (Effect::NoEffect(_), true) => "fault_without_effect",
-        (Effect::Indeterminate(_), true) => "fault_indeterminate",
+        (FaultEffect::Installed(_), _) | (_, false) => "fault_not_healed",
+        (FaultEffect::Skipped(_), true) => "fault_skipped",
+        (FaultEffect::NoEffect(_), true) => "fault_without_effect",
+        (FaultEffect::Indeterminate(_), true) => "fault_indeterminate",
     };
     let facts = UnconfirmedFault {
         fault: record.into(),
@@ -185,14 +186,15 @@ fn fault_anomaly(record: &FaultRecord) -> Anomaly {
 mod tests {
     use super::*;
     use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
+    use ordeal_nemesis::internal::ScheduledFault;
     use ordeal_nemesis::proof::Dropped;
-    use ordeal_nemesis::{Fault, Node, PlannedFault, Proof};
+    use ordeal_nemesis::{Fault, Node, Proof};
     use ordeal_workloads::WorkloadName;
     use std::path::Path;
 
     /// Checks the faults of a run that reached all of them.
     fn check_faults(
-        records: &[FaultRecord],
+        records: &[FaultReport],
         interrupted: bool,
         unhealed: Option<Unhealed>,
         has_admin_commands: bool,
@@ -208,7 +210,7 @@ mod tests {
     }
 
     /// Returns the record of a confirmed fault in a cluster of at most five nodes.
-    pub(super) fn record(fault: &str, window_ns: (u64, u64)) -> FaultRecord {
+    pub(super) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
         let fault: Fault = fault.parse().unwrap();
         let nodes = fault
             .targets()
@@ -222,16 +224,16 @@ mod tests {
             packets: edges.map(|edge| (edge, 1)).collect(),
             resumed_after_ms: None,
         };
-        FaultRecord {
-            planned: PlannedFault {
+        FaultReport {
+            planned: ScheduledFault {
                 id: 1,
                 at_ms: 0,
                 for_ms: 1,
-                fault,
+                fault: fault.into(),
             },
             nodes: nodes.unwrap_or_default().into_iter().collect(),
             window_ns: Some(window_ns),
-            effect: Effect::Installed(Proof::Cut(dropped)),
+            effect: FaultEffect::Installed(Proof::Cut(dropped).into()),
             healed: true,
             met_by: Vec::new(),
         }
@@ -240,8 +242,8 @@ mod tests {
     #[test]
     fn unconfirmed_class_invalidates_coverage() {
         let confirmed = record("isolate n1", (1, 9));
-        let ineffective = FaultRecord {
-            effect: Effect::NoEffect("no packet was dropped".into()),
+        let ineffective = FaultReport {
+            effect: FaultEffect::NoEffect("no packet was dropped".into()),
             ..confirmed.clone()
         };
         let kill = record("kill n1", (1, 9));
@@ -257,8 +259,8 @@ mod tests {
 
     #[test]
     fn admin_commands_between_faults_need_no_confirmation() {
-        let rejected = FaultRecord {
-            effect: Effect::NoEffect("n2 rejected the command".into()),
+        let rejected = FaultReport {
+            effect: FaultEffect::NoEffect("n2 rejected the command".into()),
             ..record("campaign n2", (1, 9))
         };
         let both = [rejected.clone(), record("kill n1", (1, 9))];
@@ -271,14 +273,14 @@ mod tests {
         assert_eq!(finding.details["classes"], classes);
         assert_eq!(finding.anomalies.len(), 1);
         let validity =
-            |records: &[FaultRecord], between| check_faults(records, false, None, between).validity;
+            |records: &[FaultReport], between| check_faults(records, false, None, between).validity;
         assert_eq!(validity(&both, false), Validity::Invalid);
         assert_eq!(validity(&[rejected], true), Validity::Invalid);
     }
 
     #[test]
     fn unhealed_fault_invalidates_coverage() {
-        let stuck = FaultRecord {
+        let stuck = FaultReport {
             healed: false,
             ..record("kill n1", (1, 9))
         };
@@ -343,7 +345,7 @@ mod tests {
                 }),
             });
         }
-        coverage.finish()
+        coverage.finish(None)
     }
 
     #[test]

@@ -1,16 +1,26 @@
 //! The cluster under test: its network, processes, disks and clocks.
 
+mod administration;
+mod nodes;
+mod roster;
+
+pub(super) use nodes::Nodes;
+
 use super::RunSetting;
-use super::administration::Administration;
 use super::backoff;
+use super::cluster_view::ClusterView;
 use super::disks::DiskKind;
 use super::error::RunError;
 use super::guard::disk_full_error;
 use super::live::Live;
+use super::tasks::Tasks;
 use crate::evidence::NodeDeath;
 use crate::facts::ActiveFaults;
 use crate::plan::Plan;
 use crate::target::NodeSpec;
+use crate::target::system::Description;
+use administration::Administration;
+use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, FaultBackends};
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
@@ -22,11 +32,12 @@ use ordeal_nemesis::process::{
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::Rng;
+use roster::{Roster, Standing};
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 /// The time that a node has to stop gracefully before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,7 +48,8 @@ type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
 /// A running cluster and the fault backends that act on it.
 pub(super) struct Deployment {
     pub(super) network: Arc<dyn Network>,
-    pub(super) processes: Arc<Processes>,
+    pub(super) nodes: Arc<Nodes>,
+    roster: Arc<Roster>,
     /// The backend for disk faults, if the plan has any.
     pub(super) disks: Option<Arc<dyn Disks>>,
     /// The backend for clock faults, if the plan has any.
@@ -50,75 +62,79 @@ pub(super) struct Deployment {
 }
 
 impl Deployment {
-    /// Creates the network and starts every node. Unexpected exits are printed to `live` as they
-    /// occur.
+    /// Creates the network and the fault backends, and starts the spares that run from the
+    /// beginning. Unexpected exits are printed to `live` as they occur.
     pub(super) fn start(
         plan: &Plan,
         setting: &RunSetting,
+        cluster: &Arc<ClusterView>,
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
-        let network: Arc<dyn Network> = setting
+        let (parts, count) = (&setting.parts, plan.processes());
+        let network = setting
             .backend
-            .create(&setting.sandbox, plan.processes(), plan.tcp_backoff)?
-            .into();
-        let addresses: Vec<Ipv4Addr> = Node::first(plan.processes())
+            .create(&setting.sandbox, count, plan.tcp_backoff)?;
+        let network: Arc<dyn Network> = network.into();
+        let addresses: Vec<Ipv4Addr> = Node::first(count)
             .map(|node| network.address(node))
             .collect();
-        let prepared = setting.target.begin(setting.directory.path(), &addresses);
-        prepared.map_err(RunError::Unfit)?;
+        prepare_files(plan, setting, &addresses)?;
         let commands = commands(plan, setting, &addresses)?;
         let clocks = clocks(plan);
         let create = |kind: DiskKind| {
             kind.create(plan, &setting.sandbox, &setting.directory, clocks.clone())
         };
         let (disks, prepare) = setting.disks.map(create).transpose()?.unzip();
-        let prepare = prepare.flatten();
-        let deaths = Deaths::default();
-        let (clock, died) = (setting.clock, deaths.clone());
-        let (directory, disk_backend) = (setting.directory.clone(), setting.disks);
-        let on_exit = move |death: UnexpectedExit| {
-            if let Some(full) = disk_full_error(&death, disk_backend, &directory) {
-                directory.alarm().raise(full);
-            }
-            live.print_death(&death);
-            let time = clock.now();
-            died.lock().push(NodeDeath { time, death });
-        };
+        let (deaths, roster) = (Deaths::default(), Arc::new(Roster::new(cluster.clone())));
+        let on_exit = exit_handler(setting, live, deaths.clone(), roster.clone());
         let options = SpawnOptions {
-            prepare: backoff::with_backoff_hook(plan, &network, prepare),
+            prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
             clocks: clocks.clone(),
         };
         let processes = Processes::with_options(&*network, commands, on_exit, &options);
-        let processes = Arc::new(processes);
-        for node in Node::first(plan.processes()) {
-            processes.start(node)?;
-        }
-        let has_admin_commands = !setting.target.orders(&plan.node_flags).is_empty();
-        let admin = has_admin_commands
-            .then(|| Administration {
-                target: setting.target.clone(),
-                network: network.clone(),
-            })
-            .map(|admin| Arc::new(admin) as Arc<dyn Admin>);
-        let client_addresses = addresses
-            .iter()
-            .map(|address| setting.target.client_address(*address))
-            .collect();
-        Ok(Deployment {
-            network,
+        let tasks = Arc::new(Tasks {
+            driver: parts.driver.clone(),
+            network: network.clone(),
+            cluster: cluster.clone(),
+            error: setting.declaration_error.clone(),
+            state: Mutex::default(),
+            runtime: plan.system.is_some().then(tokio::runtime::Handle::current),
+        });
+        let nodes = Arc::new(Nodes::new(
             processes,
+            tasks,
+            plan.topology(),
+            parts.programs.clone(),
+        ));
+        start_spares(plan, &nodes, &roster)?;
+        let kinds = parts.target.orders(&plan.node_flags);
+        let admin = (!kinds.is_empty()).then(|| Administration {
+            nodes: nodes.clone(),
+            roster: roster.clone(),
+            kinds,
+            is_polled: plan.system.is_some(),
+            start_timeout: parts.target.times().serve,
+            leaders: Mutex::default(),
+        });
+        Ok(Deployment {
+            client_addresses: addresses
+                .iter()
+                .map(|ip| parts.driver.address(*ip))
+                .collect(),
+            admin: admin.map(|admin| Arc::new(admin) as Arc<dyn Admin>),
+            network,
+            nodes,
+            roster,
             disks,
             clocks,
-            admin,
             deaths,
-            client_addresses,
         })
     }
 
     /// Returns names and values that describe the machine, the target and the fault backends in
     /// reports.
     pub(super) fn facts(&self, plan: &Plan, setting: &RunSetting) -> Vec<(String, String)> {
-        let target = &setting.target;
+        let target = &setting.parts.target;
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
         let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
         let backoff = if self.network.bounds_tcp_backoff() {
@@ -141,6 +157,7 @@ impl Deployment {
             ("ordeal", Some(env!("CARGO_PKG_VERSION").to_owned())),
             ("kernel", Some(kernel)),
             ("version", target.version()),
+            ("roles", plan.describe_roles()),
             ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
             ("network", Some(self.network.mechanism())),
             ("TCP back-off", Some(backoff)),
@@ -159,7 +176,7 @@ impl Deployment {
     /// Returns the fault backends.
     pub(super) fn fault_backends(&self) -> FaultBackends {
         FaultBackends {
-            processes: Some(self.processes.clone()),
+            processes: Some(self.nodes.clone()),
             network: Some(self.network.clone()),
             disks: self.disks.clone(),
             clocks: self.clocks.clone().map(|clocks| clocks as Arc<dyn Clocks>),
@@ -185,7 +202,8 @@ impl Deployment {
         let nodes_with = |predicate: fn(&State) -> bool| {
             let nodes = Node::first(self.network.nodes());
             nodes
-                .filter(|node| predicate(&self.processes.state(*node)))
+                .filter(|node| self.roster.get(*node).is_none())
+                .filter(|node| predicate(&self.nodes.state(*node)))
                 .collect()
         };
         ActiveFaults {
@@ -210,7 +228,7 @@ impl Deployment {
         std::thread::scope(|scope| {
             for node in Node::first(self.network.nodes()) {
                 // Stopping fails if the node has already exited, and that exit is recorded.
-                scope.spawn(move || drop(self.processes.stop(node, STOP_TIMEOUT)));
+                scope.spawn(move || drop(self.nodes.processes.stop(node, STOP_TIMEOUT)));
             }
         });
         if let Some(disks) = &self.disks {
@@ -218,6 +236,67 @@ impl Deployment {
         }
         Ok(())
     }
+}
+
+/// Writes the target's files and the host names into the run directory.
+fn prepare_files(
+    plan: &Plan,
+    setting: &RunSetting,
+    addresses: &[Ipv4Addr],
+) -> Result<(), RunError> {
+    let programs = &setting.parts.programs;
+    let prepared = programs.begin(setting.directory.path(), addresses, plan.nodes);
+    prepared.map_err(RunError::Unfit)?;
+    if plan.system.as_ref().is_some_and(Description::has_own_hosts) {
+        name_hosts(setting, addresses).map_err(RunError::Hosts)?;
+    }
+    Ok(())
+}
+
+/// Starts the spares, except for those that start when they are added to the cluster.
+fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunError> {
+    for spare in Node::first(plan.processes()).skip(plan.nodes.into()) {
+        if nodes.lifecycle(spare).joins_empty {
+            roster.set(spare, Some(Standing::Outside));
+        } else {
+            nodes.start(spare)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the function that records a node's unexpected exit.
+fn exit_handler(
+    setting: &RunSetting,
+    live: Arc<Live>,
+    deaths: Deaths,
+    roster: Arc<Roster>,
+) -> impl Fn(UnexpectedExit) + Send + Sync + use<> {
+    let (clock, directory, disks) = (setting.clock, setting.directory.clone(), setting.disks);
+    move |death| {
+        if let Some(full) = disk_full_error(&death, disks, &directory) {
+            directory.alarm().raise(full);
+        }
+        if roster.get(death.node).is_none() {
+            live.print_death(&death);
+            let time = clock.now();
+            deaths.lock().push(NodeDeath { time, death });
+        }
+    }
+}
+
+/// Adds the nodes' names to `/etc/hosts`, within the sandbox's mount namespace only.
+fn name_hosts(setting: &RunSetting, addresses: &[Ipv4Addr]) -> io::Result<()> {
+    let (hosts, path) = ("/etc/hosts", setting.directory.file("hosts"));
+    let lines = (1..)
+        .zip(addresses)
+        .map(|(id, ip)| format!("{ip} {}\n", Node(id)));
+    fs::write(
+        &path,
+        [lines.collect::<String>().into_bytes(), fs::read(hosts)?].concat(),
+    )?;
+    let none = None::<&str>;
+    Ok(mount(Some(&path), hosts, none, MsFlags::MS_BIND, none)?)
 }
 
 /// Creates the clock fault backend, if the plan has clock faults. Otherwise, no code is injected
@@ -237,7 +316,7 @@ fn commands(
     for node in Node::first(plan.processes()) {
         let directory = setting.directory.node(node)?;
         let data_dir = directory.join("data");
-        let program = setting.target.command(&NodeSpec {
+        let program = setting.parts.programs.command(&NodeSpec {
             id: node.0,
             addresses,
             members: plan.nodes,

@@ -8,7 +8,9 @@ use ordeal_nemesis::disk::DiskError;
 use ordeal_nemesis::network::NetworkError;
 use ordeal_nemesis::process::ProcessError;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::SetOnce;
 
 /// A failure that prevented the target from being tested. It is never a verdict.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +46,12 @@ pub(crate) enum RunError {
         /// The directory that holds the nodes' logs.
         logs: String,
     },
+    /// A command, status or assertion of the target does not work as declared.
+    #[error("{0}")]
+    Declaration(String),
+    /// A node's own host could not be set up.
+    #[error("cannot give the nodes their host names in /etc/hosts: {0}; set `own_host = false`")]
+    Hosts(io::Error),
     /// A thread could not be started.
     #[error("cannot start the thread {name}: {source}")]
     Thread { name: String, source: io::Error },
@@ -88,4 +96,26 @@ pub(crate) enum RunError {
     /// An async task of the harness panicked.
     #[error("a task of the harness failed: {0}")]
     Task(#[from] tokio::task::JoinError),
+}
+
+/// The first error in a target's declarations, which any thread can raise. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DeclarationError(Arc<SetOnce<String>>);
+
+impl DeclarationError {
+    /// Records `message`, unless there is an earlier error.
+    pub(super) fn raise(&self, message: String) {
+        drop(self.0.set(message));
+    }
+
+    /// Returns the error, if one was raised.
+    pub(super) fn check(&self) -> Result<(), RunError> {
+        self.0.get().map_or(Ok(()), |message| {
+            Err(RunError::Declaration(message.clone()))
+        })
+    }
+
+    pub(super) async fn raised(&self) {
+        self.0.wait().await;
+    }
 }

@@ -5,9 +5,8 @@ use super::injection_context::InjectionContext;
 use super::scenario::{FaultStates, ScenarioRunner};
 use crate::evidence::FaultLine;
 use crate::facts::LostFiles;
-use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::injector::internal::{PacedRun, Pacing, run_paced};
-use ordeal_nemesis::injector::{FaultEvent, FaultPhase, Injector, Stop, Timeouts};
+use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
+use ordeal_nemesis::internal::{FaultDriver, FaultKind, FaultUpdate, PacedRun, Pacing};
 use ordeal_nemesis::scenario::FaultState;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -23,7 +22,7 @@ pub(super) struct Injection {
 
 impl InjectionContext {
     /// Records the files that the power loss of `event` has just changed.
-    fn record_lost_files(&self, event: &FaultEvent) {
+    fn record_lost_files(&self, event: &FaultUpdate) {
         let Some(disks) = &self.backends.disks else {
             return;
         };
@@ -39,31 +38,42 @@ impl InjectionContext {
     /// Runs the plan's schedule or scenario until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
-        let sink = |event: FaultEvent| {
+        let background = plan
+            .schedule
+            .faults
+            .iter()
+            .filter(|it| it.fault.is_background_latency());
+        let background: Vec<u32> = background.map(|it| it.id).collect();
+        let sink = |event: FaultUpdate| {
             // The verdict counts the faults for which no time was left.
             if event.what != FaultPhase::Skipped || !stop.is_requested() {
                 let notation = fault_states.notation(event.fault);
                 self.live.announce(&event, &notation);
             }
+            if !background.contains(&event.fault) {
+                self.nodes.tasks.observe(&event);
+            }
             if event.what == FaultPhase::Installed {
                 fault_states.set(event.fault, FaultState::Installed);
             }
-            if (event.what, event.class) == (FaultPhase::Installed, FaultClass::PowerLoss) {
+            if (event.what, event.class) == (FaultPhase::Installed, FaultKind::PowerLoss) {
                 self.record_lost_files(&event);
             }
             self.lines.record(FaultLine::Fault(event));
         };
-        let injector = &Injector {
-            nodes: plan.nodes,
+        let injector = &FaultDriver {
+            model: &plan.model(),
+            declared: Some(&*self.nodes),
+            stop_timeout: self.times.stop,
             spares: plan.processes() - plan.nodes,
-            levers: &self.backends,
+            backends: &self.backends,
             observer: &*self.cluster,
             clock: &|| self.clock.now().0,
             sink: &sink,
             stop,
             seed: plan.seed,
             // The target determines how long an election and a restart may take.
-            patience: Timeouts {
+            timeouts: &Timeouts {
                 leader: self.times.elect,
                 serving: self.times.serve,
                 refusal: Duration::from_secs(2),
@@ -79,7 +89,7 @@ impl InjectionContext {
                 time: plan.time.0,
                 writes: &|| self.counters.ok_writes(),
             };
-            return run_paced(injector, &plan.schedule, &pacing);
+            return injector.run(&plan.schedule, &pacing);
         };
         if let Some(disks) = &self.backends.disks {
             disks.remember();
@@ -124,6 +134,11 @@ impl Injection {
     /// fault.
     pub(super) async fn heal(self) -> Result<PacedRun, RunError> {
         self.stop.request();
+        self.finish().await
+    }
+
+    /// Waits until all faults have run, and returns the outcome of each.
+    pub(super) async fn finish(self) -> Result<PacedRun, RunError> {
         self.records.await.map_err(|_| RunError::NemesisPanicked)
     }
 }

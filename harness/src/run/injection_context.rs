@@ -1,6 +1,7 @@
 //! The state that schedules and scenarios need to inject faults.
 
 use super::cluster_view::ClusterView;
+use super::deployment::Nodes;
 use super::gate::Gate;
 use super::live::Live;
 use super::recorder::{Counters, Recorder};
@@ -18,6 +19,7 @@ use std::sync::Arc;
 pub(super) struct InjectionContext {
     pub(super) plan: Plan,
     pub(super) backends: FaultBackends,
+    pub(super) nodes: Arc<Nodes>,
     pub(super) cluster: Arc<ClusterView>,
     pub(super) clock: RunClock,
     pub(super) lines: Recorder<FaultLine>,

@@ -3,18 +3,26 @@
 
 mod broken;
 mod contradiction;
+mod declared;
 mod relay;
+
+pub(crate) use declared::schedule_declared;
 
 use super::RunSetting;
 use super::error::RunError;
 use super::recording::Recordings;
 use super::runner::Runner;
-use crate::plan::Plan;
-use crate::target::{Client, ClientError, Reply, Target};
+use crate::plan::ResolvedPlan;
+use crate::target::parts::Status;
+use crate::target::{Client, ClientError, Reply, RequestContext, Target};
 use ordeal_checker::history::Outcome;
-use ordeal_workloads::Request;
+use ordeal_nemesis::Node;
+use ordeal_workloads::internal::is_on_lists;
+use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -36,12 +44,13 @@ pub(crate) struct InspectionResult {
 /// # Errors
 /// If the cluster does not start serving, or a client cannot be created.
 pub(crate) async fn inspect(
-    plan: Plan,
+    ResolvedPlan { plan, .. }: ResolvedPlan,
     setting: &RunSetting,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let (start, has_cas) = (setting.clock.now(), plan.has_cas());
+    let has_declared = !plan.schedule.faults.is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);
@@ -55,8 +64,25 @@ pub(crate) async fn inspect(
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
-    run_examples(&*setting.target, node, has_cas, report).await?;
-    broken::inspect(setting.target.clone(), node, has_cas, &*network, report).await?;
+    run_examples(&*setting.parts.target, node, has_cas, report).await?;
+    let status = runner.deployment().nodes.tasks.cluster.status(Node(1));
+    report(status_result(&*setting.parts.target, status.as_ref()));
+    broken::inspect(
+        setting.parts.target.clone(),
+        node,
+        has_cas,
+        &*network,
+        report,
+    )
+    .await?;
+    if has_declared {
+        runner.await_members().await?;
+        let run = runner.inject(Arc::default())?.finish().await?;
+        setting.declaration_error.check()?;
+        run.records
+            .iter()
+            .for_each(|fault| report(declared::result(fault)));
+    }
     let (plan, record) = runner.stop().await?;
     recordings.finish(plan, record)?;
     Ok(())
@@ -70,32 +96,60 @@ async fn run_examples(
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let served = target.serves().into_iter();
-    let examples = served.flat_map(|workload| workload.build(WORKERS).examples());
-    for (request, expected) in examples.filter(|(request, _)| has_cas || request.f != "cas") {
-        let result = run_example(target, node, &request, &expected).await?;
+    let examples = served.flat_map(examples);
+    for (request, context, expected) in examples.filter(|(it, ..)| has_cas || it.f != "cas") {
+        let result = run_example(target, node, (&request, context), &expected).await?;
         let name = request.to_string();
         report(InspectionResult { name, result });
     }
+    Ok(())
+}
+
+/// Describes what the nodes report about themselves. `status` is that of n1.
+fn status_result(target: &dyn Target, status: Option<&Status>) -> InspectionResult {
     let leader = if target.tells_leader() {
         "nodes report whether they are the leader"
     } else {
         "nodes do not report a leader; faults aimed at the leader use a substitute"
     };
-    report(InspectionResult {
-        name: "status".to_owned(),
-        result: Ok(leader.to_owned()),
+    let fields = status
+        .map(declared::status_fields)
+        .filter(|fields| !fields.is_empty());
+    let fields = fields.map_or_else(String::new, |fields| {
+        format!("; n1 reports {}", fields.join(", "))
     });
-    Ok(())
+    InspectionResult {
+        name: "status".to_owned(),
+        result: Ok(format!("{leader}{fields}")),
+    }
+}
+
+/// Returns the example requests of `name`, each with its context and its expected result.
+fn examples(name: WorkloadName) -> Vec<(Request, RequestContext, Value)> {
+    let workload = name.build(WORKERS);
+    let with_context = |(request, expected)| {
+        let context = context_of(&*workload, &request);
+        (request, context, expected)
+    };
+    workload.examples().into_iter().map(with_context).collect()
+}
+
+fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
+    RequestContext {
+        process: 0,
+        is_on_lists: is_on_lists(workload, false, request),
+    }
 }
 
 /// Runs `request` and compares its result with `expected`.
 async fn run_example(
     target: &dyn Target,
     node: SocketAddr,
-    request: &Request,
+    (request, context): (&Request, RequestContext),
     expected: &Value,
 ) -> Result<Result<String, String>, ClientError> {
     let mut client = target.connect(node, REQUEST_TIMEOUT).await?;
+    client.set_context(context);
     let outcome = invoke_within(&mut *client, request, REQUEST_TIMEOUT)
         .await
         .outcome;

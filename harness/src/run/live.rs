@@ -11,8 +11,8 @@ use crate::console::print_error_line;
 use crate::facts::NodeOutput;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressStyle};
-use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
+use ordeal_nemesis::injector::FaultPhase;
+use ordeal_nemesis::internal::{FaultKind, FaultUpdate};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use parking_lot::Mutex;
@@ -108,7 +108,7 @@ impl Live {
     }
 
     /// Logs a change in the state of a fault. `fault` is its notation.
-    pub(super) fn announce(&self, event: &FaultEvent, fault: &str) {
+    pub(super) fn announce(&self, event: &FaultUpdate, fault: &str) {
         match event.what {
             FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => self
                 .state
@@ -223,7 +223,7 @@ fn event_line(label: &str, message: impl Display) -> String {
 }
 
 /// Returns the line for a fault event, or `None` if the event only starts an injection or a heal.
-fn fault_line(event: &FaultEvent, fault: &str) -> Option<String> {
+fn fault_line(event: &FaultUpdate, fault: &str) -> Option<String> {
     let label = match event.what {
         FaultPhase::Injecting | FaultPhase::Healing => return None,
         FaultPhase::Installed => "injected",
@@ -233,7 +233,7 @@ fn fault_line(event: &FaultEvent, fault: &str) -> Option<String> {
         FaultPhase::Indeterminate => "unknown",
     };
     // The evidence for a pause states that the process is stopped, which is false after the heal.
-    let is_resumed = event.class == FaultClass::Pause && event.what == FaultPhase::Healed;
+    let is_resumed = event.class == FaultKind::Pause && event.what == FaultPhase::Healed;
     let evidence = if is_resumed { "" } else { &event.message };
     Some(event_line(label, format!("{fault:<26}  {evidence}")))
 }
@@ -267,15 +267,15 @@ mod tests {
     fn event_lines() {
         let mut lines = Vec::new();
         for (class, fault, what) in [
-            (FaultClass::Partition, "isolate n2", FaultPhase::Injecting),
-            (FaultClass::Partition, "isolate n2", FaultPhase::Installed),
-            (FaultClass::Partition, "isolate n2", FaultPhase::Healed),
-            (FaultClass::Pause, "pause n1", FaultPhase::Healed),
-            (FaultClass::Kill, "kill leader", FaultPhase::Skipped),
-            (FaultClass::Admin, "campaign n3", FaultPhase::NoEffect),
-            (FaultClass::Kill, "kill n1", FaultPhase::Indeterminate),
+            (FaultKind::Partition, "isolate n2", FaultPhase::Injecting),
+            (FaultKind::Partition, "isolate n2", FaultPhase::Installed),
+            (FaultKind::Partition, "isolate n2", FaultPhase::Healed),
+            (FaultKind::Pause, "pause n1", FaultPhase::Healed),
+            (FaultKind::Kill, "kill leader", FaultPhase::Skipped),
+            (FaultKind::Admin, "campaign n3", FaultPhase::NoEffect),
+            (FaultKind::Kill, "kill n1", FaultPhase::Indeterminate),
         ] {
-            let event = FaultEvent {
+            let event = FaultUpdate {
                 time_ns: 0,
                 fault: 1,
                 class,

@@ -1,36 +1,45 @@
 //! Polls the status of every node from inside its own network namespace, which no partition
 //! affects.
 //!
-//! The nemesis uses the results to find the leader and to wait for restarts, and they are recorded
-//! in `cluster.jsonl`. No check's validity depends on them. If the plan sets `promote_after`, the
+//! The nemesis uses the results to find the leader and to wait for restarts, and changes go to
+//! the event stream. If the plan sets `promote_after`, the
 //! observers also perform failovers for targets that do not elect leaders; see
 //! [`ClusterView::is_successor`].
 
 use super::RunSetting;
 use super::cluster_view::ClusterView;
-use super::deployment::Deployment;
+use super::deployment::{Deployment, Nodes};
 use super::error::RunError;
+use super::events::{Digests, EventStream};
 use super::namespace::spawn_inside;
 use super::recorder::{Recorder, Recording};
 use super::recording::Recordings;
 use crate::clock::RunClock;
-use crate::evidence::{ClockReading, Observation};
+use crate::evidence::ClockReading;
+use crate::facts::NodeEventKind;
 use crate::plan::Plan;
-use crate::target::{ClockOffset, Probe};
+use crate::target::ClockOffset;
+use crate::target::parts::{Status, StatusProbe, Task};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::ClockReport;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::network::Namespace;
+use ordeal_nemesis::process::{Lifecycle as _, State};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
+/// The pause after a `ready` command has failed.
+const READY_INTERVAL: Duration = Duration::from_millis(200);
+
 /// The threads that poll the nodes, one per node.
 pub(super) struct ClusterObservers {
     stop: CancellationToken,
     threads: Vec<JoinHandle<()>>,
+    digests: Arc<Mutex<Digests>>,
 }
 
 impl ClusterObservers {
@@ -44,14 +53,17 @@ impl ClusterObservers {
         plan: &Plan,
         cluster: &Arc<ClusterView>,
         recordings: &Recordings,
+        stream: &EventStream,
     ) -> Result<Self, RunError> {
-        let (stop, times) = (CancellationToken::new(), setting.target.times());
-        let mut threads = Vec::new();
+        let (stop, times) = (CancellationToken::new(), setting.parts.target.times());
+        let (mut threads, topology) = (Vec::new(), plan.topology());
+        let digests = Arc::<Mutex<Digests>>::default();
         for node in Node::first(deployment.network.nodes()) {
             let index = usize::from(node.0) - 1;
             let probe = setting
-                .target
-                .probe(deployment.client_addresses[index], times.look)?;
+                .parts
+                .driver
+                .status(deployment.client_addresses[index], times.look)?;
             let inside = deployment.network.namespace(node);
             let readings = recordings.clocks.as_ref().map(Recording::recorder);
             let observer = NodeObserver {
@@ -62,30 +74,40 @@ impl ClusterObservers {
                 promote_after: plan.promote_after.map(|after| after.0),
                 cluster: cluster.clone(),
                 clock: setting.clock,
-                lines: recordings.cluster.recorder(),
+                stream: stream.clone(),
+                nodes: deployment.nodes.clone(),
+                ready_pid: None,
+                group: topology.role_of(node).group.clone(),
+                digests: digests.clone(),
+                last_digest: None,
                 clocks: deployment.clocks.clone().zip(readings),
             };
             let (name, stop) = (format!("observer {node}"), stop.clone());
             let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
             threads.push(thread.map_err(|source| RunError::Thread { name, source })?);
         }
-        Ok(ClusterObservers { stop, threads })
+        Ok(ClusterObservers {
+            stop,
+            threads,
+            digests,
+        })
     }
 
-    /// Stops polling and waits for the threads to exit.
-    pub(super) fn stop(self) {
+    /// Stops polling and waits for the threads to exit. Returns the number of compared digests.
+    pub(super) fn stop(self) -> u64 {
         self.stop.cancel();
         for thread in self.threads {
             // A panic in an observer only ends the observations of its own node.
             drop(thread.join());
         }
+        self.digests.lock().compared
     }
 }
 
 /// Polls one node from a thread inside its namespace.
 struct NodeObserver {
     node: Node,
-    probe: Box<dyn Probe>,
+    probe: Box<dyn StatusProbe>,
     namespace: Namespace,
     /// The delay between two polls.
     interval: Duration,
@@ -94,7 +116,15 @@ struct NodeObserver {
     promote_after: Option<Duration>,
     cluster: Arc<ClusterView>,
     clock: RunClock,
-    lines: Recorder<Observation>,
+    stream: EventStream,
+    nodes: Arc<Nodes>,
+    /// The process for which the `ready` command has succeeded.
+    ready_pid: Option<u32>,
+    /// The node's replication group.
+    group: String,
+    digests: Arc<Mutex<Digests>>,
+    /// The index and the digest of the previous status.
+    last_digest: Option<(u64, String)>,
     /// The clock backend and the recorder of its readings, if the plan has clock faults.
     clocks: Option<(Arc<VdsoClocks>, Recorder<ClockReading>)>,
 }
@@ -110,24 +140,21 @@ impl NodeObserver {
                 entered = renewals;
             }
             let (polled_at, requested_at) = (Instant::now(), self.clock.now());
-            let view = self.probe.look().await;
-            self.record_clock(
-                index,
-                requested_at,
-                view.as_ref().and_then(|view| view.ahead),
-            );
-            let observed = view.as_ref().map(|view| (view.role.clone(), view.term));
+            let status = self.poll().await;
+            let view = status.as_ref().map(|status| &status.report);
+            self.record_clock(index, requested_at, view.and_then(|view| view.ahead));
+            let observed = view.map(|view| (view.role.clone(), view.term));
             if last.as_ref() != Some(&observed) {
                 let (role, term) = observed.clone().unzip();
                 self.record(role.unwrap_or_else(|| "silent".to_owned()), term);
                 last = Some(observed);
             }
-            self.cluster.update(index, polled_at, view);
+            self.cluster.update(index, polled_at, status);
             if let Some(after) = self.promote_after
                 && self.cluster.is_successor(index, after)
             {
                 // A failed promotion is retried after the next poll.
-                let role = match self.probe.promote().await {
+                let role = match self.probe.promote_primary().await {
                     Ok(epoch) => format!("promoted to epoch {epoch}"),
                     Err(error) => format!("not promoted: {error}"),
                 };
@@ -137,13 +164,42 @@ impl NodeObserver {
         }
     }
 
+    /// Returns the node's status, if it is ready and responds. Compares its digest with others.
+    async fn poll(&mut self) -> Option<Status> {
+        let (node, tasks) = (self.node, &self.nodes.tasks);
+        let pid = match self.nodes.state(node) {
+            State::Absent => return None,
+            State::Running { pid } | State::Paused { pid } => Some(pid),
+            State::Ended { .. } | State::Died(_) => None,
+        };
+        if pid != self.ready_pid && tasks.has(node, &Task::Ready) {
+            pid?;
+            if tasks.run(node, &Task::Ready)?.is_err() {
+                tokio::time::sleep(READY_INTERVAL).await;
+                return None;
+            }
+            self.ready_pid = pid;
+        }
+        let invalid = |problem| {
+            tasks
+                .error
+                .raise(format!("the client's status of {node} is wrong: {problem}"));
+        };
+        let status = self.probe.poll().await.map_err(invalid).ok()??;
+        let digest = status.report.applied.zip(status.digest.clone());
+        if let Some((index, text)) = digest.as_ref().filter(|_| digest != self.last_digest) {
+            let conflict = self.digests.lock().record(&self.group, node, *index, text);
+            conflict
+                .into_iter()
+                .for_each(|event| self.stream.publish(node, event));
+        }
+        self.last_digest = digest;
+        Some(status)
+    }
+
     fn record(&self, role: String, term: Option<u64>) {
-        self.lines.record(Observation {
-            time: self.clock.now(),
-            node: self.node.to_string(),
-            role,
-            term,
-        });
+        self.stream
+            .publish(self.node, NodeEventKind::Status { role, term });
     }
 
     /// Records the clock offset that the node reported, and the offset currently injected into its

@@ -6,7 +6,7 @@ use crate::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use crate::failure::Failure;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::FaultReport;
 use ordeal_nemesis::{DiskFaultKind, Fault, Node};
 use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::pairing::{Operation, Pairing};
@@ -28,7 +28,7 @@ const NOTICED_WITHIN_NS: u64 = 10_000_000_000;
 pub(super) fn finding<I: Iterator<Item = Result<Event, Failure>>>(
     axis: Axis,
     findings: &[Finding],
-    faults: &[FaultRecord],
+    faults: &[FaultReport],
     history: impl FnOnce() -> Result<I, Failure>,
 ) -> Result<Option<Finding>, Failure> {
     let invalid = findings
@@ -64,7 +64,7 @@ pub(super) fn finding<I: Iterator<Item = Result<Event, Failure>>>(
 /// node on which an fsync had failed. The finding is valid, because the crash has its own.
 pub(super) fn crash_finding(
     crashes: &[&NodeDeath],
-    faults: &[FaultRecord],
+    faults: &[FaultReport],
     lost_files: &[LostFiles],
 ) -> Option<Finding> {
     let is_involved = |loss: &CacheLoss| {
@@ -167,9 +167,9 @@ fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingW
 
 /// Pairs each node on which an fsync failed with its next power loss, and returns the period
 /// between the starts of the two faults.
-fn cache_losses(records: &[FaultRecord]) -> Vec<(CacheLoss, RangeInclusive<Time>)> {
-    let is_fsync_error = |record: &FaultRecord| match &record.planned.fault {
-        Fault::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
+fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>)> {
+    let is_fsync_error = |record: &FaultReport| match record.planned.fault.basic() {
+        Some(Fault::Disk(fault)) => fault.ailment == DiskFaultKind::FsyncError,
         _ => false,
     };
     let started = || {
@@ -182,7 +182,7 @@ fn cache_losses(records: &[FaultRecord]) -> Vec<(CacheLoss, RangeInclusive<Time>
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
             let power_losses = started().filter(|(at, record)| {
-                matches!(record.planned.fault, Fault::PowerLoss(_))
+                matches!(record.planned.fault.basic(), Some(Fault::PowerLoss(_)))
                     && *at > from
                     && record.nodes.contains(&node)
             });
@@ -203,13 +203,13 @@ fn cache_losses(records: &[FaultRecord]) -> Vec<(CacheLoss, RangeInclusive<Time>
 mod tests {
     use super::*;
     use ordeal_checker::finding::Anomaly;
+    use ordeal_nemesis::internal::{FaultEffect, ScheduledFault};
     use ordeal_nemesis::process::UnexpectedExit;
-    use ordeal_nemesis::{Effect, PlannedFault};
     use serde_json::{Value, json};
 
-    fn record(id: u32, at: u64, fault: &str) -> FaultRecord {
-        FaultRecord {
-            planned: PlannedFault {
+    fn record(id: u32, at: u64, fault: &str) -> FaultReport {
+        FaultReport {
+            planned: ScheduledFault {
                 id,
                 at_ms: 0,
                 for_ms: 1,
@@ -217,7 +217,7 @@ mod tests {
             },
             nodes: vec![Node(2)],
             window_ns: Some((at, at + 1)),
-            effect: Effect::NoEffect("unused".into()),
+            effect: FaultEffect::NoEffect("unused".into()),
             healed: true,
             met_by: vec![(Node(2), 7)],
         }

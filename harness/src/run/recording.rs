@@ -1,7 +1,9 @@
 //! The set of files that a run writes while it is in progress.
 
+use super::events::Subscriber;
 use super::recorder::{IncompleteFile, Recording, record, record_history};
 use crate::evidence::{ClockReading, Evidence, FaultLine, Observation, RunRecord};
+use crate::facts::{NodeEvent, NodeEventKind};
 use crate::plan::Plan;
 use crate::store::{HistoryFile, RunDirectory, StoreError};
 use ordeal_checker::history::Event;
@@ -15,6 +17,8 @@ pub(super) struct Recordings {
     pub(super) faults: Recording<FaultLine>,
     /// `cluster.jsonl`.
     pub(super) cluster: Recording<Observation>,
+    /// `events.jsonl`, if the target has a description.
+    events: Option<Recording<NodeEvent>>,
     /// `clocks.jsonl`, if the plan has clock faults.
     pub(super) clocks: Option<Recording<ClockReading>>,
 }
@@ -31,7 +35,31 @@ impl Recordings {
             history: record_history(directory)?,
             faults: record(directory, "faults.jsonl")?,
             cluster: record(directory, "cluster.jsonl")?,
+            events: plan
+                .system
+                .as_ref()
+                .map(|_| record(directory, "events.jsonl"))
+                .transpose()?,
             clocks: plan.sets_clocks().then(clocks).transpose()?,
+        })
+    }
+
+    /// Returns a subscriber that writes each event to its file.
+    pub(super) fn subscriber(&self) -> Subscriber {
+        let (cluster, events) = (
+            self.cluster.recorder(),
+            self.events.as_ref().map(Recording::recorder),
+        );
+        Box::new(move |event| match event.kind.clone() {
+            NodeEventKind::Status { role, term } => cluster.record(Observation {
+                time: event.time,
+                node: event.node.to_string(),
+                role,
+                term,
+            }),
+            _ => events
+                .iter()
+                .for_each(|events| events.record(event.clone())),
         })
     }
 
@@ -54,6 +82,11 @@ impl Recordings {
             history,
             steps: FaultLine::split(self.faults.finish()?).1,
             cluster: self.cluster.finish()?,
+            events: self
+                .events
+                .map(Recording::finish)
+                .transpose()?
+                .unwrap_or_default(),
             clocks: clocks.unwrap_or_default(),
         })
     }

@@ -22,8 +22,8 @@ use crate::facts::{
 };
 use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::{Effect, Node, Proof};
+use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::{Node, Proof};
 use serde_json::json;
 use std::time::Duration;
 
@@ -61,11 +61,9 @@ pub(crate) struct NodeRecovery {
 
 /// Returns how long TCP's retransmission backoff outlasted a partition. It is measured only if the
 /// kernel does not bound the backoff.
-pub(crate) fn backoff_ms(record: &FaultRecord) -> Option<u64> {
-    match &record.effect {
-        Effect::Installed(Proof::Cut(dropped) | Proof::AskedAlone { dropped, .. }) => {
-            dropped.resumed_after_ms
-        }
+pub(crate) fn backoff_ms(record: &FaultReport) -> Option<u64> {
+    match record.effect.proof() {
+        Some(Proof::Cut(dropped) | Proof::AskedAlone { dropped, .. }) => dropped.resumed_after_ms,
         _ => None,
     }
 }

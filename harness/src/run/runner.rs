@@ -1,17 +1,20 @@
 //! The state of a run from the start of its first process to the exit of its last.
 //!
-//! This file starts and stops the cluster. The phases in between are in `first_write.rs`,
-//! `main_phase.rs` (including the warm-up) and `after_heal.rs` (recovery and final reads).
+//! This file starts and stops the cluster. The phases in between are in `roles.rs`,
+//! `first_write.rs`, `main_phase.rs` (including the warm-up) and `after_heal.rs`.
 
 mod after_heal;
 mod first_write;
 mod main_phase;
+mod roles;
 
 use super::RunSetting;
 use super::audit::Audit;
+use super::check::may_excuse;
 use super::cluster_view::ClusterView;
 use super::deployment::Deployment;
 use super::error::RunError;
+use super::events::{EventStream, OutputMonitor, Subscriber};
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
 use super::observer::ClusterObservers;
@@ -38,6 +41,8 @@ pub(super) struct Runner<'a> {
     /// The latest node statuses from `observers`.
     cluster: Arc<ClusterView>,
     audit: Audit,
+    /// The reader of the nodes' output, if the target has a description.
+    output: Option<OutputMonitor>,
     load_monitor: LoadMonitor,
     live: Arc<Live>,
     context: WorkerContext,
@@ -47,7 +52,8 @@ pub(super) struct Runner<'a> {
     used_keys: BTreeSet<Key>,
     /// The cleanup requests of each finished worker.
     cleanup: VecDeque<Vec<Request>>,
-    /// The harness's own client sessions, one per node. Their process ids differ from the workers'.
+    /// The harness's own client sessions, one per node that serves clients. Their process ids
+    /// differ from the workers'.
     probers: Vec<ClientSession>,
     probes: Arc<AtomicU64>,
     /// The record of the run so far.
@@ -55,7 +61,7 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    /// Starts the nodes and the tasks that monitor them.
+    /// Creates the deployment and the tasks that monitor its nodes.
     ///
     /// # Errors
     /// If any of them cannot be started.
@@ -66,18 +72,35 @@ impl<'a> Runner<'a> {
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock);
         let mut history = HistoryRecorder::new(recordings.history.recorder());
-        let cluster = Arc::new(ClusterView::of(&plan, &*setting.target));
+        let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         let live = Arc::new(live);
-        let deployment = Deployment::start(&plan, setting, live.clone())?;
-        let audit = Audit::start(setting, &plan);
+        let deployment = Deployment::start(&plan, setting, &cluster, live.clone())?;
+        let subscribers = vec![recordings.subscriber(), stopper(&plan, setting)];
+        let stream = EventStream::new(setting.clock, subscribers);
+        let audit = Audit::start(setting, &plan, stream.clone());
+        let output = plan.system.as_ref().map(|system| {
+            let (stream, error) = (stream.clone(), setting.declaration_error.clone());
+            OutputMonitor::start(
+                &system.logs,
+                &setting.directory,
+                plan.processes(),
+                stream,
+                error,
+            )
+        });
+        let name = "output".to_owned();
+        let output = output
+            .transpose()
+            .map_err(|source| RunError::Thread { name, source })?;
         let record = RunRecord {
             facts: deployment.facts(&plan, setting),
             rerun: setting.rerun.clone(),
-            declared_workloads: setting.target.serves_with(&plan.node_flags),
+            declared_workloads: setting.parts.target.serves_with(&plan.node_flags),
             ..RunRecord::new()
         };
-        let observers = ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings)?;
+        let observers =
+            ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings, &stream)?;
         if plan.stop_on_violation
             && let Some(watched) = setting.workload.monitor()
         {
@@ -88,13 +111,16 @@ impl<'a> Runner<'a> {
         let first = u64::from(plan.workers());
         let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
         Ok(Runner {
-            probers: (0..usize::from(plan.nodes)).map(prober).collect(),
+            probers: (0..usize::from(plan.topology().serving_count()))
+                .map(prober)
+                .collect(),
             plan,
             setting,
             deployment,
             observers,
             cluster,
             audit,
+            output,
             load_monitor,
             live,
             context,
@@ -120,10 +146,12 @@ impl<'a> Runner<'a> {
     /// If a process cannot be stopped, or a client violated the protocol.
     pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
+        self.deployment.nodes.tasks.conclude();
         let responders_known = Some(self.context.knows_responders());
         let (plan, mut record, audit) = self.end_processes().await?;
         record.responders_known = responders_known;
-        setting.target.finish().await?;
+        setting.parts.target.finish().await?;
+        setting.declaration_error.check()?;
         record.signal = setting.interrupt.signal();
         record.trace = audit.end(&plan).await?;
         Ok((plan, record))
@@ -153,13 +181,26 @@ impl<'a> Runner<'a> {
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployment.unplanned_packet_loss());
         let deaths = tokio::task::spawn_blocking(move || {
-            observers.stop();
-            deployment.stop().map(|()| deployment.deaths())
+            let digests = observers.stop();
+            let stopped = deployment.stop();
+            self.output.into_iter().for_each(OutputMonitor::stop);
+            stopped.map(|()| (deployment.deaths(), digests))
         });
         // This includes nodes that crashed during shutdown.
-        record.deaths = deaths.await??;
+        (record.deaths, record.digests_compared) = deaths.await??;
         Ok((self.plan, record, self.audit))
     }
+}
+
+/// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
+fn stopper(plan: &Plan, setting: &RunSetting) -> Subscriber {
+    let (stops, violation) = (plan.stop_on_violation, setting.violation.clone());
+    let has_excuses = plan.classes().into_keys().any(may_excuse);
+    Box::new(move |event| {
+        if stops && event.kind.is_violation() && !(has_excuses && event.kind.is_excusable()) {
+            drop(violation.set(event.to_string()));
+        }
+    })
 }
 
 /// Creates the context that all client sessions of a run share.
@@ -171,7 +212,8 @@ fn context(
 ) -> WorkerContext {
     WorkerContext {
         has_unknown_responder: Arc::default(),
-        target: setting.target.clone(),
+        driver: setting.parts.driver.clone(),
+        workload: (setting.workload.clone(), plan.workload.is_mix()),
         nodes: deployment.client_addresses.clone(),
         clock: setting.clock,
         recorder,

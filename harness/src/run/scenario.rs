@@ -7,13 +7,16 @@
 use super::injection_context::InjectionContext;
 use crate::clock::millis;
 use crate::evidence::FaultLine;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
-use ordeal_nemesis::injector::{FaultRecord, Injector, Stop};
+use ordeal_nemesis::injector::Stop;
+use ordeal_nemesis::internal::{
+    FaultDriver, FaultEffect, FaultPlan, FaultReport, FaultRequest, ScheduledFault,
+};
 use ordeal_nemesis::process::State;
 use ordeal_nemesis::scenario::{
     Action, FaultState, Interpreter, NodeObservation, Observation, Script, StepStatus,
 };
-use ordeal_nemesis::{Effect, Node, PlannedFault, Schedule};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::thread::{Scope, ScopedJoinHandle};
@@ -27,7 +30,7 @@ pub(super) struct FaultStates(Mutex<BTreeMap<u32, (String, FaultState)>>);
 
 impl FaultStates {
     /// Registers the faults of `schedule`. A scenario's faults are added as they are injected.
-    pub(super) fn of(schedule: &Schedule) -> Self {
+    pub(super) fn of(schedule: &FaultPlan) -> Self {
         let states = FaultStates(Mutex::default());
         schedule
             .faults
@@ -36,7 +39,7 @@ impl FaultStates {
         states
     }
 
-    fn add(&self, planned: &PlannedFault) {
+    fn add(&self, planned: &ScheduledFault) {
         let entry = (planned.fault.to_string(), FaultState::Begun);
         self.0.lock().insert(planned.id, entry);
     }
@@ -53,10 +56,10 @@ impl FaultStates {
         notation.unwrap_or_default()
     }
 
-    fn finish(&self, record: &FaultRecord) {
+    fn finish(&self, record: &FaultReport) {
         let proven = record.effect.is_installed();
         let words = match &record.effect {
-            Effect::Installed(proof) => proof.to_string(),
+            FaultEffect::Installed(proof) => proof.to_string(),
             other => other.to_string(),
         };
         let state = FaultState::Over {
@@ -72,25 +75,25 @@ impl FaultStates {
 pub(super) struct ScenarioRunner<'a> {
     pub(super) context: &'a InjectionContext,
     pub(super) fault_states: &'a FaultStates,
-    pub(super) injector: &'a Injector<'a>,
+    pub(super) injector: &'a FaultDriver<'a>,
     /// The time at which the scenario started.
     pub(super) start: Instant,
 }
 
 /// A fault that runs on its own thread until `heal` is requested.
 struct RunningFault<'scope> {
-    planned: PlannedFault,
+    planned: ScheduledFault,
     heal: Stop,
-    thread: ScopedJoinHandle<'scope, FaultRecord>,
+    thread: ScopedJoinHandle<'scope, FaultReport>,
 }
 
 impl ScenarioRunner<'_> {
     /// Runs `script` until it finishes or a stop is requested, then heals all faults and resumes
     /// the workers. Calls `ended` once there are no more steps.
-    pub(super) fn play(&self, script: &Script, ended: impl FnOnce()) -> Vec<FaultRecord> {
+    pub(super) fn play(&self, script: &Script, ended: impl FnOnce()) -> Vec<FaultReport> {
         let injector = self.injector;
-        let mut play = Interpreter::new(script, injector.nodes, injector.seed);
-        let mut records: Vec<FaultRecord> = std::thread::scope(|scope| {
+        let mut play = Interpreter::with_model(script, injector.model.clone(), injector.seed);
+        let mut records: Vec<FaultReport> = std::thread::scope(|scope| {
             let mut running = Vec::new();
             // A step must not use statuses that were polled before the previous step ended.
             let mut changed = None;
@@ -102,16 +105,19 @@ impl ScenarioRunner<'_> {
                     continue;
                 }
                 let now_ns = (injector.clock)();
-                let turn = if injector.stop.is_requested() {
-                    play.give_up(now_ns, "the run ended before the step completed")
+                let (turn, request) = if injector.stop.is_requested() {
+                    (
+                        play.give_up(now_ns, "the run ended before the step completed"),
+                        None,
+                    )
                 } else {
-                    play.observe(&self.observe(), now_ns)
+                    play.observe_any(&self.observe(), now_ns)
                 };
                 let has_advanced = turn
                     .told
                     .iter()
                     .any(|event| event.what != StepStatus::Begun);
-                if has_advanced || !turn.acts.is_empty() {
+                if has_advanced || !turn.acts.is_empty() || request.is_some() {
                     changed = Some(Instant::now());
                 }
                 for event in turn.told {
@@ -119,8 +125,9 @@ impl ScenarioRunner<'_> {
                     self.context.lines.record(FaultLine::Step(event));
                 }
                 for act in turn.acts {
-                    self.execute(act, scope, &mut running);
+                    self.execute(act, &running);
                 }
+                running.extend(request.map(|request| self.inject(request, scope)));
                 if turn.end.is_some() {
                     break;
                 }
@@ -135,12 +142,7 @@ impl ScenarioRunner<'_> {
         records
     }
 
-    fn execute<'scope, 'env>(
-        &'env self,
-        act: Action,
-        scope: &'scope Scope<'scope, 'env>,
-        running: &mut Vec<RunningFault<'scope>>,
-    ) {
+    fn execute(&self, act: Action, running: &[RunningFault<'_>]) {
         match act {
             Action::Hold => self.context.gate.close(),
             Action::Resume => self.context.gate.open(),
@@ -148,36 +150,41 @@ impl ScenarioRunner<'_> {
                 .iter()
                 .filter(|fault| ids.contains(&fault.planned.id))
                 .for_each(|fault| fault.heal.request()),
-            Action::Inject { id, fault, lasts } => {
-                let at_ms = millis(self.start.elapsed());
-                // A fault without a duration lasts at most until the end of the main phase.
-                let left_ms = self.context.plan.time.as_millis().saturating_sub(at_ms);
-                let for_ms = lasts.map_or(left_ms.max(1), millis);
-                let planned = PlannedFault {
-                    id,
-                    at_ms,
-                    for_ms,
-                    fault,
-                };
-                self.fault_states.add(&planned);
-                let heal = Stop::new();
-                let (thread_fault, until) = (planned.clone(), heal.clone());
-                let thread = scope.spawn(move || {
-                    let record = self.injector.inject(&thread_fault, &until);
-                    self.fault_states.finish(&record);
-                    record
-                });
-                running.push(RunningFault {
-                    planned,
-                    heal,
-                    thread,
-                });
-            }
+            Action::Inject { .. } => unreachable!("`observe_any` returns faults separately"),
+        }
+    }
+
+    fn inject<'scope, 'env>(
+        &'env self,
+        request: FaultRequest,
+        scope: &'scope Scope<'scope, 'env>,
+    ) -> RunningFault<'scope> {
+        let at_ms = millis(self.start.elapsed());
+        // A fault without a duration lasts at most until the end of the main phase.
+        let left_ms = self.context.plan.time.as_millis().saturating_sub(at_ms);
+        let planned = ScheduledFault {
+            id: request.id,
+            at_ms,
+            for_ms: request.lasts.map_or(left_ms.max(1), millis),
+            fault: request.fault,
+        };
+        self.fault_states.add(&planned);
+        let heal = Stop::new();
+        let (thread_fault, until) = (planned.clone(), heal.clone());
+        let thread = scope.spawn(move || {
+            let record = self.injector.inject(&thread_fault, &until);
+            self.fault_states.finish(&record);
+            record
+        });
+        RunningFault {
+            planned,
+            heal,
+            thread,
         }
     }
 
     fn observe(&self) -> Observation {
-        let processes = self.injector.levers.processes.as_deref();
+        let processes = self.injector.backends.processes.as_deref();
         let node = |node: Node| {
             let view = self.context.cluster.view(node);
             let state = processes.map(|processes| processes.state(node));
@@ -194,7 +201,7 @@ impl ScenarioRunner<'_> {
         Observation {
             now_ms: millis(self.start.elapsed()),
             leaders: self.context.cluster.leaders(),
-            nodes: Node::first(self.injector.nodes).map(node).collect(),
+            nodes: Node::first(self.context.plan.nodes).map(node).collect(),
             under_way: self.context.counters.in_flight(),
             faults: fault_states
                 .iter()
@@ -206,13 +213,13 @@ impl ScenarioRunner<'_> {
 
 /// Waits for the fault's thread and returns its record, with the planned duration replaced by the
 /// actual one.
-fn end(fault: RunningFault<'_>) -> FaultRecord {
+fn end(fault: RunningFault<'_>) -> FaultReport {
     // The injector catches panics of the fault backends, so this fallback is a last resort.
-    let mut record = fault.thread.join().unwrap_or_else(|_| FaultRecord {
+    let mut record = fault.thread.join().unwrap_or_else(|_| FaultReport {
         planned: fault.planned,
         nodes: Vec::new(),
         window_ns: None,
-        effect: Effect::Indeterminate("the fault's thread panicked".to_owned()),
+        effect: FaultEffect::Indeterminate("the fault's thread panicked".to_owned()),
         healed: false,
         met_by: Vec::new(),
     });

@@ -4,25 +4,24 @@
 //! be blamed on the target.
 
 use crate::facts::{ActiveFaults, MemberDoubt};
+use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::NodeStatus;
-use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::injector::internal::may_change_members;
-use ordeal_nemesis::{FaultClass, Node};
+use ordeal_nemesis::internal::{FaultKind, FaultReport, may_change_members};
 use std::collections::BTreeSet;
 
 /// Returns true if a backend reports an `active` fault, or if a heal failed and the target cannot
 /// have caused the failure.
-pub(super) fn has_remaining_fault(records: &[FaultRecord], active: &ActiveFaults) -> bool {
-    let backend_failed = |record: &FaultRecord| !record.healed && !target_can_block_heal(record);
+pub(super) fn has_remaining_fault(records: &[FaultReport], active: &ActiveFaults) -> bool {
+    let backend_failed = |record: &FaultReport| !record.healed && !target_can_block_heal(record);
     !active.is_empty() || records.iter().any(backend_failed)
 }
 
 /// Returns true if the target itself can make the heal fail, for example by not starting on a
 /// damaged disk or by rejecting a membership change.
-fn target_can_block_heal(record: &FaultRecord) -> bool {
+fn target_can_block_heal(record: &FaultReport) -> bool {
     matches!(
         record.planned.fault.class(),
-        FaultClass::Disk | FaultClass::Damage | FaultClass::Membership | FaultClass::Admin
+        FaultKind::Disk | FaultKind::Damage | FaultKind::Membership | FaultKind::Admin
     )
 }
 
@@ -32,16 +31,16 @@ fn target_can_block_heal(record: &FaultRecord) -> bool {
 /// Without a leader, the members count as original if all of them agree, so that a cluster that
 /// cannot elect is still reported.
 pub(super) fn member_doubt(
-    records: &[FaultRecord],
-    nodes: u16,
+    records: &[FaultReport],
+    nodes: &[Node],
     statuses: impl FnOnce() -> Vec<NodeStatus>,
 ) -> Option<MemberDoubt> {
-    let is_change = |record: &&FaultRecord| record.planned.fault.class() == FaultClass::Membership;
+    let is_change = |record: &&FaultReport| record.planned.fault.class() == FaultKind::Membership;
     let mut changes = records.iter().filter(is_change);
     // A change that was committed and undone supersedes the earlier ones.
     let last =
         changes.rfind(|record| record.effect.is_installed() || may_change_members(record))?;
-    let (statuses, original): (_, BTreeSet<Node>) = (statuses(), Node::first(nodes).collect());
+    let (statuses, original): (_, BTreeSet<Node>) = (statuses(), nodes.iter().copied().collect());
     let leaders = statuses.iter().filter(|status| status.leads);
     if let Some(leader) = leaders.max_by_key(|status| status.term) {
         let voters = leader.voters.iter().copied().collect();
@@ -55,11 +54,11 @@ pub(super) fn member_doubt(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::{Effect, PlannedFault};
+    use ordeal_nemesis::internal::{FaultEffect, ScheduledFault};
 
-    fn record(id: u32, fault: &str, healed: bool) -> FaultRecord {
-        FaultRecord {
-            planned: PlannedFault {
+    fn record(id: u32, fault: &str, healed: bool) -> FaultReport {
+        FaultReport {
+            planned: ScheduledFault {
                 id,
                 at_ms: 0,
                 for_ms: 1,
@@ -67,7 +66,7 @@ mod tests {
             },
             nodes: Vec::new(),
             window_ns: None,
-            effect: Effect::Indeterminate("healing failed".into()),
+            effect: FaultEffect::Indeterminate("healing failed".into()),
             healed,
             met_by: Vec::new(),
         }
@@ -106,7 +105,9 @@ mod tests {
             voters: Node::first(voters).collect(),
             ..NodeStatus::default()
         };
-        let doubt = |fault, statuses| member_doubt(&[record(1, fault, true)], 3, || statuses);
+        let doubt = |fault, statuses| {
+            member_doubt(&[record(1, fault, true)], &[1, 2, 3].map(Node), || statuses)
+        };
         let voters = vec![Node(1), Node(2)];
         let shrunk = vec![status(false, 3), status(true, 2)];
         assert_eq!(

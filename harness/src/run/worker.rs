@@ -16,10 +16,12 @@ pub(crate) use pace::WorkerPace;
 use super::gate::Gate;
 use crate::clock::RunClock;
 use crate::run::recorder::HistoryRecorder;
-use crate::target::{Client, ClientError, Reply, Target};
+use crate::target::parts::Driver;
+use crate::target::{Client, ClientError, Reply, RequestContext};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
 use ordeal_nemesis::Node;
-use ordeal_workloads::workload::Generator;
+use ordeal_workloads::internal::is_on_lists;
+use ordeal_workloads::workload::{Generator, Workload};
 use ordeal_workloads::{Key, Request};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -34,7 +36,9 @@ use tokio_util::sync::CancellationToken;
 #[derive(Clone)]
 pub(crate) struct WorkerContext {
     /// The system under test, which creates the clients.
-    pub(crate) target: Arc<dyn Target>,
+    pub(crate) driver: Arc<dyn Driver>,
+    /// The workload, and whether it is a mix.
+    pub(crate) workload: (Arc<dyn Workload>, bool),
     /// The client address of each node, starting with n1.
     pub(crate) nodes: Vec<SocketAddr>,
     pub(crate) clock: RunClock,
@@ -138,7 +142,7 @@ impl ClientSession {
             Some((client_deadline, client)) if client_deadline == deadline => Ok(client),
             _ => {
                 let node = self.context.nodes[self.node];
-                self.context.target.connect(node, deadline).await
+                self.context.driver.client(node, deadline).await
             }
         }
     }
@@ -155,6 +159,11 @@ impl ClientSession {
     ) -> Result<Outcome<Value>, ClientError> {
         let (clock, deadline) = (self.context.clock, self.context.deadlines.of(request));
         let mut client = self.client(deadline).await?;
+        let (workload, is_mix) = &self.context.workload;
+        client.set_context(RequestContext {
+            process: self.process.0,
+            is_on_lists: is_on_lists(&**workload, *is_mix, request),
+        });
         self.record(request, clock.now(), phase, self.node, None);
         let reply = timeout(deadline, client.invoke_request(request)).await;
         let at = clock.now();
@@ -292,6 +301,7 @@ mod tests {
     use crate::run::recorder::record_history;
     use crate::store::RunDirectory;
     use crate::target::{BoxFuture, NodeProgram, NodeSpec, Probe};
+    use crate::target::{Target, parts::Parts};
     use std::net::Ipv4Addr;
 
     /// A target whose clients respond to every request with their own timeout, in milliseconds.
@@ -347,7 +357,11 @@ mod tests {
         let directory = RunDirectory::create(results.path(), "x").unwrap();
         let recorder = HistoryRecorder::new(record_history(&directory).unwrap().recorder());
         let context = WorkerContext {
-            target: Arc::new(Timekeeper),
+            driver: Parts::from(Arc::new(Timekeeper) as Arc<dyn Target>).driver,
+            workload: (
+                ordeal_workloads::WorkloadName::REGISTER.build(1).into(),
+                false,
+            ),
             nodes: vec![(Ipv4Addr::LOCALHOST, 1).into()],
             clock: RunClock::start(),
             recorder,

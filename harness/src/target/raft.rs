@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 use target_node::defect::SeededDefect;
 use target_node::protocol::admin::{PromoteRequest, PromoteResponse};
 use target_node::protocol::{ErrorBody, GetRequest, Meta, Role, Status};
@@ -338,23 +338,6 @@ async fn classify_error(response: Response) -> Reply {
     }
 }
 
-/// Estimates the offset of a clock that read `reported_ns` (since the Unix epoch) at some moment
-/// between `sent` and `received`.
-fn clock_offset(reported_ns: u64, sent: SystemTime, received: SystemTime) -> Option<ClockOffset> {
-    let nanos = |time: SystemTime| {
-        let since = time.duration_since(UNIX_EPOCH).ok()?;
-        i64::try_from(since.as_nanos()).ok()
-    };
-    let reported_ns = i64::try_from(reported_ns).ok().filter(|ns| *ns > 0)?;
-    let (sent, received) = (nanos(sent)?, nanos(received)?);
-    // The round trip is negative if the host's own clock was set back in the meantime.
-    let round_trip = u64::try_from(received - sent).ok()?;
-    Some(ClockOffset {
-        ns: reported_ns - sent - (received - sent) / 2,
-        within_ns: round_trip.div_ceil(2),
-    })
-}
-
 struct RaftProbe {
     http: reqwest::Client,
     url: String,
@@ -379,7 +362,7 @@ impl Probe for RaftProbe {
                 silent_ms: status.silent_ms,
                 last: status.last,
                 applied: Some(status.applied),
-                ahead: clock_offset(status.wall_ns, sent, SystemTime::now()),
+                ahead: ClockOffset::estimate(status.wall_ns, sent, SystemTime::now()),
                 installed: Some(status.installed),
             })
         })

@@ -8,7 +8,9 @@
 //! `docs/reference/target-toml.md` documents the file, and `docs/reference/client-protocol.md` the
 //! requests and responses.
 
+mod cluster;
 mod description;
+mod host;
 mod installation;
 mod launch;
 mod library;
@@ -17,21 +19,28 @@ mod probe;
 mod program;
 mod request;
 mod response;
+mod status;
+mod task;
 mod template;
 
-pub(crate) use description::{Description, Protocol, UnsupportedOperation, build_command};
-pub(crate) use launch::{Launch, launch};
+pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
+pub(crate) use launch::{ASSERTIONS_DIR, launch};
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
 pub(super) use response::ForeignValues;
 
+use super::parts::{NodePrograms, Start};
 use super::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};
 use crate::compat;
 use crate::names::UnknownName;
-use ordeal_nemesis::FaultClass;
+use description::{Placeholders, Site};
+use launch::Launch;
+use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::{FaultClass, Node};
 use ordeal_workloads::WorkloadName;
+use parking_lot::Mutex;
 use pool::Pool;
-use probe::{ConnectionProbe, ProgramProbe};
-use std::collections::BTreeMap;
+use probe::ConnectionProbe;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::fs;
 use std::io;
@@ -43,6 +52,12 @@ use std::time::Duration;
 
 /// The subdirectory of a run directory that holds the target's own files.
 const DIR: &str = "target";
+
+/// The name and contents of the Python module for clients, which every target may import.
+pub(crate) const PYTHON_MODULE: (&str, &str) = (
+    "ordeal_client.py",
+    include_str!("../../python/ordeal_client.py"),
+);
 
 /// An error in a target's description or files. The message names the file or key.
 #[derive(Debug, thiserror::Error)]
@@ -71,18 +86,12 @@ pub struct System {
     description: Description,
     options: BTreeMap<String, String>,
     /// Set when the run begins.
-    deployment: OnceLock<Deployment>,
+    site: OnceLock<Site>,
+    /// The seed and the flags of each node.
+    arguments: Mutex<BTreeMap<Node, (u64, Vec<String>)>>,
     /// The output of the `version` command, set when the run begins.
     version: OnceLock<String>,
     pool: Pool,
-}
-
-/// The directories and node addresses of one run.
-struct Deployment {
-    run_dir: PathBuf,
-    /// The directory with the target's own files: the value of `{dir}`.
-    dir: PathBuf,
-    addresses: Vec<Ipv4Addr>,
 }
 
 impl System {
@@ -104,7 +113,8 @@ impl System {
         Ok(System {
             options: description.resolve_options(options)?,
             pool: Pool::new(&description.client, description.times().start),
-            deployment: OnceLock::new(),
+            site: OnceLock::new(),
+            arguments: Mutex::default(),
             version: OnceLock::new(),
             description,
         })
@@ -112,9 +122,7 @@ impl System {
 
     /// Returns the directory with the target's own files, or `.` before the run begins.
     fn dir(&self) -> &Path {
-        self.deployment
-            .get()
-            .map_or(Path::new("."), |deployment| &deployment.dir)
+        self.site.get().map_or(Path::new("."), |site| &site.dir)
     }
 
     /// Expands the placeholders in `text` that have the same value on all nodes.
@@ -126,47 +134,13 @@ impl System {
         })
     }
 
-    /// Returns the command line of the client program for `node`.
-    fn client_command(&self, node: SocketAddr) -> Vec<String> {
-        let deployment = self
-            .deployment
-            .get()
-            .expect("clients are created after Target::begin");
-        // An address that belongs to no node, such as a relay's, is treated as node 1.
-        let index = deployment.addresses.iter().position(|ip| *ip == node.ip());
-        let id = u16::try_from(index.unwrap_or(0) + 1).expect("at most 50 nodes");
-        let spec = NodeSpec {
-            id,
-            addresses: &deployment.addresses,
-            members: u16::try_from(deployment.addresses.len()).expect("at most 50 nodes"),
-            cluster: &deployment
-                .run_dir
-                .file_name()
-                .unwrap_or_default()
-                .to_string_lossy(),
-            data_dir: &deployment.run_dir.join(format!("nodes/n{id}/data")),
-            seed: 0,
-            defects: &[],
-            flags: &[],
-            binary: None,
-        };
-        let (description, dir) = (&self.description, &deployment.dir);
-        let value = |name: &str| match name {
-            "node" => node.to_string(),
-            "ip" => node.ip().to_string(),
-            "port" => node.port().to_string(),
-            name => description.placeholder_value(&self.options, &spec, dir, name),
-        };
-        let args = description.client.command.iter();
-        args.map(|arg| template::fill(arg, value)).collect()
-    }
-
     /// Writes the target's files into the run directory, so that every process of the run can find
     /// them. Returns the absolute path of the directory that holds them.
     fn install_files(&self, run_dir: &Path) -> io::Result<PathBuf> {
         let dir = run_dir.join(DIR);
         fs::create_dir_all(&dir)?;
         let dir = dir.canonicalize()?;
+        fs::write(dir.join(PYTHON_MODULE.0), PYTHON_MODULE.1)?;
         for (name, text) in &self.description.embedded_files {
             let path = prepare_path(&dir, name)?;
             fs::write(&path, text)?;
@@ -223,7 +197,19 @@ impl Target for System {
     }
 
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {
-        let launch = Launch::new(&self.description, &self.options, node, self.dir());
+        let site = Site::new(
+            &self.description,
+            [self.dir().parent().unwrap_or(self.dir()), self.dir()],
+            node.addresses,
+            node.members,
+        );
+        let values = Placeholders {
+            seed: node.seed,
+            flags: node.flags,
+            spec: Some(node),
+            ..Placeholders::new(&self.description, &self.options, &site, Node(node.id))
+        };
+        let launch = Launch::of_node(&values, &Start::default());
         NodeProgram {
             program: PathBuf::from("/proc/self/exe"),
             args: vec!["launch".to_owned(), launch.to_json()],
@@ -231,7 +217,7 @@ impl Target for System {
     }
 
     fn client_address(&self, node: Ipv4Addr) -> SocketAddr {
-        (node, self.description.port).into()
+        (node, self.description.roles()[0].port).into()
     }
 
     fn connect(
@@ -247,13 +233,10 @@ impl Target for System {
     }
 
     fn probe(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Probe>, ClientError> {
-        let client = &self.description.client;
-        if !client.reports_leader {
-            return Ok(Box::new(ConnectionProbe { node, deadline }));
-        }
-        let (command, log) = (self.client_command(node), self.pool.log.clone());
-        let probe = ProgramProbe::new(command, client.protocol(), log, deadline);
-        Ok(Box::new(probe))
+        Ok(match self.program_probe(node, deadline) {
+            Some(probe) => Box::new(probe),
+            None => Box::new(ConnectionProbe { node, deadline }),
+        })
     }
 
     fn variations(&self) -> Vec<Vec<String>> {
@@ -261,28 +244,27 @@ impl Target for System {
     }
 
     fn tells_leader(&self) -> bool {
-        self.description.client.reports_leader
+        self.description.reports_leader()
+    }
+
+    fn distrusts_disks(&self) -> bool {
+        self.description.detects_corruption
+    }
+
+    fn orders(&self, _flags: &[String]) -> BTreeSet<AdminCommandKind> {
+        self.description.admin.kinds()
     }
 
     fn begin(&self, run_dir: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
-        let dir = self.install_files(run_dir).map_err(|error| {
-            let name = self.name();
-            ClientError::new(format!("cannot write the files of target {name}: {error}"))
-        })?;
-        self.pool.log.set_path(run_dir.join("clients.log"));
-        let deployment = Deployment {
-            run_dir: run_dir.to_owned(),
-            dir,
-            addresses: addresses.to_vec(),
-        };
-        // `begin` is called only once.
-        let _ = self.deployment.set(deployment);
-        let _ = self.pool.cluster.set(addresses.into());
-        if let Some(version) = self.query_version().map_err(ClientError::new)? {
-            self.check_version(&version).map_err(ClientError::new)?;
-            let _ = self.version.set(version);
+        if self.description.needs_plan() {
+            return Err(ClientError::new(format!(
+                "target {} has roles, lifecycle commands or admin operations, which the Target \
+                 trait cannot express; pass the path of its target.toml to --target",
+                self.name()
+            )));
         }
-        Ok(())
+        let members = u16::try_from(addresses.len()).map_err(ClientError::new)?;
+        NodePrograms::begin(self, run_dir, addresses, members)
     }
 
     fn set_up(&self, node: SocketAddr, deadline: Duration) -> BoxFuture<'_, Result<(), String>> {
@@ -302,8 +284,11 @@ impl Target for System {
     }
 
     fn unavailable(&self) -> Option<String> {
-        let commands = self.description.commands();
-        let mut programs = commands.iter().filter_map(|(_, args)| args.first());
+        let roles = self.description.roles();
+        let commands = self.description.commands(&roles);
+        let mut programs = commands
+            .iter()
+            .filter_map(|(key, args)| Some((key, args.first()?)));
         let missing_file = |(name, path): (&String, &PathBuf)| {
             let message = format!(
                 "{name} was not found at {}; copy the whole run directory, not only its plan.toml",
@@ -311,7 +296,8 @@ impl Target for System {
             );
             (!path.exists()).then_some(message)
         };
-        let missing = programs.find_map(|program| self.missing_executable(program));
+        let missing = programs.find_map(|(key, program)| self.missing_executable(key, program));
+        let missing = missing.or_else(|| roles.iter().find_map(|role| self.missing_user(role)));
         missing.or_else(|| self.description.programs.iter().find_map(missing_file))
     }
 

@@ -36,6 +36,7 @@ mod process;
 mod protocol;
 mod replay;
 mod report;
+mod roles;
 mod rootless;
 mod rust_target;
 mod scenario;

@@ -85,7 +85,13 @@ impl Recorder {
                     String::new()
                 }
             };
-            let expected = format!("{{\"id\":{id},\"f\":{f},{arguments}\"{timeout}\":{ms}}}");
+            let process = if timeout == "timeout_ms" && !arguments.is_empty() {
+                format!(",\"process\":{}", request["process"].as_u64().unwrap())
+            } else {
+                String::new()
+            };
+            let expected =
+                format!("{{\"id\":{id},\"f\":{f},{arguments}\"{timeout}\":{ms}{process}}}");
             assert_eq!(line, expected, "{message}");
         }
         let expected = ["setup", status].map(str::to_owned);

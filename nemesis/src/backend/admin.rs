@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::AdminCommand;
+use super::{AdminCommand, AdminCommandKind};
 use crate::node::Node;
 
 /// A backend that sends admin commands to individual nodes and queries their status.
@@ -28,6 +28,11 @@ pub trait Admin: Send + Sync {
     ///
     /// Fails if the node does not respond.
     fn standing(&self, node: Node) -> Result<NodeStatus, AdminError>;
+
+    /// Returns false if the target has no commands of this `kind`.
+    fn supports(&self, _kind: AdminCommandKind) -> bool {
+        true
+    }
 }
 
 /// An admin command that was rejected or whose outcome is unknown.

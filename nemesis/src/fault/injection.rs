@@ -1,9 +1,11 @@
 //! The lifecycle that all faults share, from injection to the final record.
 
 mod cause;
+mod driver;
 pub(crate) mod election;
 mod outcome;
 mod record;
+mod report;
 mod reservation;
 mod serving;
 mod stimulus;
@@ -15,86 +17,39 @@ use std::{
 
 use rand::{Rng, SeedableRng, rngs::ChaCha8Rng};
 
-pub use self::record::{FaultEvent, FaultPhase, FaultRecord};
+pub use self::{
+    driver::{FaultDriver, Injector, Timeouts},
+    record::{FaultEvent, FaultPhase, FaultRecord},
+    report::{FaultReport, FaultUpdate},
+};
 use self::{election::Election, stimulus::StimulusSchedule};
 pub(crate) use self::{
     outcome::{
         Abort, Failures, FaultResult, at_least_one, at_least_one_ended, each, each_in_parallel,
+        widen,
     },
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
     stimulus::Stimulus,
 };
 use crate::{
-    backend::{Admin, FaultBackends, Observer},
+    backend::Admin,
     disk::Disks,
-    fault::PlannedFault,
+    fault::ScheduledFault,
     network::Network,
     node::{Edge, Node},
     process::Lifecycle,
-    proof::{Effect, Proof},
-    sync::Stop,
+    proof::{Confirmation, FaultEffect, Proof},
     text::{joined, spaced},
 };
 
 /// The default interval between polls of process, disk and leader state.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The injector's timeouts for events that it does not control.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Timeouts {
-    /// How long to wait for a leader if a fault needs one.
-    pub leader: Duration,
-    /// How long to wait for a restarted node to serve, or for a node that another fault has
-    /// reserved.
-    pub serving: Duration,
-    /// How long to watch a node that serves on a damaged disk, in case it detects the damage by
-    /// talking to its peers and exits.
-    pub refusal: Duration,
-    /// How long to wait for the original members to be restored. Other active faults may delay
-    /// this.
-    pub members: Duration,
-}
-
-impl Default for Timeouts {
-    fn default() -> Self {
-        Self {
-            leader: Duration::from_secs(1),
-            serving: Duration::from_secs(10),
-            refusal: Duration::from_millis(300),
-            members: Duration::from_secs(30),
-        }
-    }
-}
-
-/// Injects and heals faults. Use [`Injector::run`] for a schedule and [`Injector::inject`] for a
-/// single fault.
-pub struct Injector<'a> {
-    /// The initial number of cluster members.
-    pub nodes: u16,
-    /// The number of spare nodes that run in addition to the members.
-    pub spares: u16,
-    /// The fault backends.
-    pub levers: &'a FaultBackends,
-    /// The source of the current leader and of the nodes' serving state.
-    pub observer: &'a dyn Observer,
-    /// A function that returns the harness's monotonic time in nanoseconds.
-    pub clock: &'a (dyn Fn() -> u64 + Sync),
-    /// A callback that receives each fault event as it happens.
-    pub sink: &'a (dyn Fn(FaultEvent) + Sync),
-    /// A signal that ends the run early.
-    pub stop: &'a Stop,
-    /// The plan's seed. It determines random choices at injection time, such as which packets a
-    /// fault hits.
-    pub seed: u64,
-    /// The timeouts for leaders, restarts and membership changes.
-    pub patience: Timeouts,
-}
-
 /// The state of one fault while it is being injected. Each fault family adds its own methods.
 pub(crate) struct Injection<'a> {
-    pub(crate) injector: &'a Injector<'a>,
-    pub(crate) planned: &'a PlannedFault,
+    pub(crate) driver: &'a FaultDriver<'a>,
+    pub(crate) planned: &'a ScheduledFault,
     /// The nodes reserved by the faults of the same schedule, or `None` outside a schedule.
     pub(crate) reservations: Option<&'a NodeReservations>,
     /// The election that must end before the fault is healed, if there is one.
@@ -123,12 +78,12 @@ pub(crate) struct Injection<'a> {
 
 impl<'a> Injection<'a> {
     pub(crate) fn new(
-        injector: &'a Injector<'a>,
-        planned: &'a PlannedFault,
+        driver: &'a FaultDriver<'a>,
+        planned: &'a ScheduledFault,
         start: Instant,
     ) -> Self {
         Self {
-            injector,
+            driver,
             planned,
             reservations: None,
             election: None,
@@ -148,34 +103,54 @@ impl<'a> Injection<'a> {
 
     /// Returns the process backend, or skips the fault if there is none.
     pub(crate) fn processes(&self) -> Result<&'a dyn Lifecycle, Abort> {
-        let processes = self.injector.levers.processes.as_deref();
+        let processes = self.driver.backends.processes.as_deref();
         processes.ok_or_else(|| Abort::skipped("no process backend is available"))
     }
 
     pub(crate) fn network(&self) -> Result<&'a dyn Network, Abort> {
-        let network = self.injector.levers.network.as_deref();
+        let network = self.driver.backends.network.as_deref();
         network.ok_or_else(|| Abort::skipped("no network backend is available"))
     }
 
     pub(crate) fn disks(&self) -> Result<&'a dyn Disks, Abort> {
-        let disks = self.injector.levers.disks.as_deref();
+        let disks = self.driver.backends.disks.as_deref();
         disks.ok_or_else(|| Abort::skipped("no disk backend is available"))
     }
 
     pub(crate) fn admin(&self) -> Result<&'a dyn Admin, Abort> {
-        let admin = self.injector.levers.admin.as_deref();
+        let admin = self.driver.backends.admin.as_deref();
         admin.ok_or_else(|| Abort::skipped("the target does not support admin commands"))
     }
 
     /// Returns the number of nodes, including spares.
     pub(crate) fn node_count(&self) -> u16 {
-        self.injector.nodes + self.injector.spares
+        self.driver.model.topology.count() + self.driver.spares
+    }
+
+    /// Returns the replication group whose leader the fault refers to.
+    pub(crate) fn group(&self) -> &'a str {
+        self.driver
+            .model
+            .topology
+            .group(self.planned.fault.scope.as_deref())
+    }
+
+    /// Returns the nodes that claim to lead the fault's group, highest term first.
+    pub(crate) fn current_leaders(&self) -> Vec<Node> {
+        let mut leaders = self.driver.observer.leaders();
+        leaders.retain(|node| self.driver.model.topology.contains(self.group(), *node));
+        leaders
+    }
+
+    /// Returns the leader of the fault's group, if one is known.
+    pub(crate) fn current_leader(&self) -> Option<Node> {
+        self.current_leaders().first().copied()
     }
 
     /// Returns the seed for this fault's random choices on `node`, derived from the plan's seed,
     /// the fault's id and the node.
     pub(crate) fn seed_of(&self, node: Node) -> u64 {
-        let mut rng = ChaCha8Rng::seed_from_u64(self.injector.seed);
+        let mut rng = ChaCha8Rng::seed_from_u64(self.driver.seed);
         rng.set_stream(u64::from(self.planned.id) << 16 | u64::from(node.0));
         rng.next_u64()
     }
@@ -190,10 +165,10 @@ impl<'a> Injection<'a> {
     /// Returns the nodes that claim leadership, waiting for one for at most `limit` or the leader
     /// timeout, whichever is shorter.
     pub(crate) fn find_leaders_within(&self, limit: Duration) -> Vec<Node> {
-        let until = Instant::now() + self.injector.patience.leader.min(limit);
-        let mut leaders = self.injector.observer.leaders();
+        let until = Instant::now() + self.driver.timeouts.leader.min(limit);
+        let mut leaders = self.current_leaders();
         while leaders.is_empty() && Instant::now() < until && !self.wait_to_poll() {
-            leaders = self.injector.observer.leaders();
+            leaders = self.current_leaders();
         }
         leaders
     }
@@ -205,7 +180,7 @@ impl<'a> Injection<'a> {
 
     /// Waits for `interval`. Returns true if a stop was requested.
     pub(crate) fn wait_to_poll_after(&self, interval: Duration) -> bool {
-        self.injector.stop.wait_for(interval)
+        self.driver.stop.wait_for(interval)
     }
 
     /// Sleeps for one poll interval, even if a stop was requested.
@@ -215,7 +190,7 @@ impl<'a> Injection<'a> {
 
     /// Returns true if the fault's duration has elapsed or a stop was requested.
     pub(crate) fn is_over(&self) -> bool {
-        Instant::now() >= self.heal_at || self.injector.stop.is_requested()
+        Instant::now() >= self.heal_at || self.driver.stop.is_requested()
     }
 
     /// Returns true if it is time to heal a fault that has affected nothing yet. It cannot affect
@@ -231,7 +206,7 @@ impl<'a> Injection<'a> {
 
     /// Restarts the fault's duration, unless it has already been extended by the serving timeout.
     pub(crate) fn postpone(&mut self) {
-        let extension = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
+        let extension = Duration::from_millis(self.planned.for_ms) + self.driver.timeouts.serving;
         let now = Instant::now();
         if now < self.due + extension {
             self.restart_duration(now);
@@ -241,8 +216,8 @@ impl<'a> Injection<'a> {
     /// Returns true if it is time to give up on an action that needs a leader. The deadline is the
     /// healing time plus the leader timeout.
     pub(crate) fn is_overdue(&self) -> bool {
-        let deadline = self.heal_at + self.injector.patience.leader;
-        Instant::now() >= deadline || self.injector.stop.is_requested()
+        let deadline = self.heal_at + self.driver.timeouts.leader;
+        Instant::now() >= deadline || self.driver.stop.is_requested()
     }
 
     /// Restarts the fault's planned duration at `moment`.
@@ -253,7 +228,7 @@ impl<'a> Injection<'a> {
     /// Waits until it is time to heal, then emits the `healing` event.
     pub(crate) fn await_healing(&mut self) {
         self.await_election();
-        self.injector.stop.wait_until(self.heal_at);
+        self.driver.stop.wait_until(self.heal_at);
         self.healing();
     }
 
@@ -271,7 +246,7 @@ impl<'a> Injection<'a> {
     /// Records the first use of `stimulus`, for inclusion in later event messages.
     pub(crate) fn record_stimulus(&mut self, stimulus: Stimulus) {
         let since = self.window_ns.map_or(0, |(from, _)| from);
-        let after_ms = (self.injector.clock)().saturating_sub(since) / 1_000_000;
+        let after_ms = (self.driver.clock)().saturating_sub(since) / 1_000_000;
         if self.stimuli.iter().all(|(used, _)| *used != stimulus) {
             self.stimuli.push((stimulus, after_ms));
         }
@@ -294,7 +269,7 @@ impl<'a> Injection<'a> {
 
     /// Starts the fault's active window now. [`Injection::healing`] ends it.
     pub(crate) fn mark_active(&mut self) {
-        self.mark_active_since((self.injector.clock)());
+        self.mark_active_since((self.driver.clock)());
     }
 
     /// Starts the fault's active window at `time_ns` on the harness's clock.
@@ -304,48 +279,58 @@ impl<'a> Injection<'a> {
 
     /// Emits the `installed` event with `proof`. Later calls do nothing.
     pub(crate) fn installed(&mut self, proof: &Proof) {
+        self.confirmed(proof.clone().into());
+    }
+
+    /// Emits the `installed` event for any kind of evidence. Later calls do nothing.
+    pub(crate) fn confirmed(&mut self, proof: Confirmation) {
         if std::mem::replace(&mut self.is_installed, true) {
             return;
         }
         let message = self.annotate(&proof.to_string());
-        self.emit(FaultPhase::Installed, Some(proof.clone()), message);
+        self.emit(FaultPhase::Installed, Some(proof), message);
     }
 
     /// Emits the `healing` event and ends the fault's active window.
     pub(crate) fn healing(&mut self) {
-        let reason = if self.injector.stop.is_requested() {
+        let reason = if self.driver.stop.is_requested() {
             "the run was stopped"
         } else {
             "duration elapsed"
         };
         self.emit(FaultPhase::Healing, None, reason.to_owned());
+        self.extend_window();
+    }
+
+    /// Records that the fault has been active until now.
+    pub(crate) fn extend_window(&mut self) {
         if let Some((_, end)) = &mut self.window_ns {
-            *end = (self.injector.clock)();
+            *end = (self.driver.clock)();
         }
     }
 
     /// Ends the fault as skipped or indeterminate, and returns its record.
-    pub(crate) fn abort(self, abort: Abort) -> FaultRecord {
+    pub(crate) fn abort(self, abort: Abort) -> FaultReport {
         let effect = if abort.is_skipped {
-            Effect::Skipped(abort.reason)
+            FaultEffect::Skipped(abort.reason)
         } else {
-            Effect::Indeterminate(abort.reason)
+            FaultEffect::Indeterminate(abort.reason)
         };
         self.finish(effect, abort.healed)
     }
 
     /// Emits the fault's final event and returns its record.
-    pub(crate) fn finish(self, mut effect: Effect, healed: bool) -> FaultRecord {
+    pub(crate) fn finish(self, mut effect: FaultEffect, healed: bool) -> FaultReport {
         let warning = if healed {
             ""
         } else {
             "; the fault may still be active"
         };
-        if let Effect::NoEffect(reason) | Effect::Indeterminate(reason) = &mut effect {
+        if let FaultEffect::NoEffect(reason) | FaultEffect::Indeterminate(reason) = &mut effect {
             *reason = self.annotate(reason);
         }
         let (phase, proof, message) = match &effect {
-            Effect::Installed(proof) => {
+            FaultEffect::Installed(proof) => {
                 let phase = if healed {
                     FaultPhase::Healed
                 } else {
@@ -354,12 +339,12 @@ impl<'a> Injection<'a> {
                 let message = self.annotate(&proof.to_string());
                 (phase, Some(proof.clone()), message)
             }
-            Effect::Skipped(reason) => (FaultPhase::Skipped, None, reason.clone()),
-            Effect::NoEffect(reason) => (FaultPhase::NoEffect, None, reason.clone()),
-            Effect::Indeterminate(reason) => (FaultPhase::Indeterminate, None, reason.clone()),
+            FaultEffect::Skipped(reason) => (FaultPhase::Skipped, None, reason.clone()),
+            FaultEffect::NoEffect(reason) => (FaultPhase::NoEffect, None, reason.clone()),
+            FaultEffect::Indeterminate(reason) => (FaultPhase::Indeterminate, None, reason.clone()),
         };
         self.emit(phase, proof, message + warning);
-        FaultRecord {
+        FaultReport {
             planned: self.planned.clone(),
             nodes: self.nodes,
             window_ns: self.window_ns,
@@ -369,9 +354,9 @@ impl<'a> Injection<'a> {
         }
     }
 
-    fn emit(&self, what: FaultPhase, proof: Option<Proof>, message: String) {
-        (self.injector.sink)(FaultEvent {
-            time_ns: (self.injector.clock)(),
+    fn emit(&self, what: FaultPhase, proof: Option<Confirmation>, message: String) {
+        (self.driver.sink)(FaultUpdate {
+            time_ns: (self.driver.clock)(),
             fault: self.planned.id,
             class: self.planned.fault.class(),
             what,

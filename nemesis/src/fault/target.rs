@@ -5,7 +5,11 @@ use std::{collections::BTreeSet, fmt};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::notation::{NotationError, name_set};
-use crate::{node::Node, text::spaced};
+use crate::{
+    node::Node,
+    text::spaced,
+    topology::{majority, minority},
+};
 
 /// The nodes that a fault targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,9 +57,8 @@ impl Targets {
         match self {
             Self::Nodes(nodes) => nodes.len(),
             Self::One | Self::Leader => 1.min(count),
-            Self::Minority => count.saturating_sub(1) / 2,
-            Self::Majority if count == 0 => 0,
-            Self::Majority => count / 2 + 1,
+            Self::Minority => minority(count),
+            Self::Majority => majority(count),
             Self::Followers => count.saturating_sub(1),
             Self::All => count,
         }
@@ -89,6 +92,36 @@ impl Targets {
             }
         }
     }
+}
+
+impl Targets {
+    /// Resolves the targets among `members` instead of a whole cluster.
+    pub(crate) fn among(
+        &self,
+        members: &[Node],
+        leader: Option<Node>,
+        seed: u64,
+    ) -> BTreeSet<Node> {
+        let count = u16::try_from(members.len()).expect("the cluster size fits in a u16");
+        match self {
+            Self::Nodes(_) | Self::Leader => self.resolve(count, leader, seed),
+            Self::Followers => {
+                let is_follower = |node: &Node| leader.is_some_and(|leader| leader != *node);
+                members.iter().copied().filter(is_follower).collect()
+            }
+            _ => {
+                let places = self.resolve(count, None, seed).into_iter();
+                places
+                    .map(|place| members[usize::from(place.0) - 1])
+                    .collect()
+            }
+        }
+    }
+}
+
+/// Returns true if `word` selects nodes, as `leader` does.
+pub(super) fn is_selector(word: &str) -> bool {
+    ROLES.iter().any(|(role, _)| *role == word)
 }
 
 impl fmt::Display for Targets {

@@ -10,7 +10,7 @@
 //! by the same amount. The schedule catches up in the next fault-free interval.
 
 use crate::{
-    fault::{FaultClass, PlannedFault},
+    fault::{FaultKind, ScheduledFault},
     planner::atlas::CATCH_UP_MS,
 };
 
@@ -30,10 +30,10 @@ pub(super) struct Lag {
 impl Lag {
     /// Returns the time at which `next` is due, after using the preceding fault-free interval to
     /// reduce the lag.
-    pub(super) fn due_ms(&mut self, next: &PlannedFault) -> u64 {
+    pub(super) fn due_ms(&mut self, next: &ScheduledFault) -> u64 {
         // The fault-free interval around disk damage cannot be shortened, because nodes need it to
         // catch up.
-        let needed_ms = u64::from(next.fault.class() == FaultClass::Damage) * CATCH_UP_MS;
+        let needed_ms = u64::from(next.fault.class() == FaultKind::Damage) * CATCH_UP_MS;
         let idle_ms = next.at_ms.saturating_sub(self.busy_until_ms);
         self.ms = self.ms.saturating_sub(idle_ms.saturating_sub(needed_ms));
         let until_ms = if next.fault.is_background_latency() {
@@ -47,7 +47,7 @@ impl Lag {
 
     /// Records that `next` is still blocked at `now_ms`. Returns true if it should keep waiting, or
     /// false if the lag has reached its maximum.
-    pub(super) fn grows(&mut self, next: &PlannedFault, now_ms: u64) -> bool {
+    pub(super) fn grows(&mut self, next: &ScheduledFault, now_ms: u64) -> bool {
         self.ms = now_ms.saturating_sub(next.at_ms).min(LAG_MAX_MS);
         self.ms < LAG_MAX_MS
     }
@@ -59,7 +59,7 @@ impl Lag {
 
 /// Returns true if `next` must wait for `earlier`: an admin command or membership change that was
 /// planned to end before `next` starts.
-pub(super) fn follows(next: &PlannedFault, earlier: &PlannedFault) -> bool {
+pub(super) fn follows(next: &ScheduledFault, earlier: &ScheduledFault) -> bool {
     earlier.fault.class().uses_admin_commands() && earlier.heal_ms() <= next.at_ms
 }
 
@@ -67,8 +67,8 @@ pub(super) fn follows(next: &PlannedFault, earlier: &PlannedFault) -> bool {
 mod tests {
     use super::*;
 
-    fn planned(at_ms: u64, for_ms: u64, fault: &str) -> PlannedFault {
-        PlannedFault {
+    fn planned(at_ms: u64, for_ms: u64, fault: &str) -> ScheduledFault {
+        ScheduledFault {
             id: 1,
             at_ms,
             for_ms,

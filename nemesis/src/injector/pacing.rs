@@ -13,17 +13,30 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Injector, POLL_INTERVAL};
+use super::POLL_INTERVAL;
 use crate::{
     fault::{
-        DiskFaultKind, FaultClass, PlannedFault,
-        injection::election::{Election, planned_election_end_ms, takes_out_leader},
+        DiskFaultKind, FaultKind, ScheduledFault,
+        injection::{
+            FaultDriver, FaultReport,
+            election::{Election, planned_election_end_ms, takes_out_leader},
+        },
     },
     planner::atlas::{CATCH_UP_MS, is_damage_safe},
+    topology::Topology,
 };
 
 /// The time that a fault needs to take effect, unless its planned duration is shorter.
 const EFFECT_MS: u64 = 1000;
+
+/// The outcome of a schedule.
+#[derive(Debug, Default)]
+pub struct PacedRun {
+    /// The record of each fault, in schedule order.
+    pub records: Vec<FaultReport>,
+    /// The ids of the faults for which a schedule that waits for the system had no time left.
+    pub unstarted: Vec<u32>,
+}
 
 /// The conditions that a schedule waits for.
 #[derive(Clone, Copy)]
@@ -42,7 +55,7 @@ pub struct Pacing<'a> {
 
 impl Pacing<'_> {
     /// The pacing of a schedule that runs as written.
-    pub(super) const NONE: Pacing<'static> = Pacing {
+    pub(crate) const NONE: Pacing<'static> = Pacing {
         awaits_elections: false,
         awaits_recovery: false,
         has_leader: false,
@@ -57,7 +70,7 @@ impl Pacing<'_> {
 
 /// The progress of one fault, which its thread reports to the [`Pacer`].
 pub(super) struct Progress<'a> {
-    pub(super) planned: &'a PlannedFault,
+    pub(super) planned: &'a ScheduledFault,
     pub(super) election: Option<Election<'a>>,
     end: OnceLock<FaultEnd>,
 }
@@ -70,8 +83,13 @@ struct FaultEnd {
 }
 
 impl<'a> Progress<'a> {
-    pub(super) fn new(planned: &'a PlannedFault, pacing: &Pacing<'a>) -> Self {
-        let has_election = pacing.awaits_elections && takes_out_leader(&planned.fault);
+    pub(super) fn new(
+        topology: &Topology,
+        planned: &'a ScheduledFault,
+        pacing: &Pacing<'a>,
+    ) -> Self {
+        let elects = topology.can_fail_over(topology.group(planned.fault.scope.as_deref()));
+        let has_election = pacing.awaits_elections && elects && takes_out_leader(&planned.fault);
         Self {
             planned,
             election: has_election.then(|| Election {
@@ -92,7 +110,7 @@ impl<'a> Progress<'a> {
 
     /// Returns true if this fault keeps `next` from starting now, because `next` is planned after
     /// its election, or because one of the two is disk damage and the nodes must catch up.
-    fn holds_up(&self, next: &PlannedFault) -> bool {
+    fn holds_up(&self, next: &ScheduledFault) -> bool {
         let is_within = |since: Instant, ms| since.elapsed() < Duration::from_millis(ms);
         let end = self.end.get();
         let after_election_ms = next
@@ -103,8 +121,9 @@ impl<'a> Progress<'a> {
             let outcome = election.outcome.get();
             outcome.map_or(end.is_none(), |(ended, _)| is_within(*ended, ms))
         });
-        let endangers = |one: &PlannedFault, other: &PlannedFault| {
-            one.fault.class() == FaultClass::Damage && !is_damage_safe(&other.fault)
+        let endangers = |one: &ScheduledFault, other: &ScheduledFault| {
+            one.fault.class() == FaultKind::Damage
+                && !other.fault.basic().is_some_and(is_damage_safe)
         };
         let needs_gap = endangers(self.planned, next) || endangers(next, self.planned);
         let gap_ms = next.at_ms.checked_sub(self.planned.heal_ms());
@@ -122,7 +141,7 @@ impl<'a> Progress<'a> {
 
 /// Decides when each fault of a schedule may start. Faults must be passed in schedule order.
 pub(super) struct Pacer<'a> {
-    injector: &'a Injector<'a>,
+    driver: &'a FaultDriver<'a>,
     pacing: &'a Pacing<'a>,
     started: Instant,
     /// The started faults that may still delay another one.
@@ -134,9 +153,9 @@ pub(super) struct Pacer<'a> {
 }
 
 impl<'a> Pacer<'a> {
-    pub(super) fn new(injector: &'a Injector<'a>, pacing: &'a Pacing<'a>) -> Self {
+    pub(super) fn new(driver: &'a FaultDriver<'a>, pacing: &'a Pacing<'a>) -> Self {
         Self {
-            injector,
+            driver,
             pacing,
             started: Instant::now(),
             recent: Vec::new(),
@@ -147,14 +166,14 @@ impl<'a> Pacer<'a> {
 
     /// Waits until `next`, which is due, may start, or until a stop is requested. Returns true if
     /// it had to wait.
-    pub(super) fn wait(&mut self, next: &PlannedFault) -> bool {
+    pub(super) fn wait(&mut self, next: &ScheduledFault) -> bool {
         let awaits_recovery = self.pacing.awaits_recovery && self.busy_until_ms <= next.at_ms;
         let is_held_up = || {
             self.recent.iter().any(|earlier| earlier.holds_up(next))
                 || (awaits_recovery && self.is_recovering())
         };
         let has_to_wait = is_held_up();
-        while is_held_up() && !self.injector.stop.wait_for(POLL_INTERVAL) {}
+        while is_held_up() && !self.driver.stop.wait_for(POLL_INTERVAL) {}
         self.has_elected |= self.recent.iter().any(|earlier| earlier.has_elected());
         has_to_wait
     }
@@ -166,13 +185,20 @@ impl<'a> Pacer<'a> {
         let Some(ends) = ends.collect::<Option<Vec<_>>>() else {
             return true;
         };
-        let timeouts = &self.injector.patience;
+        let timeouts = &self.driver.timeouts;
         let last = ends.into_iter().max_by_key(|end| end.time);
         last.is_some_and(|last| {
-            let lacks_leader = self.pacing.has_leader && self.injector.observer.leader().is_none();
+            let lacks_leader = self.pacing.has_leader && self.lacks_leader();
             (lacks_leader || (self.pacing.writes)() <= last.writes)
                 && last.time.elapsed() < timeouts.leader.max(timeouts.serving)
         })
+    }
+
+    /// Returns true if some group has no leader.
+    fn lacks_leader(&self) -> bool {
+        let (topology, leaders) = (&self.driver.model.topology, self.driver.observer.leaders());
+        let has_leader = |group| leaders.iter().any(|node| topology.contains(group, *node));
+        !topology.groups().into_iter().all(has_leader)
     }
 
     /// Returns true if a fault that starts at `due` can take effect before the time is up. Until
@@ -184,7 +210,7 @@ impl<'a> Pacer<'a> {
         }
         let mut needed = Duration::from_millis(next.planned.for_ms.min(EFFECT_MS));
         if next.election.is_some() && !self.has_elected {
-            needed = needed.max(self.injector.patience.leader.min(self.pacing.time / 2));
+            needed = needed.max(self.driver.timeouts.leader.min(self.pacing.time / 2));
         }
         due.saturating_duration_since(self.started) + needed <= self.pacing.time
     }
@@ -212,8 +238,8 @@ impl<'a> Pacer<'a> {
 mod tests {
     use super::*;
 
-    fn planned(at_ms: u64, fault: &str) -> PlannedFault {
-        PlannedFault {
+    fn planned(at_ms: u64, fault: &str) -> ScheduledFault {
+        ScheduledFault {
             id: 1,
             at_ms,
             for_ms: 1000,
@@ -230,10 +256,10 @@ mod tests {
             ("kill n1", "kill n2", false),
         ] {
             let (first, second) = (planned(0, first), planned(5000, second));
-            let progress = Progress::new(&first, &Pacing::NONE);
-            assert_eq!(progress.holds_up(&second), needs_gap, "{second}");
+            let progress = Progress::new(&Topology::uniform(3), &first, &Pacing::NONE);
+            assert_eq!(progress.holds_up(&second), needs_gap, "{second:?}");
             progress.finish(&Pacing::NONE);
-            assert_eq!(progress.holds_up(&second), needs_gap, "{second}");
+            assert_eq!(progress.holds_up(&second), needs_gap, "{second:?}");
         }
     }
 }

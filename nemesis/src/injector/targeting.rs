@@ -8,9 +8,10 @@ use std::{
 use crate::{
     fault::{
         AdminFault, Fault, Scope, Shape, Targets,
-        injection::{Abort, FaultRecord, Injection, ReservationGuard, ReservedNode},
+        injection::{Abort, FaultReport, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
+    process::State,
 };
 
 /// If resolving the targets takes longer than this, the fault's duration starts when they are
@@ -19,7 +20,7 @@ const DELAY_TOLERANCE: Duration = Duration::from_millis(50);
 
 impl<'a> Injection<'a> {
     /// Waits for the fault's targets, injects the fault, keeps it for its duration, and heals it.
-    pub(super) fn run(mut self) -> FaultRecord {
+    pub(super) fn run(mut self) -> FaultReport {
         match self.acquire_targets() {
             Ok((nodes, _reserved)) => match self.inject(&nodes) {
                 Ok((effect, healed)) => self.finish(effect, healed),
@@ -64,7 +65,7 @@ impl<'a> Injection<'a> {
                     "the run was stopped while waiting for {node} to recover from fault {fault}"
                 ));
             }
-            let timeout = self.injector.patience.serving;
+            let timeout = self.driver.timeouts.serving;
             if started.elapsed() > timeout {
                 return Err(format!(
                     "{node} did not recover from fault {fault} within {} ms",
@@ -83,21 +84,46 @@ impl<'a> Injection<'a> {
         } else {
             Vec::new()
         };
-        let leader = leaders.first().copied();
-        if fault.needs_leader() && leader.is_none() {
+        if fault.needs_leader() && leaders.is_empty() {
             return Err("no leader was found".to_owned());
         }
-        let nodes = fault.targets().map(|targets| match targets {
-            // `all` includes the spares, because they may have become members.
-            Targets::All => targets.resolve(self.node_count(), leader, self.seed_of(Node(0))),
-            _ => targets.resolve(self.injector.nodes, leader, self.seed_of(Node(0))),
-        });
+        self.leaders = leaders;
+        let nodes = fault.targets().map(|targets| self.resolve(targets));
         if nodes.as_ref().is_some_and(BTreeSet::is_empty) {
             return Err("the fault matches no node in this cluster".to_owned());
         }
-        self.role_holders = self.find_role_holders(&leaders);
-        self.leaders = leaders;
+        self.role_holders = self.find_role_holders();
         Ok(nodes.unwrap_or_default())
+    }
+
+    /// Returns the nodes that `targets` selects within the fault's scope.
+    pub(crate) fn resolve(&self, targets: &Targets) -> BTreeSet<Node> {
+        let (topology, scope) = (
+            &self.driver.model.topology,
+            self.planned.fault.scope.as_deref(),
+        );
+        let mut members = topology.members(scope);
+        // `all` includes the spares, which may have become members. Only running ones have a
+        // process to affect.
+        if *targets == Targets::All {
+            let processes = self.driver.backends.processes.as_deref();
+            let processes = processes.filter(|_| self.planned.fault.targets().is_some());
+            let is_idle = |node| {
+                let state = processes.map(|processes| processes.state(node));
+                matches!(
+                    state,
+                    Some(State::Absent | State::Ended { .. } | State::Died(_))
+                )
+            };
+            let is_in_scope = |node| scope.is_none_or(|scope| topology.contains(scope, node));
+            let spares = Node::first(self.node_count()).skip(topology.count().into());
+            members.extend(spares.filter(|node| is_in_scope(*node) && !is_idle(*node)));
+        }
+        targets.among(
+            &members,
+            self.leaders.first().copied(),
+            self.seed_of(Node(0)),
+        )
     }
 
     /// Reserves `nodes` if the fault may stop their processes, or waits for them if it needs them
@@ -110,36 +136,33 @@ impl<'a> Injection<'a> {
             return Ok(None);
         };
         let planned = self.planned;
-        match &self.planned.fault {
+        match planned.fault.basic() {
             // Damage must wait until all nodes are up and can catch up. See the atlas module.
-            Fault::Damage(_) => match reservations.any_reserved(planned) {
+            Some(Fault::Damage(_)) => match reservations.any_reserved(planned) {
                 Some(reserved) => Err(reserved),
                 None => reservations.reserve(nodes, planned).map(Some),
             },
+            _ if planned.fault.hits_processes() => reservations.reserve(nodes, planned).map(Some),
             // A node that is down cannot receive a command.
-            Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => {
+            Some(Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_))) | None => {
                 reservations.reserve(nodes, planned).map(|_| None)
             }
-            fault if fault.hits_processes() => reservations.reserve(nodes, planned).map(Some),
             _ => Ok(None),
         }
     }
 
     /// For a network fault that names a role such as `leader`, returns the nodes that hold the
     /// role.
-    fn find_role_holders(&self, leaders: &[Node]) -> Vec<Node> {
-        match &self.planned.fault {
-            Fault::Partition(Shape::IsolateLeader) => leaders.iter().copied().take(1).collect(),
-            Fault::Partition(Shape::IsolateLeaders) => leaders.to_vec(),
-            Fault::Packets(packets) => match &packets.scope {
+    fn find_role_holders(&self) -> Vec<Node> {
+        let leaders = self.leaders.iter().copied();
+        match self.planned.fault.basic() {
+            Some(Fault::Partition(Shape::IsolateLeader)) => leaders.take(1).collect(),
+            Some(Fault::Partition(Shape::IsolateLeaders)) => leaders.collect(),
+            Some(Fault::Packets(packets)) => match &packets.scope {
                 Scope::Around(Targets::Nodes(_) | Targets::All) | Scope::Between { .. } => {
                     Vec::new()
                 }
-                Scope::Around(targets) => {
-                    let leader = leaders.first().copied();
-                    let nodes = targets.resolve(self.node_count(), leader, self.seed_of(Node(0)));
-                    nodes.into_iter().collect()
-                }
+                Scope::Around(targets) => self.resolve(targets).into_iter().collect(),
             },
             _ => Vec::new(),
         }

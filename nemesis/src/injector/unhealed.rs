@@ -2,20 +2,22 @@
 
 use std::time::{Duration, Instant};
 
-use super::{FaultEvent, FaultPhase, FaultRecord, Injector};
 use crate::{
-    fault::{FaultClass, injection::Injection},
+    fault::{
+        FaultKind,
+        injection::{FaultDriver, FaultPhase, FaultReport, FaultUpdate, Injection},
+    },
     network::Network,
-    proof::{Effect, Proof},
+    proof::{FaultEffect, Proof},
 };
 
-impl Injector<'_> {
+impl FaultDriver<'_> {
     /// Retries the heals that failed, updates `records` and emits an event for each affected fault.
     /// Call this after all faults have finished.
     ///
     /// The network is healed first, because a network fault may have prevented the original members
     /// from being restored.
-    pub fn retry_failed_heals(&self, records: &mut [FaultRecord]) {
+    pub fn retry_failed_heals(&self, records: &mut [FaultReport]) {
         let remaining = self.heal_network(records);
         if remaining.is_none() {
             self.heal_members(records);
@@ -24,8 +26,8 @@ impl Injector<'_> {
 
     /// Removes all remaining network faults and reports on each fault that may have left one.
     /// Returns the errors if any fault is still active.
-    fn heal_network(&self, records: &mut [FaultRecord]) -> Option<String> {
-        let network = self.levers.network.as_deref()?;
+    fn heal_network(&self, records: &mut [FaultReport]) -> Option<String> {
+        let network = self.backends.network.as_deref()?;
         if is_clean(network) {
             return None;
         }
@@ -34,8 +36,8 @@ impl Injector<'_> {
         for record in records.iter_mut().filter(|record| !record.healed) {
             // Some classes can leave more than network rules behind, so they stay unhealed.
             let is_network_only = match record.planned.fault.class() {
-                FaultClass::Partition | FaultClass::Packet => true,
-                FaultClass::PowerLoss | FaultClass::Membership | FaultClass::Admin => false,
+                FaultKind::Partition | FaultKind::Packet => true,
+                FaultKind::PowerLoss | FaultKind::Membership | FaultKind::Admin => false,
                 _ => continue,
             };
             record.healed = is_network_only && remaining.is_none();
@@ -54,20 +56,20 @@ impl Injector<'_> {
     /// Restores the original members once the network is healthy. A change that seemed to be undone
     /// can take effect later: a command without a response may still arrive, and an isolated leader
     /// may be reelected and commit its change. So the voters are read again after any change.
-    fn heal_members(&self, records: &mut [FaultRecord]) {
-        let is_change = |record: &&mut FaultRecord| {
+    fn heal_members(&self, records: &mut [FaultReport]) {
+        let is_change = |record: &&mut FaultReport| {
             (!record.healed || record.window_ns.is_some())
-                && record.planned.fault.class() == FaultClass::Membership
+                && record.planned.fault.class() == FaultKind::Membership
         };
-        let mut pending: Vec<&mut FaultRecord> = records.iter_mut().filter(is_change).collect();
-        let (Some(admin), Some(last)) = (self.levers.admin.as_deref(), pending.last()) else {
+        let mut pending: Vec<&mut FaultReport> = records.iter_mut().filter(is_change).collect();
+        let (Some(admin), Some(last)) = (self.backends.admin.as_deref(), pending.last()) else {
             return;
         };
         let planned = last.planned.clone();
         let injection = Injection::new(self, &planned, Instant::now());
         // A node gets as long to act on a late command as it gets to react to a damaged disk.
         let watch = match last.effect {
-            Effect::Indeterminate(_) => self.patience.refusal,
+            FaultEffect::Indeterminate(_) => self.timeouts.refusal,
             _ => Duration::ZERO,
         };
         let is_healed = pending.iter().all(|record| record.healed);
@@ -100,8 +102,8 @@ impl Injector<'_> {
         }
     }
 
-    fn emit_retry(&self, record: &FaultRecord, message: String) {
-        (self.sink)(FaultEvent {
+    fn emit_retry(&self, record: &FaultReport, message: String) {
+        (self.sink)(FaultUpdate {
             time_ns: (self.clock)(),
             fault: record.planned.id,
             class: record.planned.fault.class(),
@@ -115,12 +117,10 @@ impl Injector<'_> {
 }
 
 /// Returns true if `record` is of a membership change that may take effect after it was healed.
-pub fn may_change_members(record: &FaultRecord) -> bool {
-    let is_open = matches!(
-        record.effect,
-        Effect::Indeterminate(_) | Effect::Installed(Proof::AskedAlone { .. })
-    );
-    record.planned.fault.class() == FaultClass::Membership && (is_open || !record.healed)
+pub fn may_change_members(record: &FaultReport) -> bool {
+    let is_open = matches!(record.effect, FaultEffect::Indeterminate(_))
+        || matches!(record.effect.proof(), Some(Proof::AskedAlone { .. }));
+    record.planned.fault.class() == FaultKind::Membership && (is_open || !record.healed)
 }
 
 fn is_clean(network: &dyn Network) -> bool {

@@ -75,7 +75,7 @@ pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError>
 const GROUPS: u8 = 3;
 
 /// Returns which group of compound faults this run starts with. Seed 1 selects group 0.
-fn group(spec: &PlanSpec) -> usize {
+pub(super) fn group(spec: &PlanSpec) -> usize {
     usize::try_from(spec.seed.wrapping_sub(1) % u64::from(GROUPS))
         .expect("the remainder is less than 3")
 }

@@ -1,7 +1,12 @@
 //! Items for the `ordeal` crate. They are not part of the stable API.
 
-pub use super::pace::Spacing;
 use super::{Nemesis, PlanError, PlanSpec, ScheduleBuilder, selection, spec::check_range};
+pub use super::{
+    declared::{declared_names, default_episodes, named_episodes},
+    groups::{Episode, in_turn, sequence, within},
+    opening::with_opening,
+    pace::Spacing,
+};
 use crate::{fault::FaultClass, schedule::Schedule};
 
 /// Generates a schedule from the generators of all `members`, the first of which must be

@@ -181,7 +181,7 @@ nemeses! {
     // Combined nemeses.
     Mixed "mixed" = select(|_, pool, _| pool == Pool::Mixed),
         "overlapping kills, pauses, partitions, power losses, disk faults and admin commands; \
-         runs of 20 s or more add resets and clock skew";
+         three runs of 20 s or more cover all classes";
     Swarm "swarm" = survivable(),
         "a random subset of all survivable faults, with random intensity and pace";
     FlipFlop "flip-flop" = survivable(),

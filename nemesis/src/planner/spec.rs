@@ -91,6 +91,8 @@ pub(super) enum Stream {
     Commands = 2,
     Background = 3,
     Compounds = 4,
+    Opening = 5,
+    Declared = 6,
 }
 
 impl PlanSpec {

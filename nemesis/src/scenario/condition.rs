@@ -29,6 +29,7 @@ use super::{
 use crate::{
     node::Node,
     text::{spaced, stored_as_text},
+    topology::Topology,
 };
 
 /// A predicate on the observed state of the cluster.
@@ -138,15 +139,45 @@ impl Condition {
         matches!(self, Self::Ok(..) | Self::Serves(_) | Self::CaughtUp(_))
     }
 
+    /// Evaluates the condition like [`Condition::holds`], but separately for each group that it
+    /// concerns, because leaders, terms and log indexes mean nothing across groups.
+    pub(super) fn holds_in(
+        &self,
+        topology: &Topology,
+        [now, then]: [&Observation; 2],
+        nodes: &[Node],
+    ) -> (bool, String) {
+        let has_index = |node: &Node| now.of(*node).is_some_and(|it| it.applied.is_some());
+        let mut groups = topology.groups();
+        groups.retain(|group| match self {
+            Self::LeaderIs(_) | Self::LeaderIsNot(_) | Self::CaughtUp(_) => {
+                nodes.iter().any(|node| topology.contains(group, *node))
+            }
+            Self::Leader | Self::TermSame => topology.reports_leader(group),
+            Self::NoLeader => *group == topology.group(None),
+            Self::Converged => topology.members(Some(group)).iter().any(has_index),
+            _ => false,
+        });
+        let results = groups.into_iter().map(|group| {
+            let members = topology.members(Some(group));
+            let mut own = nodes.to_vec();
+            own.retain(|node| topology.contains(group, *node));
+            let own = if *self == Self::Converged {
+                &members
+            } else {
+                &own
+            };
+            self.holds(&now.within(&members), &then.within(&members), own)
+        });
+        let worst = results.min_by_key(|(holds, _)| *holds);
+        let worst = worst.filter(|_| topology.roles.len() > 1);
+        worst.unwrap_or_else(|| self.holds(now, then, nodes))
+    }
+
     /// Evaluates the condition for `nodes` in the observation `now`, where `then` is the
     /// observation from the start of the step. Returns the result and a description of the observed
     /// state.
-    pub(super) fn holds(
-        &self,
-        now: &Observation,
-        then: &Observation,
-        nodes: &[Node],
-    ) -> (bool, String) {
+    fn holds(&self, now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, String) {
         let each = |failure: &str, predicate: &dyn Fn(&NodeObservation) -> bool| {
             let fails = |node: &&Node| !now.of(**node).is_some_and(predicate);
             match nodes.iter().find(fails) {
@@ -173,6 +204,7 @@ impl Condition {
             ),
             Self::Leads(_) => match nodes.iter().find(|node| !now.leaders.contains(node)) {
                 Some(node) => (false, format!("{node} is not a leader")),
+                None if now.leaders.len() > 1 => (true, format!("true for {}", spaced(nodes))),
                 None => (true, leadership),
             },
             Self::Answers(_) => each("does not respond", &|state| state.answers),
@@ -194,7 +226,7 @@ impl Condition {
             Self::Installed(_) => each("has not installed a snapshot", &|state| {
                 state.installed.is_some_and(|snapshots| snapshots > 0)
             }),
-            Self::Converged => converged(now),
+            Self::Converged => converged(now, nodes),
             Self::TermSame => {
                 let term =
                     |observed: &Observation| observed.nodes.iter().map(|state| state.term).max();
@@ -229,9 +261,12 @@ fn caught_up(now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, St
     }
 }
 
-fn converged(now: &Observation) -> (bool, String) {
+/// Compares the applied indexes of `nodes`, or of all nodes if the list is empty.
+fn converged(now: &Observation, nodes: &[Node]) -> (bool, String) {
     let applied = |state: &NodeObservation| state.applied.filter(|_| state.answers);
-    let all: Option<Vec<u64>> = now.nodes.iter().map(applied).collect();
+    let states = (1..).map(Node).zip(&now.nodes);
+    let states = states.filter(|(node, _)| nodes.is_empty() || nodes.contains(node));
+    let all: Option<Vec<u64>> = states.map(|(_, state)| applied(state)).collect();
     let Some(all) = all else {
         return (
             false,

@@ -66,6 +66,18 @@ impl Observation {
         self.nodes.get(usize::from(node.0).checked_sub(1)?)
     }
 
+    /// Returns the observation without the leadership and state of all nodes but `members`.
+    pub(super) fn within(&self, members: &[Node]) -> Self {
+        let mut within = self.clone();
+        within.leaders.retain(|node| members.contains(node));
+        for (node, state) in (1..).map(Node).zip(&mut within.nodes) {
+            if !members.contains(&node) {
+                *state = NodeObservation::default();
+            }
+        }
+        within
+    }
+
     /// Returns the total number of operations that have succeeded on `nodes`.
     pub(super) fn ok_at(&self, nodes: &[Node]) -> u64 {
         let state = nodes.iter().filter_map(|node| self.of(*node));

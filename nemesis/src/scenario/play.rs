@@ -18,7 +18,12 @@ use super::{
     step::{Heal, Step, Workload},
     template::{Bindings, Unbound},
 };
-use crate::{fault::Fault, node::Node, text::spaced};
+use crate::{
+    fault::{ClusterModel, Fault, FaultKind, FaultSpec},
+    node::Node,
+    text::spaced,
+    topology::Topology,
+};
 
 /// How long a `hold` step waits for operations in flight. The harness's operation timeout is much
 /// shorter.
@@ -45,6 +50,15 @@ pub enum Action {
     Hold,
     /// Let clients start operations again.
     Resume,
+}
+
+/// A request to inject any fault. It has the fields of the released [`Action::Inject`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs, reason = "documented in `Action`")]
+pub struct FaultRequest {
+    pub id: u32,
+    pub fault: FaultSpec,
+    pub lasts: Option<Duration>,
 }
 
 /// The way in which a script ended.
@@ -100,7 +114,9 @@ pub struct Turn {
 #[derive(Debug)]
 pub struct Interpreter<'a> {
     script: &'a Script,
-    nodes: u16,
+    model: ClusterModel,
+    /// The fault that the current turn injects.
+    request: Option<FaultRequest>,
     rng: ChaCha8Rng,
     bound: BTreeMap<String, Vec<Node>>,
     /// The ids of the faults that were named with `as`.
@@ -116,9 +132,16 @@ impl<'a> Interpreter<'a> {
     /// Creates an interpreter for `script`, which must have been validated for a cluster of `nodes`
     /// nodes. `seed` determines the random choices of nodes.
     pub fn new(script: &'a Script, nodes: u16, seed: u64) -> Self {
+        Self::with_model(script, ClusterModel::new(Topology::uniform(nodes)), seed)
+    }
+
+    /// Creates an interpreter for a cluster with roles or declared faults.
+    #[doc(hidden)]
+    pub fn with_model(script: &'a Script, model: ClusterModel, seed: u64) -> Self {
         Self {
             script,
-            nodes,
+            model,
+            request: None,
             rng: ChaCha8Rng::seed_from_u64(seed),
             bound: BTreeMap::new(),
             faults: BTreeMap::new(),
@@ -131,6 +154,27 @@ impl<'a> Interpreter<'a> {
     /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
     /// Returns the actions to perform and the events to record.
     pub fn observe(&mut self, observed: &Observation, time_ns: u64) -> Turn {
+        let (mut turn, request) = self.observe_any(observed, time_ns);
+        turn.acts
+            .extend(request.and_then(|FaultRequest { id, fault, lasts }| {
+                let fault = fault.basic()?.clone();
+                Some(Action::Inject { id, fault, lasts })
+            }));
+        turn
+    }
+
+    /// Advances the script like [`Interpreter::observe`], but returns the fault to inject
+    /// separately.
+    #[doc(hidden)]
+    pub fn observe_any(
+        &mut self,
+        observed: &Observation,
+        time_ns: u64,
+    ) -> (Turn, Option<FaultRequest>) {
+        (self.take_turn(observed, time_ns), self.request.take())
+    }
+
+    fn take_turn(&mut self, observed: &Observation, time_ns: u64) -> Turn {
         let mut turn = Turn::default();
         let script = self.script;
         while let Some(step) = script.steps.get(self.step_index) {
@@ -210,15 +254,16 @@ impl<'a> Interpreter<'a> {
                 self.bound.insert(name.clone(), nodes);
                 StepProgress::Met(message)
             }
+            Step::Inject { .. } if run.is_command => command_progress(run, observed),
             Step::Inject { .. } if run.acted => injection_progress(run, observed),
             Step::Inject { fault, name, lasts } => {
                 let text = fault.fill(&mut self.bindings(observed))?;
-                self.inject(&text, name.as_deref(), *lasts, run, acts)
+                self.inject(&text, name.as_deref(), *lasts, run)
             }
             Step::Admin(_) if run.acted => command_progress(run, observed),
             Step::Admin(command) => {
                 let text = command.fill(&mut self.bindings(observed))?;
-                self.inject(&text, None, None, run, acts)
+                self.inject(&text, None, None, run)
             }
             Step::Heal(_) if run.acted => heal_progress(run, observed),
             Step::Heal(heal) => {
@@ -234,7 +279,7 @@ impl<'a> Interpreter<'a> {
             Step::Workload(Workload::Hold) => hold(run, observed, acts),
             Step::Wait { until, within } => {
                 self.find_nodes(until, run, observed)?;
-                run.wait(until, millis(*within), observed)
+                run.wait(&self.model.topology, until, millis(*within), observed)
             }
             Step::Expect {
                 that,
@@ -243,7 +288,7 @@ impl<'a> Interpreter<'a> {
             } => {
                 self.find_nodes(that, run, observed)?;
                 let (within, lasts) = (within.map_or(0, millis), lasts.map_or(0, millis));
-                run.expect(that, within, lasts, observed)
+                run.expect(&self.model.topology, that, within, lasts, observed)
                     .unless_unhealed(observed)
             }
         })
@@ -255,14 +300,13 @@ impl<'a> Interpreter<'a> {
         name: Option<&str>,
         lasts: Option<Duration>,
         run: &mut StepRun,
-        acts: &mut Vec<Action>,
     ) -> StepProgress {
-        let fault: Fault = match text.parse() {
+        let fault = match self.model.parse(text) {
             Ok(fault) => fault,
-            Err(error) => return StepProgress::Missed(format!("{error}")),
+            Err(error) => return StepProgress::Missed(error),
         };
         // An admin command leaves nothing active, so it need not last until the scenario ends.
-        let lasts = lasts.or(matches!(fault, Fault::Admin(_)).then_some(COMMAND_DURATION));
+        let lasts = lasts.or((fault.class() == FaultKind::Admin).then_some(COMMAND_DURATION));
         self.injected += 1;
         let id = self.injected;
         if let Some(name) = name {
@@ -270,7 +314,8 @@ impl<'a> Interpreter<'a> {
         }
         run.acted = true;
         run.faults = vec![id];
-        acts.push(Action::Inject { id, fault, lasts });
+        run.is_command = fault.class() == FaultKind::Upgrade;
+        self.request = Some(FaultRequest { id, fault, lasts });
         StepProgress::Pending
     }
 
@@ -287,10 +332,10 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    fn bindings(&mut self, observed: &Observation) -> Bindings<'_> {
+    fn bindings<'b>(&'b mut self, observed: &'b Observation) -> Bindings<'b> {
         Bindings {
-            count: self.nodes,
-            leader: observed.leader(),
+            topology: &self.model.topology,
+            leaders: &observed.leaders,
             bound: &self.bound,
             rng: &mut self.rng,
         }

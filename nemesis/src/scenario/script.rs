@@ -1,25 +1,20 @@
 //! Scenario scripts, and the validation that can be done before they run.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::time::Duration;
 
-use rand::{SeedableRng, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 
 use super::{
     condition::Condition,
+    names::BoundNames,
     step::{Heal, Step},
-    template::{Bindings, Template, Unbound},
     timeline::Timeline,
 };
 use crate::{
-    fault::{DiskFaultKind, Fault},
-    node::Node,
+    fault::{ClusterModel, DiskFaultKind, Fault},
     planner::atlas,
-    schedule::{Schedule, validate_targets},
-    text::joined,
+    schedule::{FaultPlan, Schedule},
+    topology::Topology,
 };
 
 /// The ordered steps of a scenario.
@@ -46,13 +41,6 @@ pub struct ScriptError {
 /// notation.
 pub type StepPair = [(usize, String); 2];
 
-/// The node and fault names that the steps so far have defined.
-#[derive(Default)]
-struct BoundNames {
-    nodes: BTreeMap<String, Vec<Node>>,
-    faults: BTreeSet<String>,
-}
-
 impl Script {
     /// Validates the script for a cluster of `count` nodes. Returns the faults that it may inject,
     /// with placeholder nodes for those that are known only at run time.
@@ -61,7 +49,13 @@ impl Script {
     ///
     /// Returns the error of the first invalid step.
     pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
-        let mut possible = self.timeline(count)?.schedule();
+        Ok(self.check_in(&uniform(count))?.basic())
+    }
+
+    /// Like [`Script::check`], for a cluster with roles or declared faults.
+    #[doc(hidden)]
+    pub fn check_in(&self, model: &ClusterModel) -> Result<FaultPlan, ScriptError> {
+        let mut possible = self.timeline(model)?.schedule();
         for planned in &mut possible.faults {
             (planned.at_ms, planned.for_ms) = (u64::from(planned.id), 1);
         }
@@ -70,7 +64,7 @@ impl Script {
 
     /// Builds the timeline, checking each step on its own and against the faults that may be active
     /// at that point.
-    fn timeline(&self, count: u16) -> Result<Timeline<'_>, ScriptError> {
+    fn timeline(&self, model: &ClusterModel) -> Result<Timeline<'_>, ScriptError> {
         if self.steps.is_empty() {
             let why = "a scenario needs at least one step".to_owned();
             return Err(ScriptError {
@@ -79,7 +73,7 @@ impl Script {
                 why,
             });
         }
-        let (mut names, mut timeline) = (BoundNames::default(), Timeline::default());
+        let (mut names, mut timeline) = (BoundNames::new(model), Timeline::default());
         for (number, step) in (1..).zip(&self.steps) {
             let at = |key| {
                 move |why| ScriptError {
@@ -89,26 +83,26 @@ impl Script {
                 }
             };
             match step {
-                Step::Let { name, nodes } => names.bind(name, nodes, count).map_err(at("is"))?,
+                Step::Let { name, nodes } => names.bind(name, nodes).map_err(at("is"))?,
                 Step::Inject {
                     fault: text, name, ..
                 } => {
-                    let fault = names.fault(text, count).map_err(at("inject"))?;
+                    let fault = names.fault(text).map_err(at("inject"))?;
                     names.name_fault(name.as_deref()).map_err(at("as"))?;
-                    let added = timeline.inject(number, step, text, fault, count);
+                    let added = timeline.inject(number, step, text, fault, &model.topology);
                     added.map_err(at("inject"))?;
                 }
                 Step::Admin(text) => {
-                    let fault = names.command(text, count).map_err(at("admin"))?;
-                    let added = timeline.inject(number, step, text, fault, count);
+                    let fault = names.command(text).map_err(at("admin"))?;
+                    let added = timeline.inject(number, step, text, fault, &model.topology);
                     added.map_err(at("admin"))?;
                 }
                 Step::Heal(Heal::Named(name)) => names.check_injected(name).map_err(at("heal"))?,
                 Step::Wait { until, .. } => {
-                    names.check_condition(until, count).map_err(at("wait"))?;
+                    names.check_condition(until).map_err(at("wait"))?;
                 }
                 Step::Expect { that, .. } => {
-                    names.check_condition(that, count).map_err(at("expect"))?;
+                    names.check_condition(that).map_err(at("expect"))?;
                 }
                 Step::Heal(Heal::All) | Step::Workload(_) => {}
             }
@@ -120,9 +114,15 @@ impl Script {
     /// Returns two steps whose faults are too close by [`atlas::too_close`]. The first makes a node
     /// lose stored data, and the second may prevent other nodes from having a copy of that data.
     pub fn too_close(&self, count: u16) -> Option<StepPair> {
-        let timeline = self.timeline(count).ok()?;
-        let schedule = timeline.schedule();
-        let (one, other) = atlas::too_close(&schedule, count)?;
+        self.too_close_in(&uniform(count))
+    }
+
+    /// Like [`Script::too_close`], for a cluster with roles or declared faults.
+    #[doc(hidden)]
+    pub fn too_close_in(&self, model: &ClusterModel) -> Option<StepPair> {
+        let timeline = self.timeline(model).ok()?;
+        let schedule = timeline.schedule().footprint(&model.topology);
+        let (one, other) = atlas::too_close(&schedule, model.topology.count())?;
         Some([one, other].map(|planned| {
             let scripted = &timeline.faults[planned.id as usize - 1];
             (scripted.number, scripted.fault.to_string())
@@ -133,7 +133,15 @@ impl Script {
     /// destroy any. Each fault is counted separately, because the nodes behind a `$name` are not
     /// known in advance.
     pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
-        let faults = self.timeline(count).unwrap_or_default().faults;
+        self.destroys_in(&uniform(count), Topology::DEFAULT_ROLE)
+    }
+
+    /// Like [`Script::destroys`], for the disks of one `group`.
+    #[doc(hidden)]
+    pub fn destroys_in(&self, model: &ClusterModel, group: &str) -> Vec<(usize, usize)> {
+        let timeline = self.timeline(model).unwrap_or_default();
+        let faults = timeline.schedule().of_group(&model.topology, group).faults;
+        let count = model.topology.size(group);
         let nodes = |fault: &Fault| {
             fault
                 .targets()
@@ -153,7 +161,7 @@ impl Script {
                 (_, Some(DiskFaultKind::FsyncError)) => all.min(power_losses_from(index)),
                 _ => 0,
             };
-            (one.number, disks)
+            (timeline.faults[one.id as usize - 1].number, disks)
         });
         destroyed.filter(|(_, disks)| *disks > 0).collect()
     }
@@ -175,146 +183,8 @@ impl Script {
     }
 }
 
-impl BoundNames {
-    /// Binds `name` to placeholder nodes, as many as `template` will resolve to.
-    fn bind(&mut self, name: &str, template: &Template, count: u16) -> Result<(), String> {
-        self.known(template, count)?;
-        let mut bindings = Bindings {
-            count,
-            leader: Some(Node(1)),
-            bound: &self.nodes,
-            rng: &mut ChaCha8Rng::seed_from_u64(0),
-        };
-        let nodes = template.nodes(&mut bindings).map_err(unbound_message)?;
-        self.nodes.insert(name.to_owned(), nodes);
-        Ok(())
-    }
-
-    fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
-        let Some(name) = name else { return Ok(()) };
-        if self.faults.insert(name.to_owned()) {
-            Ok(())
-        } else {
-            Err(format!("the fault name `{name}` is already in use"))
-        }
-    }
-
-    fn check_injected(&self, name: &str) -> Result<(), String> {
-        if self.faults.contains(name) {
-            return Ok(());
-        }
-        let known = if self.faults.is_empty() {
-            "none".to_owned()
-        } else {
-            joined(&self.faults, ", ")
-        };
-        Err(format!(
-            "no earlier step injects a fault named `{name}`; known names: {known}"
-        ))
-    }
-
-    fn check_condition(&self, condition: &Condition, count: u16) -> Result<(), String> {
-        match condition.nodes() {
-            Some(nodes) => self.known(nodes, count),
-            None => Ok(()),
-        }
-    }
-
-    fn fault(&self, template: &Template, count: u16) -> Result<Fault, String> {
-        self.bound(template)?;
-        let text = self.fill(template, count)?;
-        let fault: Fault = text.parse().map_err(|error| format!("{error}"))?;
-        let spares = match &fault {
-            Fault::Member(fault) => fault.joining(),
-            _ => BTreeSet::new(),
-        };
-        check_nodes_exist(template, count, &spares)?;
-        validate_targets(1, &fault, count).map_err(|error| error.to_string())?;
-        Ok(fault)
-    }
-
-    fn command(&self, template: &Template, count: u16) -> Result<Fault, String> {
-        let fault = self.fault(template, count)?;
-        if fault.class().uses_admin_commands() {
-            return Ok(fault);
-        }
-        Err(format!(
-            "`{fault}` is not an admin command; use `inject` instead"
-        ))
-    }
-
-    /// Checks that every `$name` in `template` is defined and every named node exists.
-    fn known(&self, template: &Template, count: u16) -> Result<(), String> {
-        self.bound(template)?;
-        check_nodes_exist(template, count, &BTreeSet::new())
-    }
-
-    /// Checks that every `$name` in `template` is a role or was bound by `let`.
-    fn bound(&self, template: &Template) -> Result<(), String> {
-        let mut names = template.bound_names();
-        match names.find(|name| !self.nodes.contains_key(*name)) {
-            Some(name) => Err(format!(
-                "`${name}` is not defined; bind it with `let` in an earlier step"
-            )),
-            None => Ok(()),
-        }
-    }
-
-    /// Substitutes placeholder nodes for the names in `template`, distinct ones if possible.
-    fn fill(&self, template: &Template, count: u16) -> Result<String, String> {
-        let used: Vec<Node> = template.literals().collect();
-        let leader = Node::first(count).find(|node| !used.contains(node));
-        // Try several assignments, because a role and a name may resolve to the same node by
-        // chance.
-        let mut last = String::new();
-        for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
-        {
-            let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let bound = self.shuffled(count, &mut rng);
-            let mut bindings = Bindings {
-                count,
-                leader: Some(leader),
-                bound: &bound,
-                rng: &mut rng,
-            };
-            last = template.fill(&mut bindings).map_err(unbound_message)?;
-            if last.parse::<Fault>().is_ok() {
-                break;
-            }
-        }
-        Ok(last)
-    }
-
-    /// Returns the `let` bindings with each one reassigned to the same number of random nodes.
-    fn shuffled(&self, count: u16, rng: &mut ChaCha8Rng) -> BTreeMap<String, Vec<Node>> {
-        let mut next = Node::shuffled(count, rng).into_iter().cycle();
-        let bound = self.nodes.iter().map(|(name, nodes)| {
-            let mut nodes: Vec<Node> = next.by_ref().take(nodes.len()).collect();
-            nodes.sort();
-            (name.clone(), nodes)
-        });
-        bound.collect()
-    }
-}
-
-/// Checks that every node named in `template` is in the cluster or in `spares`.
-fn check_nodes_exist(
-    template: &Template,
-    count: u16,
-    spares: &BTreeSet<Node>,
-) -> Result<(), String> {
-    let is_missing = |node: &Node| node.0 > count && !spares.contains(node);
-    match template.literals().find(is_missing) {
-        Some(node) => Err(format!("{node} does not exist in a {count}-node cluster")),
-        None => Ok(()),
-    }
-}
-
-fn unbound_message(unbound: Unbound) -> String {
-    match unbound {
-        Unbound::NoLeader => "there is no leader".to_owned(),
-        Unbound::NoNodes(why) => why,
-    }
+fn uniform(count: u16) -> ClusterModel {
+    ClusterModel::new(Topology::uniform(count))
 }
 
 #[cfg(test)]

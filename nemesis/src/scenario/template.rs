@@ -7,7 +7,8 @@
 //! | `$one`, `$minority`, `$majority` | one random node; a largest minority; a smallest majority |
 //! | `$all` | all nodes |
 //! | `$rest` | all nodes that the same text does not otherwise name |
-//! | `$NAME` | the nodes that an earlier `let` step bound |
+//! | `$NAME` | the nodes that an earlier `let` step bound, or those of a role or group |
+//! | `$leader of NAME`, `$one of NAME`, … | as above, within a role or group |
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     node::Node,
     text::{spaced, stored_as_text},
+    topology::{Topology, majority, minority},
 };
 
 /// The built-in placeholders, which need no `let`.
@@ -36,6 +38,9 @@ const ROLES: [&str; 8] = [
 #[serde(into = "String", try_from = "String")]
 pub struct Template(String);
 
+/// The separator that joins a placeholder and its role or group into one word.
+const SCOPE: &str = "@";
+
 /// An error for a placeholder with an invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid name `${0}`: use lowercase letters, digits and `-`, starting with a letter")]
@@ -43,10 +48,9 @@ pub struct TemplateError(String);
 
 /// The context in which placeholders are resolved.
 pub(super) struct Bindings<'a> {
-    /// The number of nodes in the cluster.
-    pub(super) count: u16,
-    /// The current leader, if there is one.
-    pub(super) leader: Option<Node>,
+    pub(super) topology: &'a Topology,
+    /// The nodes that claim leadership, highest term first.
+    pub(super) leaders: &'a [Node],
     /// The names bound by `let` steps.
     pub(super) bound: &'a BTreeMap<String, Vec<Node>>,
     /// The random number generator for roles such as `$one`.
@@ -73,7 +77,12 @@ impl Template {
 
     /// Returns the placeholder names that must be bound by `let`.
     pub(super) fn bound_names(&self) -> impl Iterator<Item = &str> {
-        self.names().filter(|name| !is_role(name))
+        self.names().filter(|name| !is_role(split_scope(name).0))
+    }
+
+    /// Returns the roles and groups that follow `of` in placeholders.
+    pub(super) fn scopes(&self) -> impl Iterator<Item = &str> {
+        self.names().filter_map(|name| split_scope(name).1)
     }
 
     fn words(&self) -> impl Iterator<Item = &str> {
@@ -91,7 +100,7 @@ impl Template {
                 chosen.insert(name, nodes);
             }
         }
-        let rest = Node::first(bindings.count).filter(|node| !named.contains(node));
+        let rest = Node::first(bindings.topology.count()).filter(|node| !named.contains(node));
         let rest: Vec<Node> = rest.collect();
         if rest.is_empty() && self.names().any(|name| name == "rest") {
             return Err(Unbound::NoNodes("`$rest` matches no node".to_owned()));
@@ -143,14 +152,17 @@ impl Template {
 
 impl Bindings<'_> {
     fn nodes(&mut self, name: &str) -> Result<Vec<Node>, Unbound> {
-        let all: Vec<Node> = Node::first(self.count).collect();
-        let half = usize::from(self.count) / 2;
-        let minority = (usize::from(self.count) - 1) / 2;
+        let (topology, (name, scope)) = (self.topology, split_scope(name));
+        let (all, group) = (topology.members(scope), topology.group(scope));
+        let mut leaders = self.leaders.iter().copied();
+        let leader = leaders.find(|node| topology.contains(group, *node));
+        let count = all.len();
         let found = match name {
-            "leader" => vec![self.leader.ok_or(Unbound::NoLeader)?],
+            "leader" => vec![leader.ok_or(Unbound::NoLeader)?],
             "follower" | "followers" => {
-                let leader = self.leader.ok_or(Unbound::NoLeader)?;
-                let others = all.into_iter().filter(|node| *node != leader).collect();
+                let leader = leader.ok_or(Unbound::NoLeader)?;
+                let mut others = topology.members(scope.or(Some(group)));
+                others.retain(|node| *node != leader);
                 if name == "followers" {
                     others
                 } else {
@@ -158,13 +170,16 @@ impl Bindings<'_> {
                 }
             }
             "one" => self.draw(all, 1),
-            "minority" => self.draw(all, minority),
-            "majority" => self.draw(all, half + 1),
+            "minority" => self.draw(all, minority(count)),
+            "majority" => self.draw(all, majority(count)),
             "all" => all,
-            bound => self.bound.get(bound).cloned().unwrap_or_default(),
+            name => match self.bound.get(name) {
+                Some(nodes) => nodes.clone(),
+                None => topology.members(Some(name)),
+            },
         };
         if found.is_empty() {
-            let why = format!("`${name}` matches no node in a {}-node cluster", self.count);
+            let why = format!("`${name}` matches no node in a {count}-node cluster");
             return Err(Unbound::NoNodes(why));
         }
         Ok(found)
@@ -182,6 +197,11 @@ pub(super) fn is_role(name: &str) -> bool {
     ROLES.contains(&name)
 }
 
+fn split_scope(name: &str) -> (&str, Option<&str>) {
+    let parts = name.split_once(SCOPE);
+    parts.map_or((name, None), |(name, scope)| (name, Some(scope)))
+}
+
 /// Returns true if `name` starts with a lowercase letter and contains only lowercase letters,
 /// digits and `-`.
 pub(super) fn is_name(name: &str) -> bool {
@@ -197,8 +217,18 @@ impl FromStr for Template {
     type Err = TemplateError;
 
     fn from_str(text: &str) -> Result<Self, TemplateError> {
-        let template = Self(text.split_whitespace().collect::<Vec<_>>().join(" "));
-        let invalid = template.names().find(|name| !is_name(name));
+        let (mut words, mut joined) = (text.split_whitespace().peekable(), Vec::new());
+        while let Some(word) = words.next() {
+            let is_builtin = word.strip_prefix('$').is_some_and(is_role);
+            joined.push(match words.next_if(|next| is_builtin && *next == "of") {
+                Some(_) => format!("{word}{SCOPE}{}", words.next().unwrap_or_default()),
+                None => word.to_owned(),
+            });
+        }
+        let template = Self(joined.join(" "));
+        let invalid = template
+            .names()
+            .find(|name| !name.split(SCOPE).all(is_name));
         match invalid.map(str::to_owned) {
             Some(name) => Err(TemplateError(name)),
             None => Ok(template),
@@ -208,7 +238,7 @@ impl FromStr for Template {
 
 impl fmt::Display for Template {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.0.replace(SCOPE, " of "))
     }
 }
 
@@ -225,11 +255,26 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let template: Template = text.parse().unwrap();
         template.fill(&mut Bindings {
-            count,
-            leader: leader.map(Node),
+            topology: &Topology::uniform(count),
+            leaders: leader.map(Node).as_slice(),
             bound: &bound,
             rng: &mut rng,
         })
+    }
+
+    #[test]
+    fn placeholders_can_name_a_group() {
+        let template: Template = "halves $leader of b $router | $followers of a"
+            .parse()
+            .unwrap();
+        let filled = template.fill(&mut Bindings {
+            topology: &crate::topology::tests::sharded(),
+            leaders: &[Node(4), Node(7)],
+            bound: &BTreeMap::new(),
+            rng: &mut ChaCha8Rng::seed_from_u64(1),
+        });
+        assert_eq!(filled.as_deref(), Ok("halves n7 n1 n2 | n3 n5"));
+        assert_eq!(template.to_string().parse(), Ok(template));
     }
 
     #[test]

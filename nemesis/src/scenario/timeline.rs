@@ -16,9 +16,10 @@ use super::{
     template::Template,
 };
 use crate::{
-    fault::Fault,
+    fault::{FaultKind, FaultSpec, ScheduledFault},
     node::Node,
-    schedule::{PlannedFault, Schedule},
+    schedule::FaultPlan,
+    topology::Topology,
 };
 
 /// The faults of the steps so far, placed as close together in time as they could occur.
@@ -35,7 +36,7 @@ pub(super) struct ScriptedFault<'a> {
     /// The step number, counted from 1.
     pub(super) number: usize,
     /// The fault, with placeholder nodes for those that are known only at run time.
-    pub(super) fault: Fault,
+    pub(super) fault: FaultSpec,
     text: &'a Template,
     /// The name given with `as`, if any.
     name: Option<&'a str>,
@@ -73,25 +74,26 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Adds `fault`, which step `number` writes as `text`, for a cluster of `count` nodes. Fails
+    /// Adds `fault`, which step `number` writes as `text`. Fails
     /// with a message if it conflicts with an earlier fault that may still be active.
     pub(super) fn inject(
         &mut self,
         number: usize,
         step: &'a Step,
         text: &'a Template,
-        fault: Fault,
-        count: u16,
+        fault: FaultSpec,
+        topology: &Topology,
     ) -> Result<(), String> {
+        let count = topology.count();
         let (name, lasts) = match step {
             Step::Inject { name, lasts, .. } => (name.as_deref(), lasts.map(millis)),
             // A membership change lasts until it is healed. Other admin commands finish
             // immediately.
-            _ => (None, matches!(fault, Fault::Admin(_)).then_some(0)),
+            _ => (None, (fault.class() != FaultKind::Membership).then_some(0)),
         };
-        let clocks = match (&fault, text.names().next()) {
-            (Fault::Clock(_), None) => fault.possible_targets(count),
-            (Fault::Clock(_), Some(_)) => {
+        let clocks = match (fault.class(), text.names().next()) {
+            (FaultKind::Clock, None) => fault.footprint(topology).possible_targets(count),
+            (FaultKind::Clock, Some(_)) => {
                 let static_nodes = self.static_nodes(text);
                 static_nodes.unwrap_or_else(|| Node::first(count).collect())
             }
@@ -116,14 +118,14 @@ impl<'a> Timeline<'a> {
     }
 
     /// Returns the faults as a schedule, with ids from 1.
-    pub(super) fn schedule(&self) -> Schedule {
-        let faults = (1..).zip(&self.faults).map(|(id, one)| PlannedFault {
+    pub(super) fn schedule(&self) -> FaultPlan {
+        let faults = (1..).zip(&self.faults).map(|(id, one)| ScheduledFault {
             id,
             at_ms: one.at_ms,
             for_ms: one.heal_ms - one.at_ms,
             fault: one.fault.clone(),
         });
-        Schedule {
+        FaultPlan {
             faults: faults.collect(),
         }
     }
@@ -141,8 +143,10 @@ impl<'a> Timeline<'a> {
 impl ScriptedFault<'_> {
     /// Returns a message with the cause and the fix if this fault cannot overlap `earlier`.
     fn conflict(&self, earlier: &Self) -> Option<String> {
-        let both = match (&earlier.fault, &self.fault) {
-            (Fault::Member(_), Fault::Member(_)) => "both change the membership".to_owned(),
+        let both = match (earlier.fault.class(), self.fault.class()) {
+            (FaultKind::Membership, FaultKind::Membership) => {
+                "both change the membership".to_owned()
+            }
             _ => {
                 let node = earlier.clocks.intersection(&self.clocks).next()?;
                 format!("both may skew the clock of {node}")

@@ -8,7 +8,7 @@ use std::{
 
 use ordeal_nemesis::{
     Node,
-    injector::internal::{PacedRun, Pacing, run_paced},
+    internal::{PacedRun, Pacing},
 };
 
 use crate::{Fixture, fakes::NODES};
@@ -28,7 +28,7 @@ fn run(
         writes,
     };
     fixture.with_injector(NODES, &fixture.backends(), faults, |injector, schedule| {
-        run_paced(injector, schedule, &pacing)
+        injector.drive(|driver| driver.run(&schedule.clone().into(), &pacing))
     })
 }
 

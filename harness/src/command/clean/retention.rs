@@ -121,6 +121,7 @@ fn has_no_violation(verdict: &Path) -> Option<bool> {
         durability: Axis,
         progress: Axis,
         trace: Option<Axis>,
+        assertions: Option<Axis>,
     }
     #[derive(Deserialize)]
     struct Axis {
@@ -129,7 +130,7 @@ fn has_no_violation(verdict: &Path) -> Option<bool> {
     let file = BufReader::new(File::open(verdict).ok()?);
     let verdict: Verdict = serde_json::from_reader(file).ok()?;
     let axes = [verdict.consistency, verdict.durability, verdict.progress];
-    let mut all_axes = axes.iter().chain(&verdict.trace);
+    let mut all_axes = axes.iter().chain(&verdict.trace).chain(&verdict.assertions);
     Some(all_axes.all(|result| result.validity != Validity::Invalid))
 }
 

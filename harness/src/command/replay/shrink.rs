@@ -14,7 +14,7 @@ use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::FaultReport;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -68,7 +68,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
 
 /// Returns the ids of the faults that started by `at_ns`, in order.
 fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
-    let from = |record: &FaultRecord| Some((record.window_ns?.0, record.planned.id));
+    let from = |record: &FaultReport| Some((record.window_ns?.0, record.planned.id));
     let mut started: Vec<_> = evidence.record.faults.iter().filter_map(from).collect();
     started.retain(|(from, _)| *from <= at_ns);
     started.sort_unstable();

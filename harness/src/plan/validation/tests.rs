@@ -226,7 +226,10 @@ fn old_style_target_is_stored_as_released() {
     // Generate the exclusions again, but keep the faults, which a later planner may change.
     let faults = draft.fault.take().unwrap();
     let mut plan = draft.validate(&Targets::default(), || 7).unwrap();
-    plan.schedule = Schedule { faults };
+    let faults = faults
+        .iter()
+        .map(|one| one.with(one.fault.parse().unwrap()));
+    plan.schedule.faults = faults.collect();
     assert_eq!(plan.identity(), released);
 }
 
@@ -318,7 +321,9 @@ fn plans_fuzzed() {
             flags: &plan.node_flags,
             binary: None,
         };
-        plan.resolve_target(&Targets::default()).command(&node);
+        plan.resolve_target(&Targets::default())
+            .target
+            .command(&node);
         let stored = plan.to_toml();
         assert_eq!(read(&stored).unwrap(), plan, "{stored}");
         true

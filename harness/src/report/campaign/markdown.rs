@@ -55,5 +55,13 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
         let counts = tally(&row.exits);
         let _ = writeln!(out, "| {target} | {workload} | {nemesis} | {counts} |");
     }
+    for (index, (name, share)) in view.events().into_iter().enumerate() {
+        let head = if index == 0 {
+            "\n| event | reached in |\n|---|---|\n"
+        } else {
+            ""
+        };
+        let _ = writeln!(out, "{head}| {} | {share} |", escaped(name));
+    }
     out
 }

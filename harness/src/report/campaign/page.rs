@@ -15,6 +15,8 @@ const RUNS_OPEN_MAX: usize = 50;
 pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let summary = view.summary;
     let (word, sentence) = view.headline();
+    let row = |(name, share)| TableRow::from(vec![html! { (name) }, figure(share)]);
+    let events: Vec<TableRow> = view.events().into_iter().map(row).collect();
     let body = html! {
         header class=(summary.exit().validity()) {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }
@@ -31,6 +33,9 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
                 }
             }
             section { h2 { "Combinations" } (rows_table(&summary.rows)) }
+            @if !events.is_empty() {
+                section { h2 { "Events" } (table(&["event", "reached in"], events)) }
+            }
             section {
                 h2 { "All runs" }
                 details open[summary.runs.len() <= RUNS_OPEN_MAX] {

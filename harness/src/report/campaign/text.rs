@@ -24,6 +24,9 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     if let Some(left) = view.left {
         let _ = writeln!(out, "incomplete: {}", printable::line(left));
     }
+    for (name, share) in view.events() {
+        let _ = writeln!(out, "reached in {share}: {}", printable::line(name));
+    }
     for group in &view.summary.groups {
         let first = &group.runs[0];
         let (runs, word) = (counted(group.runs.len(), "run"), word(first.ended()));

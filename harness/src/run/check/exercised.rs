@@ -2,7 +2,7 @@
 
 use crate::evidence::Evidence;
 use crate::verdict::NotExercised;
-use ordeal_nemesis::{Effect, FaultClass};
+use ordeal_nemesis::internal::{FaultEffect, FaultKind};
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use std::collections::BTreeSet;
@@ -34,9 +34,14 @@ impl<'a> Exercised<'a> {
     pub(super) fn finish(self) -> NotExercised {
         let (plan, record) = (&self.evidence.plan, &self.evidence.record);
         let faults = record.faults.iter();
-        let confirmed = faults.filter(|fault| matches!(fault.effect, Effect::Installed(_)));
+        let confirmed = faults.filter(|fault| matches!(fault.effect, FaultEffect::Installed(_)));
         let confirmed: BTreeSet<_> = confirmed.map(|fault| fault.planned.fault.class()).collect();
-        let classes = FaultClass::ALL.iter().copied();
+        let model = plan.model();
+        let classes = FaultKind::ALL.into_iter().filter(|class| match class {
+            FaultKind::Custom => !model.custom.is_empty(),
+            FaultKind::Upgrade => !model.upgrades.is_empty(),
+            _ => true,
+        });
         let declared = match &plan.system {
             Some(system) => &system.workloads,
             None => &record.declared_workloads,
@@ -69,11 +74,17 @@ mod tests {
         };
         let actual = missing(&evidence);
         assert_eq!(actual.workloads, ["lock"]);
-        assert_eq!(actual.fault_classes.len(), FaultClass::ALL.len() - 1);
-        assert!(!actual.fault_classes.contains(&FaultClass::Partition));
+        assert_eq!(
+            actual.fault_classes.len(),
+            ordeal_nemesis::FaultClass::ALL.len() - 1
+        );
+        assert!(!actual.fault_classes.contains(&FaultKind::Partition));
         for fault in &mut evidence.record.faults {
-            fault.effect = Effect::NoEffect("no packet was dropped".into());
+            fault.effect = FaultEffect::NoEffect("no packet was dropped".into());
         }
-        assert_eq!(missing(&evidence).fault_classes, FaultClass::ALL);
+        assert_eq!(
+            missing(&evidence).fault_classes,
+            ordeal_nemesis::FaultClass::ALL.map(FaultKind::from)
+        );
     }
 }

@@ -3,12 +3,13 @@
 
 use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath};
-use crate::facts::{Crashes, NodeCrash};
+use crate::facts::{Crashes, NodeCrash, StalledGroup, StalledGroups};
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
 use crate::run::{page_cache, steps};
 use crate::verdict::AxisVerdict;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::FaultReport;
 use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
 use std::time::Duration;
@@ -62,7 +63,9 @@ impl<'a> ProgressChecker<'a> {
 fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     let (record, at) = (&evidence.record, &evidence.record.phases);
     let overload = record.machine_load.overload(at.last_heal, at.recovered);
+    let stalled = stalled_groups(&record.stalled_groups, overload.is_some());
     let mut findings = vec![recovery.finding(overload)];
+    findings.extend(stalled);
     let crashes = unplanned_deaths(evidence);
     findings.extend(deaths(&crashes));
     findings.extend(page_cache::crash_finding(
@@ -74,30 +77,47 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     AxisVerdict::of(findings)
 }
 
+/// Returns a finding if some groups did not recover. It is unknown if the machine was overloaded.
+fn stalled_groups(groups: &[StalledGroup], is_overloaded: bool) -> Option<Finding> {
+    let validity = if is_overloaded {
+        Validity::Unknown
+    } else {
+        Validity::Invalid
+    };
+    let mut finding = Finding::new(
+        "groups",
+        validity,
+        &StalledGroups {
+            groups: groups.to_vec(),
+        },
+    );
+    finding.anomalies.extend(groups.iter().map(|group| {
+        let mut anomaly = Anomaly::new("stalled_group", group);
+        anomaly.nodes = group.silent.iter().map(ToString::to_string).collect();
+        anomaly
+    }));
+    (!groups.is_empty()).then_some(finding)
+}
+
 /// The time after a disk, damage or memory fault is healed during which a node may still exit
 /// because of it.
 const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 
+/// Returns true if `time` is close enough to the fault for a node to give up because of it.
+pub(super) fn excuses(record: &FaultReport, time: Time) -> bool {
+    record.window_ns.is_some_and(|(from, to)| {
+        // A fault that could not be healed stays active.
+        from <= time.0 && (!record.healed || time.0 <= to.saturating_add(nanos(EXCUSED_WITHIN)))
+    })
+}
+
 /// Returns the node exits that no fault explains. A node may legitimately exit because its disk
 /// fails or it runs out of memory, but only if it was affected by that fault; see
-/// `FaultRecord::explains`.
+/// `FaultReport::explains`.
 pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
-    let grace = nanos(EXCUSED_WITHIN);
-    let excuses = |record: &FaultRecord, node_death: &NodeDeath| {
-        let during = record.window_ns.is_some_and(|(from, to)| {
-            // A fault that could not be healed stays active.
-            let until = if record.healed {
-                to.saturating_add(grace)
-            } else {
-                u64::MAX
-            };
-            (from..=until).contains(&node_death.time.0)
-        });
-        during && record.explains(&node_death.death)
-    };
-    let is_excused = |node_death: &&NodeDeath| {
+    let is_excused = |NodeDeath { time, death }: &&NodeDeath| {
         let mut faults = evidence.record.faults.iter();
-        faults.any(|record| excuses(record, node_death))
+        faults.any(|record| excuses(record, *time) && record.explains(death))
     };
     let deaths = evidence.record.deaths.iter();
     deaths

@@ -3,8 +3,7 @@
 use crate::failure::Failure;
 use ordeal_checker::finding::{Finding, Operation};
 use ordeal_checker::history::Event;
-use ordeal_nemesis::Effect;
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::{FaultEffect, FaultReport};
 use ordeal_workloads::internal::Placeholders;
 use ordeal_workloads::pairing::{self, Pairing};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +81,7 @@ pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
 
 /// Sets `faults` of each anomaly that has none to the faults that were active during one of its
 /// operations, or at the `time` in its details.
-pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultRecord]) {
+pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
     for anomaly in finding
         .anomalies
         .iter_mut()
@@ -93,11 +92,11 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultRecord]) {
             operations.map(|one| (one.invoked.0, one.completed.unwrap_or(one.invoked).0));
         let instant = anomaly.details["time"].as_u64().map(|time| (time, time));
         let intervals: Vec<(u64, u64)> = intervals.chain(instant).collect();
-        let is_active = |fault: &&FaultRecord| {
+        let is_active = |fault: &&FaultReport| {
             fault.window_ns.is_some_and(|(start, end)| {
                 let overlaps =
                     |(from, to): &(u64, u64)| start <= *to && (*from <= end || !fault.healed);
-                !matches!(fault.effect, Effect::NoEffect(_)) && intervals.iter().any(overlaps)
+                !matches!(fault.effect, FaultEffect::NoEffect(_)) && intervals.iter().any(overlaps)
             })
         };
         let active = faults.iter().filter(is_active);

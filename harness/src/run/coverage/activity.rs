@@ -7,6 +7,8 @@ use crate::evidence::{Evidence, Observation};
 use crate::facts::ClusterActivity;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::Topology;
 use ordeal_workloads::Kind;
 use ordeal_workloads::catalogue::kind_of;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +36,13 @@ pub(super) struct Leadership<'a> {
     pub(super) during: Range<Time>,
 }
 
+impl Leadership<'_> {
+    /// Returns the group that the node led.
+    pub(super) fn group<'t>(&self, topology: &'t Topology) -> &'t str {
+        &topology.role_of(self.node.parse().unwrap_or(Node(1))).group
+    }
+}
+
 /// The state of the `activity` check during one pass over the history.
 pub(super) struct Activity<'a> {
     trace: Option<&'a Finding>,
@@ -47,10 +56,16 @@ pub(super) struct Activity<'a> {
 impl<'a> Activity<'a> {
     pub(super) fn new(evidence: &'a Evidence) -> Self {
         let all = leaderships(&evidence.cluster, evidence.record.phases.recovered);
+        let topology = evidence.plan.topology();
+        let mut groups: BTreeMap<&str, Vec<Leadership<'a>>> = BTreeMap::new();
+        for leadership in all {
+            let group = leadership.group(&topology);
+            groups.entry(group).or_default().push(leadership);
+        }
         Activity {
             trace: evidence.record.trace.as_ref(),
-            elections: elections(&all),
-            overlaps: overlaps(&all),
+            elections: groups.values().map(|all| elections(all)).sum(),
+            overlaps: groups.values().flat_map(|all| overlaps(all)).collect(),
             reads_at_old_leader: 0,
         }
     }

@@ -7,14 +7,14 @@
 //! occur during such faults. If all faults are outages, or are too short for an election, the
 //! successes must occur after the first heal instead.
 
-use super::majority::{ClusterShape, IntervalNs, confirmed, windows};
+use super::majority::{IntervalNs, confirmed, windows};
 use super::request::TimedRequest;
 use crate::evidence::Evidence;
 use crate::facts::{Period, Service, ServiceOutcome, Shortfall};
 use crate::plan::Plan;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::internal::{FaultReport, Topology};
 use ordeal_nemesis::scenario::{Condition, Step};
 use ordeal_workloads::Kind;
 use serde_json::json;
@@ -71,7 +71,7 @@ enum RequiredPeriod {
 }
 
 /// Returns the time at which the first confirmed fault was healed.
-fn first_heal(records: &[FaultRecord]) -> Option<u64> {
+fn first_heal(records: &[FaultReport]) -> Option<u64> {
     confirmed(records).map(|(_, (_, to))| to).min()
 }
 
@@ -92,7 +92,7 @@ fn expects_outage(plan: &Plan) -> bool {
 impl RequiredPeriod {
     /// Derives the period from the faults. Windows are clipped at `stopped`, when the clients
     /// stopped.
-    fn of(records: &[FaultRecord], cluster: ClusterShape, stopped: Time) -> Self {
+    fn of(records: &[FaultReport], cluster: &Topology, stopped: Time) -> Self {
         let Some(first_heal) = first_heal(records) else {
             return RequiredPeriod::Anywhere;
         };
@@ -149,7 +149,7 @@ impl RequiredPeriod {
     }
 
     /// Returns the period together with the faults that define it.
-    fn describe(&self, records: &[FaultRecord]) -> Period {
+    fn describe(&self, records: &[FaultReport]) -> Period {
         let faults = |is_relevant: &dyn Fn(IntervalNs) -> bool| {
             let relevant = confirmed(records).filter(|(_, active)| is_relevant(*active));
             relevant.map(|(record, _)| record.into()).collect()
@@ -261,10 +261,7 @@ impl<'a> ServiceCoverage<'a> {
         let kinds = kinds.iter().map(|kind| (*kind, RequestCount::default()));
         let served: BTreeMap<Kind, RequestCount> = kinds.collect();
         let stopped = evidence.record.phases.stopped;
-        let cluster = ClusterShape {
-            nodes: evidence.plan.nodes,
-            primary: evidence.plan.fixed_primary(),
-        };
+        let cluster = &evidence.plan.topology();
         let faults = &evidence.record.faults;
         let period = match first_heal(faults).filter(|_| expects_outage(&evidence.plan)) {
             Some(healed) => RequiredPeriod::After(healed),
@@ -412,10 +409,6 @@ mod tests {
     use std::path::Path;
 
     const SECOND: u64 = 1_000_000_000;
-    const FIVE: ClusterShape = ClusterShape {
-        nodes: 5,
-        primary: None,
-    };
 
     #[test]
     fn required_period_depends_on_the_majority() {
@@ -424,7 +417,11 @@ mod tests {
             let records = faults
                 .iter()
                 .map(|(fault, (from, to))| record(fault, (from * SECOND, to * SECOND)));
-            RequiredPeriod::of(&records.collect::<Vec<_>>(), FIVE, Time(40 * SECOND))
+            RequiredPeriod::of(
+                &records.collect::<Vec<_>>(),
+                &Topology::uniform(5),
+                Time(40 * SECOND),
+            )
         };
         assert_eq!(period(&[]), RequiredPeriod::Anywhere);
         assert_eq!(
@@ -442,9 +439,9 @@ mod tests {
         );
         let short = [record("kill leader", (SECOND, SECOND + SECOND / 3))];
         let after = RequiredPeriod::After(SECOND + SECOND / 3);
-        let actual = RequiredPeriod::of(&short, FIVE, Time(40 * SECOND));
+        let actual = RequiredPeriod::of(&short, &Topology::uniform(5), Time(40 * SECOND));
         assert_eq!(actual, after, "the fault is too short for an election");
-        let actual = RequiredPeriod::of(&short, FIVE, Time(SECOND));
+        let actual = RequiredPeriod::of(&short, &Topology::uniform(5), Time(SECOND));
         assert_eq!(actual, after, "the clients had already stopped");
     }
 

@@ -6,13 +6,21 @@ use crate::evidence::Evidence;
 use crate::facts::{FailoverRemedy, NoFailover, ShortTime};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::injector::internal::takes_out_leader;
+use ordeal_nemesis::internal::{FaultKind, FaultReport, takes_out_leader};
+use ordeal_nemesis::planner::Nemesis;
 use std::collections::BTreeSet;
 
 /// The largest factor by which a suggested `--time` exceeds the current one.
 const GROWTH_MAX: u64 = 10;
+
+/// The classes whose only fault in a default run may find nothing to affect, for example because
+/// the system starts too slowly for a crash loop or needs no more memory.
+const CHANCY: [FaultKind; 4] = [
+    FaultKind::CrashLoop,
+    FaultKind::StartKill,
+    FaultKind::SlowCpu,
+    FaultKind::Memory,
+];
 
 /// The part of a schedule for which no time was left after waiting for the system.
 #[derive(Debug, Default)]
@@ -20,7 +28,7 @@ pub(super) struct Unreached {
     /// The ids of the faults that did not start.
     pub(super) unstarted: BTreeSet<u32>,
     /// The classes that the user did not name and of which a fault did not start or was cut short.
-    pub(super) optional: BTreeSet<FaultClass>,
+    pub(super) optional: BTreeSet<FaultKind>,
     pub(super) short_time: Option<ShortTime>,
 }
 
@@ -28,17 +36,25 @@ impl Unreached {
     pub(super) fn of(evidence: &Evidence) -> Self {
         let (plan, record) = (&evidence.plan, &evidence.record);
         let waits = plan.timing.await_elections || plan.timing.await_recovery;
+        let is_mixed = plan.nemesis == Nemesis::Mixed;
+        let chancy = CHANCY.into_iter().filter(|_| is_mixed);
         if !waits || record.interrupted.is_some() {
-            return Unreached::default();
+            return Unreached {
+                optional: chancy.collect(),
+                ..Unreached::default()
+            };
         }
         let unstarted: BTreeSet<u32> = record.unstarted.iter().copied().collect();
-        let is_unstarted = |fault: &FaultRecord| unstarted.contains(&fault.planned.id);
+        let is_unstarted = |fault: &FaultReport| unstarted.contains(&fault.planned.id);
         let faults = record.faults.iter();
         let late = faults
             .clone()
             .filter(|fault| is_unstarted(fault) || is_cut_short(evidence, fault));
         let optional = late.filter(|_| plan.nemesis.is_combined());
-        let optional = optional.map(|fault| fault.planned.fault.class()).collect();
+        let optional = optional
+            .map(|fault| fault.planned.fault.class())
+            .chain(chancy)
+            .collect();
         let short_time = faults
             .clone()
             .find(|fault| is_unstarted(fault))
@@ -64,7 +80,7 @@ fn rounded_s(ms: u64) -> u64 {
 }
 
 /// Returns true if `fault` was still active at the end of the main phase.
-fn is_cut_short(evidence: &Evidence, fault: &FaultRecord) -> bool {
+fn is_cut_short(evidence: &Evidence, fault: &FaultReport) -> bool {
     let end = evidence
         .record
         .phases
@@ -83,16 +99,20 @@ pub(super) fn check_failover(evidence: &Evidence) -> Option<Finding> {
     if !is_planned || !plan.has_visible_failover() || leaders.is_empty() {
         return None;
     }
-    let faults: Vec<(&FaultRecord, (u64, u64))> = record
+    let topology = plan.topology();
+    let group = |fault: &FaultReport| topology.group(fault.planned.fault.scope.as_deref());
+    let faults: Vec<(&FaultReport, (u64, u64))> = record
         .faults
         .iter()
         .filter(|fault| fault.effect.is_installed() && takes_out_leader(&fault.planned.fault))
+        .filter(|fault| topology.can_fail_over(group(fault)))
         .filter_map(|fault| Some((fault, fault.window_ns?)))
         .collect();
     let timeout = plan.election_timeout();
     let has_failed_over = faults.iter().any(|(fault, (from, to))| {
         leaders.iter().any(|leader| {
-            leader.during.end.0 > *from
+            leader.group(&topology) == group(fault)
+                && leader.during.end.0 > *from
                 && leader.during.start.0 <= to.saturating_add(nanos(timeout))
                 && fault
                     .nodes
@@ -128,7 +148,7 @@ mod tests {
     use super::*;
     use crate::evidence::Observation;
     use crate::span::Span;
-    use ordeal_nemesis::Effect;
+    use ordeal_nemesis::internal::FaultEffect;
     use ordeal_nemesis::planner::Nemesis;
 
     const SECOND: u64 = 1_000_000_000;
@@ -172,7 +192,7 @@ mod tests {
         let mut evidence = evidence();
         let mut late = record("pause n2", (0, 0));
         (late.planned.id, late.planned.at_ms) = (2, 10_000);
-        (late.effect, late.window_ns) = (Effect::Skipped(String::new()), None);
+        (late.effect, late.window_ns) = (FaultEffect::Skipped(String::new()), None);
         evidence.record.faults = vec![record("kill n1", (1, 9)), late];
         evidence.record.unstarted = vec![2];
         evidence.plan.timing.await_recovery = true;

@@ -14,9 +14,9 @@ use super::contradiction::Contradiction;
 use super::relay::{
     BrokenConnection, Direction, Disruption, Relay, listeners, listening_addresses,
 };
-use super::{InspectionResult, REQUEST_TIMEOUT, WORKERS, invoke_within};
+use super::{InspectionResult, REQUEST_TIMEOUT, WORKERS, context_of, invoke_within};
 use crate::run::namespace::spawn_inside;
-use crate::target::{ClientError, Reply, Target};
+use crate::target::{ClientError, Reply, RequestContext, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::network::{Namespace, Network};
@@ -64,6 +64,7 @@ pub(super) async fn inspect(
         node,
         outside: Handle::current(),
         writes: 0,
+        context: RequestContext::default(),
     };
     let namespace = client_namespace.clone();
     let work = async move || clients.all(&operations, &namespace, nodes, &sender).await;
@@ -83,6 +84,7 @@ struct DisruptedOperation {
     load: Arc<dyn Workload>,
     /// The index of the write in its workload's `observable_writes`.
     index: usize,
+    context: RequestContext,
 }
 
 impl DisruptedOperation {
@@ -95,8 +97,14 @@ impl DisruptedOperation {
                 let name = write.request.operation();
                 let is_served = has_cas || write.request.f != "cas";
                 if is_served && names.insert(name.clone()) {
+                    let context = context_of(&*load, &write.request);
                     let load = load.clone();
-                    all.push(DisruptedOperation { name, load, index });
+                    all.push(DisruptedOperation {
+                        name,
+                        load,
+                        index,
+                        context,
+                    });
                 }
             }
         }
@@ -112,6 +120,8 @@ struct DisruptedClients {
     outside: Handle,
     /// The number of writes so far. It gives each write its own keys and values.
     writes: u64,
+    /// The context of the latest write, and of the reads that observe it.
+    context: RequestContext,
 }
 
 /// A write whose connection was broken.
@@ -164,6 +174,7 @@ impl DisruptedClients {
         let mut summary = "fail, because nothing was sent".to_owned();
         for operation in operations {
             let mut client = self.target.connect(self.node, REQUEST_TIMEOUT).await?;
+            client.set_context(operation.context);
             let write = self.next(operation);
             let before = self.undisturbed(&write.before).await?;
             let reply = invoke_within(&mut *client, &write.request, REQUEST_TIMEOUT).await;
@@ -263,6 +274,7 @@ impl DisruptedClients {
         disruption: Disruption,
     ) -> Result<Option<DisruptedWrite>, ClientError> {
         let mut client = self.target.connect(self.node, within).await?;
+        client.set_context(operation.context);
         // If the client keeps its connection, a first request completes any handshake.
         invoke_within(&mut *client, &self.next(operation).request, within).await;
         let write = self.next(operation);
@@ -293,6 +305,7 @@ impl DisruptedClients {
     /// Returns a new write of this kind, with unique keys and values.
     fn next(&mut self, operation: &DisruptedOperation) -> ObservableWrite {
         self.writes += 1;
+        self.context = operation.context;
         let mut writes = operation.load.observable_writes(self.writes);
         writes.swap_remove(operation.index)
     }
@@ -313,8 +326,10 @@ impl DisruptedClients {
     /// succeed.
     async fn undisturbed(&self, requests: &[Request]) -> Result<Option<Vec<Value>>, ClientError> {
         let (target, node, requests) = (self.target.clone(), self.node, requests.to_vec());
+        let context = self.context;
         let task = self.outside.spawn(async move {
             let mut client = target.connect(node, REQUEST_TIMEOUT).await?;
+            client.set_context(context);
             let mut results = Vec::new();
             for request in &requests {
                 match invoke_within(&mut *client, request, REQUEST_TIMEOUT)

@@ -34,7 +34,10 @@ impl Runner<'_> {
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
         if self.record.probe_skip_reason.is_none() {
             self.live.phase("recovery");
-            self.record.served = self.served().await?;
+            // The probe gets the full bound even if the last heal was long ago.
+            let start = self.setting.clock.now().max(self.record.phases.last_heal);
+            self.record.served = self.served(start).await?;
+            self.record.stalled_groups = self.stalled_groups(start).await;
             let nodes = Node::first(self.plan.nodes);
             self.record.statuses = nodes.map(|node| self.status(node)).collect();
         }
@@ -42,10 +45,12 @@ impl Runner<'_> {
         if self.record.served.contains(&None)
             && let Some(admin) = self.deployment.fault_backends().admin
         {
-            let (faults, nodes) = (self.record.faults.clone(), self.plan.nodes);
+            let (faults, topology) = (self.record.faults.clone(), self.plan.topology());
+            let nodes = topology.members(Some(topology.admin_group()));
             let all = Node::first(self.plan.processes());
+            let all = all.filter(move |node| topology.contains(topology.admin_group(), *node));
             let statuses = move || all.filter_map(|node| admin.standing(node).ok()).collect();
-            let doubt = spawn_blocking(move || member_doubt(&faults, nodes, statuses));
+            let doubt = spawn_blocking(move || member_doubt(&faults, &nodes, statuses));
             self.record.member_doubt = doubt.await?;
         }
         Ok(())
@@ -56,7 +61,7 @@ impl Runner<'_> {
         let view = self.cluster.view(node);
         let view = view.as_ref();
         let log = self.setting.directory.node_log(node);
-        let panic = match self.deployment.processes.state(node) {
+        let panic = match self.deployment.nodes.state(node) {
             State::Died(death) => death.panic,
             _ => None,
         };
@@ -72,10 +77,8 @@ impl Runner<'_> {
     }
 
     /// Probes every node, and returns the time at which each served the probe.
-    async fn served(&mut self) -> Result<Vec<Option<Time>>, RunError> {
+    async fn served(&mut self, start: Time) -> Result<Vec<Option<Time>>, RunError> {
         let clock = self.setting.clock;
-        // The probe gets the full bound even if the last heal was long ago.
-        let start = clock.now().max(self.record.phases.last_heal);
         let until = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
         self.on_every_node(move |mut session, has_died| {
@@ -93,7 +96,7 @@ impl Runner<'_> {
     /// Sends the workload's final reads to every node, then the cleanup requests that the workers
     /// left, such as lock releases.
     pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
-        sleep(self.setting.target.times().settle).await;
+        sleep(self.setting.parts.target.times().settle).await;
         self.live.phase("final reads");
         let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
         // The nodes share one cleanup queue, so that an unreachable node does not block it.
@@ -136,13 +139,13 @@ impl Runner<'_> {
         F: Future<Output = (ClientSession, Result<T, ClientError>)> + Send + 'static,
         W: Fn(ClientSession, Box<dyn Fn() -> bool + Send + Sync>) -> F,
     {
-        let processes = &self.deployment.processes;
+        let processes = &self.deployment.nodes;
         let nodes = Node::first(self.plan.nodes);
         let tasks: Vec<_> = nodes
             .zip(self.probers.drain(..))
             .map(|(node, session)| {
                 let processes = processes.clone();
-                let has_died = move || matches!(processes.state(node), State::Died(_));
+                let has_died = move || processes.has_died(node);
                 tokio::spawn(work(session, Box::new(has_died)))
             })
             .collect();

@@ -18,21 +18,25 @@ const JOIN_RETRY_DELAY: Duration = Duration::from_millis(50);
 const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl Runner<'_> {
-    /// Sets up the cluster and waits for the first acknowledged write.
+    /// Starts and sets up the cluster, and waits for the first acknowledged write.
     pub(in crate::run) async fn first_write(&mut self) -> Result<(), RunError> {
-        let (start, within) = (Instant::now(), self.setting.target.times().start);
+        let (start, within) = (Instant::now(), self.setting.parts.target.times().start);
+        self.start_roles(start + within).await?;
         self.set_up(start, within).await?;
         let mut last = "no node reported itself as leader".to_owned();
         if self.plan.system.is_some() {
             last += "; the client's stderr is in clients.log";
         }
+        let has_one_leader = self.cluster.reports_leader() && self.plan.topology().roles.len() == 1;
         for attempt in 0.. {
             self.check_startup()?;
             if start.elapsed() >= within {
                 break;
             }
-            let leader = if self.setting.target.tells_leader() {
-                self.cluster.leader().map(|(leader, _)| leader)
+            let leader = if has_one_leader {
+                self.cluster
+                    .leader()
+                    .map(|(leader, _)| leader % self.probers.len())
             } else {
                 Some(attempt % self.probers.len())
             };
@@ -62,7 +66,7 @@ impl Runner<'_> {
         }
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
         let (cluster, interrupt) = (self.cluster.clone(), self.setting.interrupt.clone());
-        let deadline = Instant::now() + self.setting.target.times().serve;
+        let deadline = Instant::now() + self.setting.parts.target.times().serve;
         let joined = self.on_every_node(move |mut session, has_died| {
             let (workload, probes) = (workload.clone(), probes.clone());
             let (cluster, interrupt) = (cluster.clone(), interrupt.clone());
@@ -92,8 +96,8 @@ impl Runner<'_> {
 
     /// Sends the setup request to each node in turn until one succeeds.
     async fn set_up(&self, start: Instant, within: Duration) -> Result<(), RunError> {
-        let (target, deadline) = (&self.setting.target, self.plan.op_timeout.0);
-        for node in self.context.nodes.iter().cycle() {
+        let (target, deadline) = (&self.setting.parts.target, self.plan.op_timeout.0);
+        for node in self.context.nodes[..self.probers.len()].iter().cycle() {
             self.check_startup()?;
             let Err(last) = target.set_up(*node, deadline).await else {
                 break;
@@ -107,12 +111,13 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn logs(&self) -> String {
+    pub(super) fn logs(&self) -> String {
         self.setting.directory.file("nodes").display().to_string()
     }
 
-    /// Returns an error if a node has exited or the run was interrupted.
-    fn check_startup(&self) -> Result<(), RunError> {
+    /// Returns an error if a declaration is wrong, a node has exited or the run was interrupted.
+    pub(super) fn check_startup(&self) -> Result<(), RunError> {
+        self.setting.declaration_error.check()?;
         self.check_no_exit()?;
         if self.setting.interrupt.is_requested() {
             Err(RunError::InterruptedEarly)

@@ -10,7 +10,9 @@ use crate::run::unhealed::has_remaining_fault;
 use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
-use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -77,6 +79,7 @@ impl Runner<'_> {
                 None
             }
             () = injection.ended() => None,
+            () = self.setting.declaration_error.raised() => None,
             () = self.setting.interrupt.requested() => Some("interrupted by a signal".to_owned()),
             violation = self.setting.violation.wait() => {
                 self.live.log("VIOLATION", violation);
@@ -84,6 +87,7 @@ impl Runner<'_> {
             }
         };
         let run = injection.heal().await?;
+        self.setting.declaration_error.check()?;
         let records = run.records;
         self.record.unstarted = run.unstarted;
         self.record.lost_files = std::mem::take(&mut *lost_files.lock());
@@ -102,9 +106,11 @@ impl Runner<'_> {
         while let Some(worker) = self.workers.join_next().await {
             self.collect(worker??);
         }
+        let has_restarted = self.restart_late_victims(&records)?;
         let healed = self.setting.clock.now();
         self.record.phases.healed = healed;
-        self.record.phases.last_heal = last_heal(&records).unwrap_or(healed);
+        let last_heal = last_heal(&records).filter(|_| !has_restarted);
+        self.record.phases.last_heal = last_heal.unwrap_or(healed);
         self.record.faults = records;
         if self.setting.directory.alarm().is_raised() {
             Err(RunError::InterruptedEarly)
@@ -113,17 +119,38 @@ impl Runner<'_> {
         }
     }
 
-    fn inject(&self, lost_files: Arc<Mutex<Vec<LostFiles>>>) -> Result<Injection, RunError> {
+    /// Restarts the nodes that a fault made exit only after it was healed, for example because
+    /// they first wrote a stack trace. Returns true if there were any.
+    fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
+        let (nodes, mut has_restarted) = (&self.deployment.nodes, false);
+        for node in Node::first(self.plan.nodes) {
+            if let State::Died(exit) = nodes.state(node)
+                && records.iter().any(|record| record.explains(&exit))
+            {
+                let message = format!("{node} exited after its fault was healed; restarting it");
+                self.live.log("restart", message);
+                nodes.start(node)?;
+                has_restarted = true;
+            }
+        }
+        Ok(has_restarted)
+    }
+
+    pub(in crate::run) fn inject(
+        &self,
+        lost_files: Arc<Mutex<Vec<LostFiles>>>,
+    ) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
             plan: self.plan.clone(),
             backends: self.deployment.fault_backends(),
+            nodes: self.deployment.nodes.clone(),
             cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),
             live: self.live.clone(),
             counters: self.context.recorder.counters.clone(),
             gate: self.control.gate.clone(),
-            times: self.setting.target.times(),
+            times: self.setting.parts.target.times(),
             lost_files,
         })
     }
@@ -137,7 +164,7 @@ impl Runner<'_> {
 /// Returns the time at which the last fault stopped having an effect. For a partition, this
 /// includes the TCP backoff that delayed existing connections, which is not the target's
 /// responsibility.
-fn last_heal(records: &[FaultRecord]) -> Option<Time> {
+fn last_heal(records: &[FaultReport]) -> Option<Time> {
     let ends = records.iter().filter_map(|record| {
         let (_, to) = record.window_ns?;
         let backoff_ns = backoff_ms(record).unwrap_or(0) * 1_000_000;

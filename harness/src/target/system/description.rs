@@ -5,40 +5,37 @@
 
 mod client;
 mod files;
+mod operations;
 mod option;
 mod placeholder;
+mod role;
 #[cfg(test)]
 mod tests;
 mod timeouts;
+mod validation;
 
 use super::SystemError;
-use super::template;
 use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::capacity::Capacity;
 use crate::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use files::build_command;
+pub(super) use operations::Action;
+pub(crate) use operations::Logs;
+use operations::{Admin, CustomFault};
 use option::TargetOption;
 use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::network::NODES_MAX;
 use ordeal_workloads::WorkloadName;
+pub(super) use placeholder::{Placeholders, SHARED, Site};
+pub(crate) use role::Role;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use timeouts::{Timeouts, Timing};
 
 /// The name of the description in a target directory.
 pub(super) const FILE: &str = "target.toml";
-/// The placeholders that every template may use, in addition to the names of lists and options.
-const PLACEHOLDERS: [&str; 11] = [
-    "id", "ip", "port", "node", "data", "home", "dir", "cluster", "count", "seed", "flags",
-];
-/// The placeholders that the template of a node list may use.
-const LIST_PLACEHOLDERS: [&str; 4] = ["id", "ip", "port", "node"];
-/// The upper limit of `client.max_concurrent_requests`.
-const CONCURRENT_REQUESTS_MAX: u32 = 1024;
-
 const SIDECARS: Alias = Alias::new("beside", "sidecars");
 const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     aliases: &[
@@ -68,6 +65,7 @@ pub(crate) struct Description {
     /// The workloads that the client implements.
     pub(crate) workloads: Vec<WorkloadName>,
     /// The TCP port on which each node serves clients.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) port: u16,
     /// The minimum cluster size.
     #[serde(default = "one", skip_serializing_if = "is_one")]
@@ -77,7 +75,10 @@ pub(crate) struct Description {
     pub(crate) failover: bool,
     /// The capacity of each node's disk, if the default is too small.
     pub(crate) disk_capacity: Option<Capacity>,
-    /// The command that runs one node.
+    /// The default request rate in operations per second, if the usual one is too high.
+    pub(crate) rate: Option<std::num::NonZeroU16>,
+    /// The command that runs one node, unless the description has roles.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) command: Vec<String>,
     /// The signal that makes a node shut down gracefully.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -88,6 +89,33 @@ pub(crate) struct Description {
     /// Commands that initialize an empty data directory before the node starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) prepare: Vec<Vec<String>>,
+    /// The keys of a [`Role`] that a description without roles has at the top level.
+    user: Option<String>,
+    ready: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    founder_flags: Vec<String>,
+    recover: Option<Vec<String>>,
+    join: Option<Vec<String>>,
+    upgrade: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    can_downgrade: bool,
+    /// Commands that initialize the cluster once all nodes are ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) bootstrap: Vec<Vec<String>>,
+    /// Whether each node has its own host name and temporary directories.
+    own_host: Option<bool>,
+    /// Whether the system checksums its files and syncs their directories.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) detects_corruption: bool,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    roles: BTreeMap<String, Role>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) admin: Admin,
+    /// The custom faults, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) faults: BTreeMap<String, CustomFault>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) logs: Logs,
     /// Files that the target needs, other than those that a template mentions as `{dir}/NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) files: Vec<String>,
@@ -148,7 +176,9 @@ impl<'de> Deserialize<'de> for Description {
         let table = HIDDEN_KEYS.resolve(deserializer, &mut spellings);
         let mut description = Description::deserialize(table)?;
         let has_new_timing_key = description.merge_timing()?;
-        let has_new_key = has_new_timing_key || spellings.has_new_name(HIDDEN_KEYS.aliases);
+        let has_new_key = has_new_timing_key
+            || description.needs_plan()
+            || spellings.has_new_name(HIDDEN_KEYS.aliases);
         description.client.resolve_protocol(has_new_key);
         description.spellings = spellings;
         Ok(description)
@@ -188,7 +218,7 @@ pub(crate) struct Sidecar {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(
     untagged,
-    expecting = "expected a string, or a table with `each` and `join`"
+    expecting = "expected a string, or a table with `each` and optional `join`, `role` and `spares`"
 )]
 pub(crate) enum NodeList {
     /// Entries separated by commas.
@@ -201,7 +231,12 @@ pub(crate) enum NodeList {
 #[serde(deny_unknown_fields)]
 pub(crate) struct SeparatedList {
     pub(crate) each: String,
-    pub(crate) join: String,
+    pub(crate) join: Option<String>,
+    /// The role or group whose nodes are listed.
+    pub(crate) role: Option<String>,
+    /// Whether spare nodes are listed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) spares: bool,
 }
 
 impl NodeList {
@@ -209,7 +244,15 @@ impl NodeList {
     pub(super) fn parts(&self) -> (&str, &str) {
         match self {
             NodeList::Commas(each) => (each, ","),
-            NodeList::Separated(SeparatedList { each, join }) => (each, join),
+            NodeList::Separated(list) => (&list.each, list.join.as_deref().unwrap_or(",")),
+        }
+    }
+
+    /// Returns the role or group to which the list is limited, and whether it includes spares.
+    fn selection(&self) -> (Option<&str>, bool) {
+        match self {
+            NodeList::Commas(_) => (None, false),
+            NodeList::Separated(list) => (list.role.as_deref(), list.spares),
         }
     }
 }
@@ -272,7 +315,18 @@ impl Description {
             let value = options.get(name).map(String::as_str);
             option.min_nodes(value.unwrap_or(option.default_value()))
         });
-        needed.fold(self.nodes, u32::max)
+        needed.fold(self.nodes.max(self.min_role_nodes()), u32::max)
+    }
+
+    /// Returns the cluster size for `ordeal target check`: the smallest on which everything that
+    /// the description declares can be tried.
+    pub(crate) fn check_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
+        let needed = match (self.roles.is_empty(), self.admin.kinds().is_empty()) {
+            (true, true) => 1,
+            (true, false) => 3,
+            (false, _) => self.default_nodes(),
+        };
+        self.min_nodes(options).max(needed)
     }
 
     /// Returns the target's entry in `ordeal list`: its summary, workloads and install command.
@@ -283,127 +337,20 @@ impl Description {
         format!("{} ({workloads}{install})", self.summary)
     }
 
-    /// Returns the commands that every run needs, each with its key in the file.
-    pub(super) fn commands(&self) -> Vec<(String, &[String])> {
-        let mut commands = vec![
-            ("command".to_owned(), &*self.command),
-            ("client.command".to_owned(), &*self.client.command),
-        ];
-        for command in &self.prepare {
-            commands.push(("prepare".to_owned(), command));
-        }
-        let table = self.spellings.name(SIDECARS);
-        for (name, sidecar) in &self.sidecars {
-            commands.push((format!("{table}.{name}.command"), &sidecar.command));
-        }
-        commands
+    /// Returns true if the client reports the leader of some role.
+    pub(crate) fn reports_leader(&self) -> bool {
+        self.roles().iter().any(Role::reports_leader)
     }
 
-    /// Returns every string that may contain placeholders, each with its key in the file.
-    fn templates(&self) -> Vec<(String, &str)> {
-        let mut templates = self.argument_templates();
-        for (path, contents) in &self.config {
-            templates.push((format!("config.{path}"), path));
-            templates.push((format!("config.{path}"), contents));
-        }
-        templates
-    }
-
-    /// Returns the templates of command arguments and environment variables, each with its key.
-    fn argument_templates(&self) -> Vec<(String, &str)> {
-        let mut commands = self.commands();
-        commands.push(("version".to_owned(), &self.version));
-        let mut templates: Vec<(String, &str)> = Vec::new();
-        for (key, args) in commands {
-            templates.extend(args.iter().map(|arg| (key.clone(), arg.as_str())));
-        }
-        for (name, value) in &self.env {
-            templates.push((format!("env.{name}"), value));
-        }
-        templates
-    }
-
-    /// Validates the description without accessing the file system.
-    ///
-    /// # Errors
-    /// The first invalid value, with its key.
-    pub(super) fn check(&self) -> Result<(), SystemError> {
-        self.check_values().map_err(SystemError)?;
-        self.check_lists_and_options()?;
-        let defined = self.lists.keys().chain(self.options.keys());
-        let placeholders: Vec<&str> = defined.map(String::as_str).chain(PLACEHOLDERS).collect();
-        for (key, text) in self.templates() {
-            template::check(text, &placeholders).map_err(|error| SystemError::at(key, error))?;
-        }
-        for (name, list) in &self.lists {
-            let checked = template::check(list.parts().0, &LIST_PLACEHOLDERS);
-            checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;
-        }
-        self.resolve_options(&BTreeMap::new()).map(drop)
-    }
-
-    /// Validates the name, the workloads, the commands and the numeric keys.
-    fn check_values(&self) -> Result<(), String> {
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if self.name.is_empty() || !self.name.chars().all(is_allowed) {
-            return Err(format!(
-                "name must consist of letters, digits, `-`, `_` and `.`, got {:?}",
-                self.name
-            ));
-        }
-        if self.workloads.is_empty() {
-            let known = join_names(WorkloadName::all().filter(|name| !name.is_mix()));
-            return Err(format!("workloads must list at least one of: {known}"));
-        }
-        if let Some(mix) = self.workloads.iter().find(|name| name.is_mix()) {
-            let parts = join_names(mix.parts());
-            return Err(format!(
-                "workloads must not contain {mix}, which is a mix; list its parts instead: {parts}"
-            ));
-        }
-        for (key, command) in self.commands() {
-            if command.first().is_none_or(String::is_empty) {
-                return Err(format!(
-                    "{key} must start with an executable, got {command:?}"
-                ));
-            }
-        }
-        let concurrency = self.client.spellings.name(client::MAX_CONCURRENT_REQUESTS);
-        let concurrency = format!("client.{concurrency}");
-        let requests = self.client.max_concurrent_requests;
-        for (key, value, max) in [
-            ("port", self.port.into(), u16::MAX.into()),
-            ("nodes", self.nodes, NODES_MAX.into()),
-            (&concurrency, requests, CONCURRENT_REQUESTS_MAX),
-        ] {
-            if !(1..=max).contains(&value) {
-                return Err(format!("{key} must be between 1 and {max}, got {value}"));
-            }
-        }
-        Ok(())
-    }
-
-    /// Validates the options, and the names of lists and options, which become placeholders.
-    fn check_lists_and_options(&self) -> Result<(), SystemError> {
-        let lists = self.lists.keys().map(|name| ("lists", name));
-        let options = self.options.keys().map(|name| ("options", name));
-        let mut used: BTreeSet<&str> = PLACEHOLDERS.into();
-        for (table, name) in lists.chain(options) {
-            let problem = if !template::is_name(name) {
-                "must consist of letters, digits and `_`, and must not start with a digit"
-            } else if !used.insert(name) {
-                "is already used by another placeholder"
-            } else {
-                continue;
-            };
-            let message = format!("the name {name:?} {problem}");
-            return Err(SystemError::at(format!("{table}.{name}"), message));
-        }
-        for (name, option) in &self.options {
-            let checked = option.check();
-            checked.map_err(|error| SystemError::at(format!("options.{name}"), error))?;
-        }
-        Ok(())
+    /// Returns true if the description has keys that the public `Target` trait cannot express.
+    pub(super) fn needs_plan(&self) -> bool {
+        let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
+        commands.iter().any(|command| command.is_some())
+            || self.has_own_hosts()
+            || self.client.has_status
+            || self.admin != Admin::default()
+            || !(self.roles.is_empty() && self.faults.is_empty())
+            || !(self.bootstrap.is_empty() && self.founder_flags.is_empty())
     }
 
     /// Returns the value of every option: the one in `options`, or else the default.

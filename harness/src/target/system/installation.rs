@@ -1,6 +1,7 @@
 //! Checks that a system is installed on this machine, and determines its version.
 
-use super::System;
+use super::description::Role;
+use super::{System, host};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{AccessFlags, Pid, access};
 use std::env;
@@ -18,12 +19,26 @@ const SERVER_DIRECTORIES: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 const VERSION_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl System {
-    /// Returns an error message if `program`, the first argument of a command, is not installed.
-    pub(super) fn missing_executable(&self, program: &str) -> Option<String> {
-        let is_own_file = program.starts_with("{dir}/");
+    /// Returns an error message if `program`, which the command `key` runs, is not installed.
+    pub(super) fn missing_executable(&self, key: &str, program: &str) -> Option<String> {
+        let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/"]
+            .iter()
+            .any(|it| program.starts_with(it));
         let program = self.expand_shared(program);
         let is_installed = is_own_file || is_executable(&program);
-        (!is_installed).then(|| format!("{program} is not installed{}", self.install_hint()))
+        (!is_installed).then(|| format!("{key}: {program} is not installed{}", self.install_hint()))
+    }
+
+    /// Returns an error message if the user of `role` does not exist.
+    pub(super) fn missing_user(&self, role: &Role) -> Option<String> {
+        let user = role
+            .user
+            .as_ref()
+            .filter(|user| host::find_user(user).is_none())?;
+        let (prefix, hint) = (&role.prefix, self.install_hint());
+        Some(format!(
+            "{prefix}user: this machine has no user {user}{hint}; a number also works"
+        ))
     }
 
     fn install_hint(&self) -> String {

@@ -8,10 +8,10 @@
 //! The launcher stays as a supervisor if the node has sidecars or needs custom stop handling. It
 //! then forwards stop signals, and stops all processes if one exits.
 
-use super::description::{Description, StopSignal};
+use super::description::{Placeholders, StopSignal};
+use super::host::{self, Host};
 use super::installation::search_path;
-use super::template;
-use crate::target::NodeSpec;
+use crate::target::parts::Start;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
@@ -22,17 +22,23 @@ use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The marker file that shows that the `prepare` commands completed. It is outside the data
 /// directory, so disk faults do not affect it.
 const PREPARED: &str = "prepared";
 
+/// The subdirectory of a node's directory to which its processes write SDK assertions.
+pub(crate) const ASSERTIONS_DIR: &str = "assertions";
+
 /// The instructions for starting one node, with all placeholders expanded.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Launch {
+pub(super) struct Launch {
     data: PathBuf,
     home: PathBuf,
     env: BTreeMap<String, String>,
+    host: Option<Host>,
+    user: Option<String>,
     prepare: Vec<Vec<String>>,
     config: BTreeMap<PathBuf, String>,
     /// The name and command line of each process. The main process is first.
@@ -42,47 +48,64 @@ pub(crate) struct Launch {
 }
 
 impl Launch {
-    /// Expands `description` for `node`. `dir` is the directory with the target's own files.
-    pub(super) fn new(
-        description: &Description,
-        options: &BTreeMap<String, String>,
-        node: &NodeSpec<'_>,
-        dir: &Path,
-    ) -> Self {
-        let home = node.data_dir.parent().unwrap_or(node.data_dir);
-        let value = |name: &str| description.placeholder_value(options, node, dir, name);
-        let fill = |text: &str| template::fill(text, value);
-        let fill_all = |args: &Vec<String>| args.iter().map(|arg| fill(arg)).collect::<Vec<_>>();
-        let args = description.command.iter();
-        let args = args.flat_map(|arg| match arg.as_str() {
-            "{flags}" => node.flags.to_vec(),
-            arg => vec![fill(arg)],
+    /// Returns the instructions for starting a node.
+    pub(super) fn of_node(values: &Placeholders<'_>, start: &Start) -> Self {
+        let role = values.site.role(values.node);
+        let newer = role.upgrade.as_ref().filter(|_| start.is_upgraded);
+        let join = role.join.as_ref().filter(|_| start.joined.is_some());
+        let command = newer.or(join).unwrap_or(&role.command);
+        let mut flags = values.flags.to_vec();
+        if start.is_founder {
+            flags.extend(values.fill_all(&role.founder_flags));
+        }
+        let args = command.iter().flat_map(|arg| match arg.as_str() {
+            "{flags}" => flags.clone(),
+            arg => vec![values.fill(arg)],
         });
         let mut first: Vec<String> = args.collect();
         // Node flags go to the main process only, and come last if its command has no `{flags}`.
-        if !description.command.iter().any(|arg| arg == "{flags}") {
-            first.extend_from_slice(node.flags);
+        if !command.iter().any(|arg| arg == "{flags}") {
+            first.extend(flags);
         }
-        let sidecars = description.sidecars.iter();
-        let sidecars = sidecars.map(|(name, sidecar)| (name.clone(), fill_all(&sidecar.command)));
-        let main = [(description.name.clone(), first)];
+        let mut launch = Launch::of_task(values, first);
+        let sidecars = role.sidecars.iter();
+        launch
+            .programs
+            .extend(sidecars.map(|(name, it)| (name.clone(), values.fill_all(&it.command))));
+        let config = role.config.iter();
         Launch {
-            data: node.data_dir.to_owned(),
-            home: home.to_owned(),
-            env: description
-                .env
+            prepare: role
+                .prepare
                 .iter()
-                .map(|(name, text)| (name.clone(), fill(text)))
+                .map(|args| values.fill_all(args))
                 .collect(),
-            prepare: description.prepare.iter().map(fill_all).collect(),
-            config: description
-                .config
-                .iter()
-                .map(|(path, text)| (PathBuf::from(fill(path)), fill(text)))
+            config: config
+                .map(|(path, text)| (values.fill(path).into(), values.fill(text)))
                 .collect(),
-            programs: main.into_iter().chain(sidecars).collect(),
-            stop_signal: description.stop_signal,
-            stop_codes: description.stop_codes.clone(),
+            stop_signal: role.stop_signal,
+            stop_codes: role.stop_codes.clone(),
+            ..launch
+        }
+    }
+
+    /// Returns the instructions for running `args` in the environment of a node.
+    pub(super) fn of_task(values: &Placeholders<'_>, args: Vec<String>) -> Self {
+        let role = values.site.role(values.node);
+        let env = role
+            .env
+            .iter()
+            .map(|(name, text)| (name.clone(), values.fill(text)));
+        Launch {
+            data: values.data(),
+            home: values.home(),
+            env: env.collect(),
+            host: values.description.has_own_hosts().then(|| host_of(values)),
+            user: role.user.clone(),
+            prepare: Vec::new(),
+            config: BTreeMap::new(),
+            programs: vec![(values.description.name.clone(), args)],
+            stop_signal: StopSignal::default(),
+            stop_codes: Vec::new(),
         }
     }
 
@@ -91,10 +114,20 @@ impl Launch {
     }
 
     fn command(&self, args: &[String]) -> Command {
+        // An SDK truncates its file, so each process needs a new one.
+        static COMMANDS: AtomicU32 = AtomicU32::new(0);
+        let file = format!(
+            "{}-{}.jsonl",
+            std::process::id(),
+            COMMANDS.fetch_add(1, Ordering::Relaxed)
+        );
+        let assertions = self.home.join(ASSERTIONS_DIR);
         let mut command = Command::new(&args[0]);
         command
             .args(&args[1..])
             .env("PATH", search_path())
+            .env("ANTITHESIS_SDK_LOCAL_OUTPUT", assertions.join(file))
+            .env("ANTITHESIS_OUTPUT_DIR", assertions)
             .envs(&self.env)
             .current_dir(&self.home);
         command
@@ -152,6 +185,15 @@ impl Launch {
     }
 
     fn start(&self) -> io::Result<ExitCode> {
+        fs::create_dir_all(self.home.join(ASSERTIONS_DIR))?;
+        let failed = |key| move |error| io::Error::other(format!("cannot apply `{key}`: {error}"));
+        let entered = self.host.iter().try_for_each(|host| host.enter(&self.home));
+        entered.map_err(failed("own_host"))?;
+        let entered = self
+            .user
+            .iter()
+            .try_for_each(|user| host::become_user(user));
+        entered.map_err(failed("user"))?;
         self.prepare()?;
         self.configure()?;
         let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
@@ -255,6 +297,38 @@ fn signal_all(running: &[(Pid, &str)], signal: Signal) {
     }
 }
 
+/// Returns the host of a node. All commands of a run see the same entries of the machine's `/tmp`.
+fn host_of(values: &Placeholders<'_>) -> Host {
+    let (site, description) = (values.site, values.description);
+    let templates = description.templates().into_iter();
+    let mut texts: Vec<String> = templates.map(|(_, text)| values.fill(&text)).collect();
+    texts.extend_from_slice(values.flags);
+    texts.extend(std::env::vars_os().map(|(_, value)| value.display().to_string()));
+    let paths = [site.run_dir.clone()]
+        .into_iter()
+        .chain(std::env::current_exe());
+    for path in paths.chain(description.programs.values().cloned()) {
+        let forms = path.canonicalize().into_iter().chain([path]);
+        texts.extend(forms.map(|path| path.display().to_string()));
+    }
+    let others = site.nodes().filter(|node| *node != values.node);
+    Host {
+        name: values.node.to_string(),
+        visible: texts
+            .iter()
+            .flat_map(|text| host::mentioned_in(text))
+            .collect(),
+        other_disks: others.map(|node| site.home(node).join("data")).collect(),
+    }
+}
+
+/// Durably removes the contents of the data directory `data`, so that the next start prepares it.
+pub(super) fn erase(data: &Path) -> io::Result<()> {
+    fs::create_dir_all(data)?;
+    clear(data)?;
+    File::open(data)?.sync_all()
+}
+
 /// Removes the contents of `directory` but keeps the directory, which may be a mount point.
 fn clear(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
@@ -272,11 +346,15 @@ fn spawn_error(args: &[String], error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot run {}: {error}", args[0]))
 }
 
-/// Starts the node that `json`, a serialized [`Launch`], describes. Returns only after an error or
-/// after supervising the node.
-pub(crate) fn launch(json: &str) -> ExitCode {
-    let started = serde_json::from_str::<Launch>(json)
-        .map_err(io::Error::from)
+/// Follows `instructions`, which are a serialized [`Launch`] or the path of a file with one.
+/// Returns only after an error or after supervising the node.
+pub(crate) fn launch(instructions: &str) -> ExitCode {
+    let json = match instructions.chars().next() {
+        Some('{') => Ok(instructions.to_owned()),
+        _ => fs::read_to_string(instructions),
+    };
+    let started = json
+        .and_then(|json| Ok(serde_json::from_str::<Launch>(&json)?))
         .and_then(|launch| launch.start());
     started.unwrap_or_else(|error| {
         println!("ordeal launch: {error}");
@@ -286,11 +364,24 @@ pub(crate) fn launch(json: &str) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use super::super::description::{Description, Site};
     use super::super::library;
     use super::*;
     use crate::fuzz::fuzz;
+    use ordeal_nemesis::Node;
     use std::net::Ipv4Addr;
     use std::os::unix::process::ExitStatusExt;
+
+    /// Returns the instructions for the last node of the smallest cluster with at least two.
+    fn last_node(description: &Description, flags: &[String]) -> Launch {
+        let options = description.resolve_options(&BTreeMap::new()).unwrap();
+        let count = u8::try_from(description.min_nodes(&options).max(2)).unwrap();
+        let addresses = Vec::from_iter((1..=count).map(|id| Ipv4Addr::new(10, 77, 0, id)));
+        let directories = ["/run", "/run/target"].map(Path::new);
+        let site = Site::new(description, directories, &addresses, count.into());
+        let values = Placeholders::new(description, &options, &site, Node(count.into()));
+        Launch::of_node(&Placeholders { flags, ..values }, &Start::default())
+    }
 
     #[test]
     fn placeholders_expand_for_the_node() {
@@ -300,28 +391,18 @@ mod tests {
                     [lists]\npeers = { each = 'n{id}={ip}', join = ' ' }\n\
                     [options.mode]\nvalues = ['safe', 'fast']\n[client]\ncommand = ['c']\n";
         let description = Description::parse(text).unwrap();
-        let addresses = [Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2)];
-        let node = NodeSpec {
-            id: 2,
-            addresses: &addresses,
-            members: 2,
-            cluster: "c",
-            data_dir: Path::new("/run/n2/data"),
-            seed: 7,
-            defects: &[],
-            flags: &["-v".to_owned()],
-            binary: None,
-        };
-        let options = description.resolve_options(&BTreeMap::new()).unwrap();
-        let launch = Launch::new(&description, &options, &node, Path::new("/run/target"));
+        let launch = last_node(&description, &["-v".to_owned()]);
         let peers = "--peers=n1=10.77.0.1 n2=10.77.0.2";
         let args = ["kv", "--me=10.77.0.2:80", "-v", peers, "--mode=safe"];
         assert_eq!(
             launch.programs,
             [("kv".to_owned(), args.map(str::to_owned).to_vec())]
         );
-        assert_eq!(launch.env["HOME"], "/run/n2");
-        assert_eq!(launch.config[Path::new("/run/n2/data/kv.conf")], "{2}");
+        assert_eq!(launch.env["HOME"], "/run/nodes/n2");
+        assert_eq!(
+            launch.config[Path::new("/run/nodes/n2/data/kv.conf")],
+            "{2}"
+        );
         assert_eq!(
             serde_json::from_str::<Launch>(&launch.to_json()).unwrap(),
             launch
@@ -341,6 +422,8 @@ mod tests {
             data: data.clone(),
             home: home.path().to_owned(),
             env: BTreeMap::new(),
+            host: None,
+            user: None,
             prepare: vec![["sh", "-c", &script].map(str::to_owned).to_vec()],
             config: [(data.join("conf"), "text".to_owned())].into(),
             programs: Vec::new(),
@@ -378,7 +461,6 @@ mod tests {
     fn descriptions_fuzzed() {
         let names = library::names();
         let samples = names.map(|name| library::files(name)[0].1.to_owned());
-        let addresses = [Ipv4Addr::new(10, 77, 0, 1), Ipv4Addr::new(10, 77, 0, 2)];
         fuzz("descriptions", samples, move |text| {
             let description = match Description::parse(text) {
                 Ok(description) => description,
@@ -394,19 +476,7 @@ mod tests {
                 "{stored}"
             );
             description.referenced_files();
-            let node = NodeSpec {
-                id: 2,
-                addresses: &addresses,
-                members: 2,
-                cluster: "c",
-                data_dir: Path::new("/run/n2/data"),
-                seed: 7,
-                defects: &[],
-                flags: &[],
-                binary: None,
-            };
-            let options = description.resolve_options(&BTreeMap::new()).unwrap();
-            let launch = Launch::new(&description, &options, &node, Path::new("/run/target"));
+            let launch = last_node(&description, &[]);
             let json = launch.to_json();
             assert_eq!(serde_json::from_str::<Launch>(&json).unwrap(), launch);
             true

@@ -7,7 +7,7 @@ use super::description::ClientProgram;
 use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
 use super::request::ProgramRequest;
 use super::{Protocol, compat};
-use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply};
+use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply, RequestContext};
 use ordeal_workloads::Request;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::OnceCell;
+use tokio::time::error::Elapsed;
 
 /// The client programs that serve the workers of one run.
 pub(super) struct Pool {
@@ -95,6 +96,7 @@ impl Pool {
             large_values: self.client.large_values,
             cluster: self.cluster.get().cloned().unwrap_or_default(),
             responder: None,
+            context: RequestContext::default(),
         })
     }
 
@@ -144,15 +146,25 @@ pub(super) struct PooledClient {
     cluster: Arc<[Ipv4Addr]>,
     /// The node that the most recent response named.
     responder: Option<IpAddr>,
+    context: RequestContext,
 }
 
 impl PooledClient {
+    /// Sends a request that is not part of the history. Returns `None` if the program exits first.
+    pub(super) async fn control(
+        &self,
+        request: ProgramRequest,
+        timeout: Duration,
+    ) -> Result<Option<Outcome<serde_json::Value>>, Elapsed> {
+        let response = self.program.call(request, timeout, Some(self.slot.clone()));
+        let response = tokio::time::timeout(timeout, response).await?;
+        Ok(response.map(|response| response.reply.outcome))
+    }
+
     /// Sends the `setup` request once.
     pub(super) async fn set_up(&mut self, timeout: Duration) -> Result<(), String> {
         let request = ProgramRequest::setup(self.protocol);
-        let response = self.program.call(request, timeout, Some(self.slot.clone()));
-        let response = tokio::time::timeout(timeout, response).await;
-        match response.map(|response| response.map(|response| response.reply.outcome)) {
+        match self.control(request, timeout).await {
             Ok(Some(Outcome::Ok(_))) => Ok(()),
             Ok(Some(Outcome::Fail(reason) | Outcome::Info(reason))) => Err(reason.0),
             Ok(None) => Err("the client program exited".to_owned()),
@@ -172,6 +184,7 @@ impl Client for PooledClient {
         Box::pin(async move {
             self.responder = None;
             let request = ProgramRequest::operation(self.protocol, operation, self.large_values);
+            let request = request.with_context(self.context);
             let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
             let response = self.program.call(request.clone(), self.timeout, slot);
             let Some(mut response) = response.await else {
@@ -189,6 +202,10 @@ impl Client for PooledClient {
                 Reply::info("CLIENT_WRONG", problem)
             })
         })
+    }
+
+    fn set_context(&mut self, context: RequestContext) {
+        self.context = context;
     }
 
     fn answered_by(&self) -> Option<IpAddr> {

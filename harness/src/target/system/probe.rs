@@ -4,32 +4,24 @@
 use super::description::Protocol;
 use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
 use super::request::ProgramRequest;
+use super::status::StatusFormat;
+use crate::target::parts::{Status, StatusProbe};
 use crate::target::{BoxFuture, NodeReport, Outcome, Probe};
-use serde::Deserialize;
+use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The startup timeout of a probe's client program, long enough for a JVM on a busy machine.
 const READY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The result of a status request.
-#[derive(Deserialize)]
-struct Status {
-    is_leader: Option<bool>,
-    /// The old name of `is_leader`. It takes precedence if both are set, because an old client may
-    /// use `is_leader` for something else.
-    leads: Option<bool>,
-    #[serde(default)]
-    term: u64,
-}
-
 /// A probe that sends status requests to a dedicated instance of the client program.
 pub(super) struct ProgramProbe {
     command: Vec<String>,
     protocol: Protocol,
+    format: StatusFormat,
     log: StderrLog,
     deadline: Duration,
     /// The running program and the network namespace in which it was started. A node gets a new
@@ -41,12 +33,14 @@ impl ProgramProbe {
     pub(super) fn new(
         command: Vec<String>,
         protocol: Protocol,
+        format: StatusFormat,
         log: StderrLog,
         deadline: Duration,
     ) -> Self {
         ProgramProbe {
             command,
             protocol,
+            format,
             log,
             deadline,
             program: None,
@@ -76,20 +70,47 @@ impl ProgramProbe {
     }
 }
 
+impl ProgramProbe {
+    /// Sends a request without arguments. Returns `None` if there is no response in time.
+    async fn call(&mut self, request: ProgramRequest) -> Option<Outcome<Value>> {
+        let program = self.program().await?;
+        let response = timeout(self.deadline, program.call(request, self.deadline, None));
+        Some(response.await.ok()??.reply.outcome)
+    }
+}
+
+impl StatusProbe for ProgramProbe {
+    fn poll(&mut self) -> BoxFuture<'_, Result<Option<Status>, String>> {
+        Box::pin(async move {
+            let sent = SystemTime::now();
+            match self.call(ProgramRequest::status(self.protocol)).await {
+                Some(Outcome::Ok(result)) => self.format.parse(&result, sent),
+                _ => Ok(None),
+            }
+        })
+    }
+
+    fn promote_primary(&mut self) -> BoxFuture<'_, Result<u64, String>> {
+        Box::pin(async move {
+            match self
+                .call(ProgramRequest::control(
+                    self.protocol,
+                    "promote-primary",
+                    None,
+                ))
+                .await
+            {
+                Some(Outcome::Ok(epoch)) => Ok(epoch.as_u64().unwrap_or(0)),
+                Some(Outcome::Fail(reason) | Outcome::Info(reason)) => Err(reason.0),
+                None => Err("the client did not respond".to_owned()),
+            }
+        })
+    }
+}
+
 impl Probe for ProgramProbe {
     fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
-        Box::pin(async move {
-            let program = self.program().await?;
-            let response = program.call(ProgramRequest::status(self.protocol), self.deadline, None);
-            let response = timeout(self.deadline, response).await;
-            let Outcome::Ok(result) = response.ok()??.reply.outcome else {
-                return None;
-            };
-            let status = Status::deserialize(result).ok()?;
-            let is_leader = status.leads.or(status.is_leader)?;
-            let role = if is_leader { "leader" } else { "follower" };
-            Some(view(role, is_leader, status.term))
-        })
+        Box::pin(async move { Some(self.poll().await.ok()??.report) })
     }
 }
 
@@ -105,16 +126,10 @@ impl Probe for ConnectionProbe {
         Box::pin(async move {
             let connected = timeout(self.deadline, TcpStream::connect(self.node)).await;
             connected.ok()?.ok()?;
-            Some(view("up", false, 0))
+            Some(NodeReport {
+                role: "up".to_owned(),
+                ..NodeReport::default()
+            })
         })
-    }
-}
-
-fn view(role: &str, leads: bool, term: u64) -> NodeReport {
-    NodeReport {
-        role: role.to_owned(),
-        leads,
-        term,
-        ..NodeReport::default()
     }
 }

@@ -2,6 +2,7 @@
 
 use super::description::Protocol;
 use crate::clock::millis;
+use crate::target::RequestContext;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -9,13 +10,23 @@ use std::time::Duration;
 /// A request to a client program, without its ID and timeout. The fields are those of a history.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct ProgramRequest {
-    f: &'static str,
+    f: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Value>,
     #[serde(skip)]
     protocol: Protocol,
+    #[serde(skip)]
+    context: Option<Context>,
+}
+
+/// The fields that follow the timeout in the request for an operation.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Context {
+    process: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    objects: Option<&'static str>,
 }
 
 /// A request as it is sent. Simple clients, such as the shell starter, rely on the field order.
@@ -26,6 +37,8 @@ struct RequestLine<'a> {
     request: &'a ProgramRequest,
     #[serde(flatten)]
     timeout: Timeout,
+    #[serde(flatten)]
+    context: Option<Context>,
 }
 
 /// The timeout of a request in milliseconds, under the field name of each protocol version.
@@ -51,32 +64,49 @@ impl ProgramRequest {
             request.value.clone()
         };
         ProgramRequest {
-            f: request.f,
+            f: request.f.to_owned(),
+            context: None,
             key: Some(json!(request.key)),
             value: Some(value),
             protocol,
         }
     }
 
+    /// Adds the logical process and, to a transaction, the type of its objects. Protocol 1 has
+    /// neither, because its clients may reject unknown fields.
+    pub(super) fn with_context(mut self, context: RequestContext) -> Self {
+        let objects = if context.is_on_lists {
+            "lists"
+        } else {
+            "registers"
+        };
+        self.context = (self.protocol == Protocol::V2).then_some(Context {
+            process: context.process,
+            objects: (self.f == "txn").then_some(objects),
+        });
+        self
+    }
+
     /// Returns the request for a node's status.
     pub(super) fn status(protocol: Protocol) -> Self {
         match protocol {
-            Protocol::V1 => Self::control(protocol, "look"),
-            Protocol::V2 => Self::control(protocol, "status"),
+            Protocol::V1 => Self::control(protocol, "look", None),
+            Protocol::V2 => Self::control(protocol, "status", None),
         }
     }
 
     /// Returns the request that initializes the cluster.
     pub(super) fn setup(protocol: Protocol) -> Self {
-        Self::control(protocol, "setup")
+        Self::control(protocol, "setup", None)
     }
 
-    /// Returns a request that has no key or value and is not recorded in the history.
-    fn control(protocol: Protocol, f: &'static str) -> Self {
+    /// Returns a request that has no key and is not recorded in the history.
+    pub(super) fn control(protocol: Protocol, f: &str, value: Option<Value>) -> Self {
         ProgramRequest {
-            f,
+            f: f.to_owned(),
             key: None,
-            value: None,
+            value,
+            context: None,
             protocol,
         }
     }
@@ -86,6 +116,7 @@ impl ProgramRequest {
         let line = RequestLine {
             id,
             request: self,
+            context: self.context,
             timeout: match self.protocol {
                 Protocol::V1 => Timeout::V1(millis(timeout)),
                 Protocol::V2 => Timeout::V2(millis(timeout)),

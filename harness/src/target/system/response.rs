@@ -1,12 +1,13 @@
 //! Responses of a client program: parsing, and validation against the request.
 
 use crate::target::{Outcome, Reply};
+use ordeal_nemesis::Node;
 use ordeal_workloads::Request;
 use ordeal_workloads::internal::placeholder_note;
 use ordeal_workloads::large_value;
 use ordeal_workloads::request::find_malformed_number;
 use serde_json::Value;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The number of characters that are kept of a value that no client wrote.
 const FOREIGN_CHARS_MAX: usize = 80;
@@ -88,20 +89,13 @@ impl ProgramResponse {
     /// # Errors
     /// If it is not the name, the IP address or the `ip:port` of a node in `cluster`.
     pub(super) fn responder(&self, cluster: &[Ipv4Addr]) -> Result<Option<IpAddr>, String> {
-        let Some(node) = &self.node else {
-            return Ok(None);
-        };
-        let with_port = || node.parse().ok().map(|address: SocketAddr| address.ip());
-        let named: Option<IpAddr> = node.parse().ok().or_else(with_port);
-        let mut nodes = (1_u32..).zip(cluster.iter().map(|ip| IpAddr::from(*ip)));
-        let found = nodes.find(|(number, ip)| named == Some(*ip) || *node == format!("n{number}"));
-        found.map(|(_, ip)| Some(ip)).ok_or_else(|| {
-            format!(
-                "`node` is {node:?}, which is not a node of the cluster; use a name from n1 to \
-                 n{}, or that node's IP address or ip:port",
-                cluster.len()
-            )
-        })
+        let node = self
+            .node
+            .as_ref()
+            .map(|node| find_node(cluster, "node", node));
+        Ok(node
+            .transpose()?
+            .map(|node| cluster[usize::from(node.0) - 1].into()))
     }
 
     /// Replaces each intact large value with the integer that it represents, and truncates all
@@ -145,6 +139,21 @@ impl ProgramResponse {
         }
         Ok(foreign.annotate(reply))
     }
+}
+
+/// Returns the node of `cluster` that has the name, IP address or `ip:port` `text`, which is from
+/// the response's `field`.
+pub(super) fn find_node(cluster: &[Ipv4Addr], field: &str, text: &str) -> Result<Node, String> {
+    let host = text.rsplit_once(':').map_or(text, |(host, _)| host);
+    let mut nodes = (1..).map(Node).zip(cluster);
+    let found = nodes.find(|(node, ip)| host == node.to_string() || host == ip.to_string());
+    found.map(|(node, _)| node).ok_or_else(|| {
+        format!(
+            "`{field}` is {text:?}, which is not a node of the cluster; use a name from n1 to \
+             n{}, or that node's IP address or ip:port",
+            cluster.len()
+        )
+    })
 }
 
 fn decode_large_values(value: Value) -> Value {

@@ -12,10 +12,10 @@ use crate::{
     backend::{Admin, AdminCommand, AdminError, NodeStatus},
     fault::{
         AdminFault, CommandTarget, Follower,
-        injection::{Abort, FaultResult, Injection, each},
+        injection::{Abort, FaultResult, Injection, each_in_parallel, widen},
     },
     node::Node,
-    proof::{Effect, LogIndexes, Proof},
+    proof::{Confirmation, Effect, FaultEffect, LogIndexes, Proof},
     text::{joined, spaced},
 };
 
@@ -28,16 +28,20 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         fault: &AdminFault,
-    ) -> FaultResult {
-        match fault {
+    ) -> FaultResult<FaultEffect> {
+        let outcome = match fault {
             AdminFault::Transfer { to, asked } => self.transfer(*to, *asked),
             AdminFault::Campaign(follower) => self.campaign(*follower),
             AdminFault::StepDown => self.step_down(),
-            AdminFault::Snapshot(_) => self.compact_logs(nodes, &[AdminCommand::Snapshot]),
-            AdminFault::Compact(_) => {
-                self.compact_logs(nodes, &[AdminCommand::Snapshot, AdminCommand::Compact])
+            AdminFault::Snapshot(_) => {
+                return self.compact_logs(nodes, vec![AdminCommand::Snapshot]);
             }
-        }
+            AdminFault::Compact(_) => {
+                return self
+                    .compact_logs(nodes, vec![AdminCommand::Snapshot, AdminCommand::Compact]);
+            }
+        };
+        outcome.map(widen)
     }
 
     fn transfer(&mut self, to: Follower, asked: CommandTarget) -> FaultResult {
@@ -52,7 +56,7 @@ impl Injection<'_> {
         let seed = self.seed_of(leader);
         // Only a node that responds can become the new leader.
         let responds = |node: &Node| admin.standing(*node).is_ok();
-        let voters = status.voters.iter().copied().filter(responds).collect();
+        let voters = self.voters(&status).into_iter().filter(responds).collect();
         let Some(new_leader) = choose_other(to, leader, &voters, seed) else {
             return Err(Abort::skipped(format!("{leader} is already the leader")));
         };
@@ -66,6 +70,15 @@ impl Injection<'_> {
             &command,
             Some(new_leader),
         )
+    }
+
+    /// Returns the voters in `status`, or the original members if the target does not report any.
+    fn voters(&self, status: &NodeStatus) -> BTreeSet<Node> {
+        if status.voters.is_empty() {
+            self.original_members()
+        } else {
+            status.voters.clone()
+        }
     }
 
     fn step_down(&mut self) -> FaultResult {
@@ -84,7 +97,7 @@ impl Injection<'_> {
         let admin = self.admin()?;
         let (leader, status) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
-        let Some(candidate) = choose_other(follower, leader, &status.voters, seed) else {
+        let Some(candidate) = choose_other(follower, leader, &self.voters(&status), seed) else {
             return Err(Abort::skipped(format!("{leader} is already the leader")));
         };
         let action = format!("start an election on {candidate}");
@@ -173,6 +186,8 @@ impl Injection<'_> {
         new_leader: Option<Node>,
     ) -> Option<(Node, u64)> {
         let others = Node::first(self.node_count());
+        let topology = &self.driver.model.topology;
+        let others = others.filter(|node| topology.contains(self.group(), *node));
         let others = others.filter(|node| Some(*node) != new_leader);
         let all: Vec<Node> = new_leader.into_iter().chain(others).collect();
         loop {
@@ -205,13 +220,28 @@ impl Injection<'_> {
     }
 
     /// Sends `commands` to each of `nodes` and compares their log indexes before and after.
-    fn compact_logs(&mut self, nodes: &BTreeSet<Node>, commands: &[AdminCommand]) -> FaultResult {
+    fn compact_logs(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        mut commands: Vec<AdminCommand>,
+    ) -> FaultResult<FaultEffect> {
         let admin = self.admin()?;
-        let action = format!("{} on {}", joined(commands, " and "), spaced(nodes));
+        commands.retain(|command| admin.supports(command.kind()));
+        let command = joined(&commands, " and ");
+        let action = format!("{command} on {}", spaced(nodes));
         self.injecting_at(nodes, &action);
         self.mark_active();
-        let (logs, errors) = each(nodes, |node| compact_log(admin, node, commands));
-        self.hold(log_effect(logs, &errors))
+        let (logs, errors) = each_in_parallel(nodes, |node| compact_log(admin, node, &commands));
+        let has_indexes = |log: &LogIndexes| log.first != (0, 0) || log.snapshot != (0, 0);
+        if !errors.is_empty() || logs.iter().any(has_indexes) {
+            return self.hold(log_effect(logs, &errors)).map(widen);
+        }
+        // The target does not report its log, so its acknowledgment is the only evidence.
+        let nodes = nodes.iter().map(|node| (*node, String::new())).collect();
+        let confirmation = Confirmation::Command { command, nodes };
+        self.confirmed(confirmation.clone());
+        self.await_healing();
+        Ok((FaultEffect::Installed(confirmation), true))
     }
 }
 

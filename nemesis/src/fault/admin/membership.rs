@@ -76,6 +76,8 @@ impl Injection<'_> {
         self.await_healing();
         let restored = self.restore_members(admin);
         let healed = restored.is_ok();
+        // A removed node cannot serve before it is a member again.
+        self.extend_window();
         let effect = match (change, restored) {
             (Ok(during), Ok(after)) => Effect::Installed(proof(during, Some(after))),
             (Ok(during), Err(reason)) => {
@@ -146,7 +148,8 @@ impl Injection<'_> {
 
     /// Returns the members that the cluster started with.
     pub(super) fn original_members(&self) -> BTreeSet<Node> {
-        Node::first(self.injector.nodes).collect()
+        let members = self.driver.model.topology.members(Some(self.group()));
+        members.into_iter().collect()
     }
 
     /// Returns true if, within `time`, a leader reports voters other than the original members or
@@ -161,7 +164,7 @@ impl Injection<'_> {
                     time
                 }
                 Ok(_) => return true,
-                Err(_) => time.max(self.injector.patience.leader),
+                Err(_) => time.max(self.driver.timeouts.leader),
             };
             if started.elapsed() >= limit {
                 return false;
@@ -173,7 +176,7 @@ impl Injection<'_> {
     /// Restores the original members through the current leader. The timeout is longer than a
     /// fault's duration, because other active faults may block the change.
     pub(crate) fn restore_members(&self, admin: &dyn Admin) -> Result<Members, String> {
-        let until = Instant::now() + self.injector.patience.members;
+        let until = Instant::now() + self.driver.timeouts.members;
         self.change_to(admin, &self.original_members(), &|| Instant::now() >= until)
             .map_err(|change| format!("failed to restore the original members: {}", change.reason))
     }
@@ -250,7 +253,7 @@ impl Injection<'_> {
         &self,
         admin: &dyn Admin,
     ) -> Result<(Node, NodeStatus), Option<Abort>> {
-        let leader = self.injector.observer.leader().ok_or(None)?;
+        let leader = self.current_leader().ok_or(None)?;
         match admin.standing(leader) {
             Ok(status) if status.leads => Ok((leader, status)),
             Ok(_) => {

@@ -13,6 +13,8 @@ pub(super) struct ChangeStrategy {
     /// Whether the target rejected a change of several voters. Some targets support only
     /// single-node changes.
     is_one_by_one: bool,
+    /// Whether the target rejected a new learner. Some targets allow only one at a time.
+    limits_learners: bool,
 }
 
 impl ChangeStrategy {
@@ -27,6 +29,13 @@ impl ChangeStrategy {
             voters, learners, ..
         } = status;
         let (joining, leaving) = (wanted - voters, voters - wanted);
+        if let Some(learner) = learners.first().filter(|_| self.limits_learners) {
+            return Some(if wanted.contains(learner) {
+                AdminCommand::Promote(*learner)
+            } else {
+                AdminCommand::Remove(*learner)
+            });
+        }
         if let Some(node) = joining.difference(learners).next() {
             return Some(AdminCommand::AddLearner(*node));
         }
@@ -51,6 +60,8 @@ impl ChangeStrategy {
     }
 
     pub(super) fn refused(&mut self, command: &AdminCommand, error: &AdminError) {
+        self.limits_learners |=
+            matches!(command, AdminCommand::AddLearner(_)) && error.is_refusal();
         self.is_one_by_one |= matches!(command, AdminCommand::Change(_)) && error.is_refusal();
     }
 }

@@ -26,7 +26,7 @@ type ReportsByNode = BTreeMap<Node, ((u64, u64), TimeReports)>;
 impl Injection<'_> {
     pub(crate) fn skew(&mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> FaultResult {
         let skew = fault.skew;
-        let Some(clocks) = self.injector.levers.clocks.as_deref() else {
+        let Some(clocks) = self.driver.backends.clocks.as_deref() else {
             return Err(Abort::skipped("no clock backend is available"));
         };
         let action = format!("skew the clock of {}: {skew}", spaced(nodes));
@@ -34,9 +34,9 @@ impl Injection<'_> {
         let (mut readings, mut failures, mut reports) =
             (Vec::new(), Failures::default(), ReportsByNode::new());
         for node in nodes {
-            let before_ns = (self.injector.clock)();
+            let before_ns = (self.driver.clock)();
             let set = clocks.set(*node, Some(skew));
-            let set_ns = (before_ns, (self.injector.clock)());
+            let set_ns = (before_ns, (self.driver.clock)());
             reports.insert(*node, (set_ns, TimeReports::default()));
             match set {
                 Ok(Some(reading)) => readings.push(SkewedClock {
@@ -78,7 +78,7 @@ impl Injection<'_> {
             let mut is_waiting = false;
             for (node, (set_ns, node_reports)) in reports.iter_mut() {
                 // Do not wait for a node without a report, because it may never send one.
-                if let Some(report) = self.injector.observer.clock_told(*node) {
+                if let Some(report) = self.driver.observer.clock_told(*node) {
                     node_reports.record(&report, skew, *set_ns);
                     is_waiting |= node_reports.skewed_ns.is_none();
                 }

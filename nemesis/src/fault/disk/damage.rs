@@ -29,7 +29,7 @@ impl Injection<'_> {
         let disks = self.disks()?;
         let action = format!("damage the disk of {}: {damage}", spaced(nodes));
         self.injecting_at(nodes, &action);
-        let had_leader = self.injector.observer.leader().is_some();
+        let had_leader = self.current_leader().is_some();
         let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         let mut results = self.damage_each(disks, killed, damage, &mut failures);
         self.mark_active();
@@ -66,7 +66,7 @@ impl Injection<'_> {
     fn await_catch_up(&self, nodes: &BTreeSet<Node>) {
         let killed_at = Instant::now();
         let has_leader = || {
-            let leader = self.injector.observer.leader();
+            let leader = self.current_leader();
             leader.is_some_and(|node| !nodes.contains(&node))
         };
         let mut since = None;
@@ -119,7 +119,7 @@ impl Injection<'_> {
         if let State::Running { pid } = processes.state(node) {
             let since = Instant::now();
             if let Ok(successor) = self.await_serving(processes, node, pid, since)
-                && !self.exits_within(processes, node, self.injector.patience.refusal)
+                && !self.exits_within(processes, node, self.driver.timeouts.refusal)
             {
                 result.killed.successor = Some(successor);
                 return Ok(());

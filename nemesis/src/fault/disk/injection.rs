@@ -104,7 +104,7 @@ impl Injection<'_> {
     /// node's current or most recent process.
     fn update_hits(&mut self, disk: &mut DiskHits, requests: u64) {
         let before = std::mem::replace(&mut disk.requests, requests);
-        if let Some(processes) = self.injector.levers.processes.as_deref()
+        if let Some(processes) = self.driver.backends.processes.as_deref()
             && requests > before
             && let State::Running { pid }
             | State::Paused { pid }
@@ -117,12 +117,12 @@ impl Injection<'_> {
     /// Restarts the nodes that exited because of the healed fault, and waits for the nodes in
     /// `restarted`, which were restarted to force them to use their disks, to serve.
     fn restart_exited(
-        &self,
+        &mut self,
         met: &mut [DiskHits],
         restarted: &BTreeSet<Node>,
         failures: &mut Failures,
     ) {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
+        let Some(processes) = self.driver.backends.processes.as_deref() else {
             return;
         };
         for disk in met {
@@ -150,8 +150,8 @@ impl Injection<'_> {
         round: usize,
     ) -> BTreeSet<Node> {
         let reads = matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip);
-        match self.injector.levers.admin.as_deref() {
-            Some(admin) if !reads && round < 2 => {
+        match self.driver.backends.admin.as_deref() {
+            Some(admin) if !reads && round < 2 && admin.supports(AdminCommand::Snapshot.kind()) => {
                 self.record_stimulus(Stimulus::Snapshot(nodes.clone()));
                 for node in nodes {
                     // A node that cannot write the snapshot may exit instead of responding.

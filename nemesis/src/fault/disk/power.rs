@@ -38,7 +38,7 @@ impl Injection<'_> {
         let cut = self.install_partition(network, &isolation(nodes, self.node_count()))?;
         // The fault's window starts here, because tearing down the node can take more than a second
         // if the backend cannot replace its namespace.
-        let cut_ns = (self.injector.clock)();
+        let cut_ns = (self.driver.clock)();
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
         let (killed, mut failures) = killed.map_err(|mut abort| {
             abort.healed &= network

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 
 use super::strength::{Strength, StrengthPoint, StrengthStream};
-use crate::{fault::Targets, node::Node};
+use crate::{fault::Targets, node::Node, topology::minority};
 
 /// The context for generating one fault.
 pub(crate) struct Draw<'a> {
@@ -34,7 +34,7 @@ impl Draw<'_> {
     /// list always includes at least one available node.
     pub(crate) fn any_nodes(&mut self) -> Targets {
         let count = self.view.count;
-        let minority = usize::from((count.saturating_sub(1) / 2).max(1));
+        let minority = minority(count.into()).max(1);
         let choice = self.rng.random_range(0..6);
         let mut some = |size: usize| Targets::Nodes(self.split(size).0);
         let targets = match choice {

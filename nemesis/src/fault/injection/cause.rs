@@ -4,10 +4,14 @@
 //! fault explains an exit only if that process hit the fault and exited in a way that the fault can
 //! cause.
 
-use super::{FaultRecord, Injection};
-use crate::{fault::Fault, node::Node, process::UnexpectedExit};
+use super::{FaultReport, Injection};
+use crate::{
+    fault::{Fault, FaultAction, FaultSpec},
+    node::Node,
+    process::UnexpectedExit,
+};
 
-impl FaultRecord {
+impl FaultReport {
     /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
     /// own. For a memory limit, its output must also mention memory exhaustion. The time of the
     /// exit is not considered.
@@ -24,14 +28,17 @@ impl Injection<'_> {
         }
     }
 
-    /// Returns true if this fault explains `exit`. See [`FaultRecord::explains`].
+    /// Returns true if this fault explains `exit`. See [`FaultReport::explains`].
     pub(crate) fn explains(&self, exit: &UnexpectedExit) -> bool {
         self.met_by.contains(&(exit.node, exit.pid)) && can_cause(&self.planned.fault, exit)
     }
 }
 
 /// Returns true if a fault of this kind can cause this kind of exit.
-fn can_cause(fault: &Fault, exit: &UnexpectedExit) -> bool {
+fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
+    let FaultAction::Basic(fault) = &fault.action else {
+        return matches!(&fault.action, FaultAction::Custom(custom) if custom.may_stop);
+    };
     match fault {
         Fault::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
         Fault::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
@@ -43,11 +50,11 @@ fn can_cause(fault: &Fault, exit: &UnexpectedExit) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fault::PlannedFault, proof::Effect};
+    use crate::{fault::ScheduledFault, proof::FaultEffect};
 
-    fn record(fault: &str, met_by: &[(Node, u32)]) -> FaultRecord {
-        FaultRecord {
-            planned: PlannedFault {
+    fn record(fault: &str, met_by: &[(Node, u32)]) -> FaultReport {
+        FaultReport {
+            planned: ScheduledFault {
                 id: 1,
                 at_ms: 0,
                 for_ms: 1,
@@ -55,7 +62,7 @@ mod tests {
             },
             nodes: vec![Node(1)],
             window_ns: Some((0, 1)),
-            effect: Effect::NoEffect("irrelevant".into()),
+            effect: FaultEffect::NoEffect("irrelevant".into()),
             healed: true,
             met_by: met_by.to_vec(),
         }

@@ -12,7 +12,7 @@ use std::{
 
 use super::Injection;
 use crate::{
-    fault::{Fault, PlannedFault, Shape, Targets},
+    fault::{Fault, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
 };
 
@@ -24,18 +24,18 @@ const PLANNED_ELECTION_MS: u64 = 400;
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns true if `fault` is aimed at the leader and keeps it from leading until it is healed.
-pub fn takes_out_leader(fault: &Fault) -> bool {
-    match fault {
+pub fn takes_out_leader(fault: &FaultSpec) -> bool {
+    fault.basic().is_some_and(|fault| match fault {
         Fault::Partition(shape) => matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders),
         Fault::Kill(_) | Fault::Pause(_) | Fault::Stop(_) | Fault::PowerLoss(_) => {
             fault.targets() == Some(&Targets::Leader)
         }
         _ => false,
-    }
+    })
 }
 
 /// Returns the time in the schedule by which the election that `planned` causes should be over.
-pub(crate) fn planned_election_end_ms(planned: &PlannedFault) -> u64 {
+pub(crate) fn planned_election_end_ms(planned: &ScheduledFault) -> u64 {
     let election_ms = planned.for_ms.min(PLANNED_ELECTION_MS);
     planned.at_ms.saturating_add(election_ms)
 }
@@ -72,10 +72,10 @@ impl Injection<'_> {
     /// Returns true once an unaffected node has become the leader, or false after the leader
     /// timeout or a stop. A claim that predates the fault does not count, because it is stale.
     fn await_new_leader(&self) -> bool {
-        let until = Instant::now() + self.injector.patience.leader;
+        let until = Instant::now() + self.driver.timeouts.leader;
         let mut stale = self.leaders.clone();
         loop {
-            let leaders = self.injector.observer.leaders();
+            let leaders = self.current_leaders();
             stale.retain(|node| leaders.contains(node));
             let is_new = |node: &Node| !stale.contains(node) && !self.nodes.contains(node);
             if leaders.iter().any(is_new) {

@@ -5,12 +5,17 @@ use std::{collections::BTreeSet, fmt};
 use crate::{
     node::Node,
     process::ProcessError,
-    proof::{Effect, Proof},
+    proof::{Effect, FaultEffect, Proof},
     sync::in_parallel,
 };
 
 /// A fault's effect and whether it was fully healed, or the reason it was aborted.
-pub(crate) type FaultResult = Result<(Effect, bool), Abort>;
+pub(crate) type FaultResult<E = Effect> = Result<(E, bool), Abort>;
+
+/// Converts the outcome of a fault that a backend measures into that of any fault.
+pub(crate) fn widen((effect, healed): (impl Into<FaultEffect>, bool)) -> (FaultEffect, bool) {
+    (effect.into(), healed)
+}
 
 /// The reason that a fault ended without evidence: it was skipped, or a backend failed.
 pub(crate) struct Abort {
@@ -99,10 +104,10 @@ pub(crate) fn each<T, E>(
 }
 
 /// Applies `action` to all nodes concurrently, and separates results from errors.
-pub(crate) fn each_in_parallel<T: Send>(
+pub(crate) fn each_in_parallel<T: Send, E: Send>(
     nodes: &BTreeSet<Node>,
-    action: impl Fn(Node) -> Result<T, ProcessError> + Sync,
-) -> NodeResults<T> {
+    action: impl Fn(Node) -> Result<T, E> + Sync,
+) -> NodeResults<T, E> {
     split(in_parallel(nodes, action).into_values())
 }
 
@@ -160,7 +165,7 @@ impl Failures {
     }
 
     /// Returns `effect` together with whether the fault was fully healed.
-    pub(crate) fn conclude(&self, effect: Effect) -> (Effect, bool) {
+    pub(crate) fn conclude<E>(&self, effect: E) -> (E, bool) {
         (effect, !self.is_unhealed)
     }
 

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{fault::PlannedFault, node::Node, sync::lock};
+use crate::{fault::ScheduledFault, node::Node, sync::lock};
 
 /// The longest time for which the next fault waits after a node has recovered. It waits for the gap
 /// that the schedule has between the two faults, capped at this value.
@@ -60,7 +60,7 @@ impl NodeReservations {
     pub(crate) fn reserve(
         &self,
         nodes: &BTreeSet<Node>,
-        planned: &PlannedFault,
+        planned: &ScheduledFault,
     ) -> Result<ReservationGuard<'_>, ReservedNode> {
         let mut reservations = lock(&self.0);
         if let Some(reserved) = first_reserved(&reservations, planned, |node| nodes.contains(&node))
@@ -81,7 +81,7 @@ impl NodeReservations {
     }
 
     /// Returns a node whose reservation blocks `planned`, if there is one.
-    pub(crate) fn any_reserved(&self, planned: &PlannedFault) -> Option<ReservedNode> {
+    pub(crate) fn any_reserved(&self, planned: &ScheduledFault) -> Option<ReservedNode> {
         first_reserved(&lock(&self.0), planned, |_| true)
     }
 
@@ -100,7 +100,7 @@ impl NodeReservations {
 
 fn first_reserved(
     reservations: &BTreeMap<Node, Reservation>,
-    planned: &PlannedFault,
+    planned: &ScheduledFault,
     is_candidate: impl Fn(Node) -> bool,
 ) -> Option<ReservedNode> {
     let mut reservations = reservations.iter().filter(|(node, _)| is_candidate(**node));
@@ -129,8 +129,8 @@ mod tests {
         numbers.iter().copied().map(Node).collect()
     }
 
-    fn planned(id: u32, at_ms: u64) -> PlannedFault {
-        PlannedFault {
+    fn planned(id: u32, at_ms: u64) -> ScheduledFault {
+        ScheduledFault {
             id,
             at_ms,
             for_ms: 1000,

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::{Failures, Injection};
 use crate::{
+    fault::DiskFaultKind,
     node::Node,
     process::{Lifecycle, State},
     proof::{StoppedProcess, Successor},
@@ -69,13 +70,13 @@ impl Injection<'_> {
         mut pid: u32,
         started: Instant,
     ) -> Result<Successor, String> {
-        let timeout = self.injector.patience.serving;
+        let timeout = self.driver.timeouts.serving;
         loop {
             let state = processes.state(node);
             if let State::Running { pid: now } | State::Paused { pid: now } = state {
                 pid = now;
             }
-            if self.injector.observer.serves_since(node, pid, started) {
+            if self.driver.observer.serves_since(node, pid, started) {
                 let serving_after_ms = millis(started.elapsed());
                 return Ok(Successor {
                     pid,
@@ -117,12 +118,31 @@ impl Injection<'_> {
         false
     }
 
+    /// Starts a node that exited because of the fault. Linux reports a failed writeback that the
+    /// old process never saw to the next process that syncs the file, so after failed writes one
+    /// more exit is the fault's too.
+    fn replace_victim(
+        &mut self,
+        processes: &dyn Lifecycle,
+        node: Node,
+    ) -> Result<Successor, String> {
+        let first = self.start_one(processes, node);
+        let fails_writes = self.planned.fault.disk_fault_kind() == Some(DiskFaultKind::WriteError);
+        match processes.state(node) {
+            State::Died(exit) if first.is_err() && fails_writes => {
+                self.record_hit(node, exit.pid);
+                self.start_one(processes, node)
+            }
+            _ => first,
+        }
+    }
+
     /// Ensures that a node affected by the fault serves after healing. Restarts it if it exited
     /// because of the fault, even if it does so only now. If the injector already `restarted` it to
     /// make it exercise the fault, waits for it to serve. Returns the replacement process, if this
     /// function started one.
     pub(crate) fn settle(
-        &self,
+        &mut self,
         processes: &dyn Lifecycle,
         node: Node,
         restarted: bool,
@@ -131,7 +151,7 @@ impl Injection<'_> {
         for _ in 0..STARTS_MAX {
             match processes.state(node) {
                 State::Died(exit) if self.explains(&exit) => {
-                    successor = Some(self.start_one(processes, node)?);
+                    successor = Some(self.replace_victim(processes, node)?);
                 }
                 State::Ended { .. } if restarted => {
                     successor = Some(self.start_one(processes, node)?);
@@ -144,7 +164,7 @@ impl Injection<'_> {
                 // This fault did not stop the node.
                 _ => break,
             }
-            let grace = LATE_EXIT.min(self.injector.patience.refusal);
+            let grace = LATE_EXIT.min(self.driver.timeouts.refusal);
             if !self.exits_within(processes, node, grace) {
                 break;
             }

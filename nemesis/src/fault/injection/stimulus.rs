@@ -75,7 +75,7 @@ impl Injection<'_> {
     pub(crate) fn next_stimulus(&mut self) -> Option<usize> {
         let (now, schedule) = (Instant::now(), &mut self.stimulus_schedule);
         let next = *schedule.next.get_or_insert(now + schedule.interval);
-        if now < next || self.injector.stop.is_requested() {
+        if now < next || self.driver.stop.is_requested() {
             return None;
         }
         schedule.next = Some(now + schedule.interval);
@@ -85,7 +85,7 @@ impl Injection<'_> {
 
     /// Kills and restarts those of `nodes` that are running, and returns them.
     pub(crate) fn force_restart(&mut self, nodes: &BTreeSet<Node>) -> BTreeSet<Node> {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
+        let Some(processes) = self.driver.backends.processes.as_deref() else {
             return BTreeSet::new();
         };
         let runs = |node: &Node| matches!(processes.state(*node), State::Running { .. });

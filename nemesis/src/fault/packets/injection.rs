@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::Packets;
 use crate::{
     fault::{
-        PacketEffect,
+        PacketEffect, Scope, Targets,
         injection::{Abort, FaultResult, Injection, Stimulus},
         partition::injection::{failed_heal, nodes, senders},
     },
@@ -22,8 +22,11 @@ const RESET_DURATION: Duration = Duration::from_millis(100);
 impl Injection<'_> {
     pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultResult {
         let Packets { scope, shaping } = fault;
-        let leader = self.leaders.first().copied();
-        let edges = &scope.edges(self.node_count(), leader, self.seed_of(Node(0)));
+        let scope = match scope {
+            Scope::Around(targets) => &Scope::Around(Targets::Nodes(self.resolve(targets))),
+            between @ Scope::Between { .. } => between,
+        };
+        let edges = &scope.edges(self.node_count(), None, 0);
         if edges.is_empty() {
             return Err(Abort::skipped("the fault matches no edge in this cluster"));
         }
@@ -94,7 +97,7 @@ impl Injection<'_> {
     }
 
     fn packet_seed(&self) -> PacketSeed {
-        let (seed, fault) = (self.injector.seed, self.planned.id);
+        let (seed, fault) = (self.driver.seed, self.planned.id);
         PacketSeed { seed, fault }
     }
 }

@@ -10,6 +10,7 @@ use crate::{
         generator::{BlastRadius, Draw, DurationRule, Generator},
     },
     node::Node,
+    topology::minority,
 };
 
 pub(crate) const HALVES: Generator =
@@ -55,7 +56,7 @@ pub(crate) const ONE_WAY: Generator = partition(|draw| {
 .at_least(2);
 
 pub(crate) const BRIDGE: Generator = partition(|draw| {
-    let (left, rest) = draw.split(usize::from((draw.view.count - 1) / 2));
+    let (left, rest) = draw.split(minority(draw.view.count.into()));
     let middle = rest
         .iter()
         .copied()

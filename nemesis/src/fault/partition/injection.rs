@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Instant};
 
 use super::Shape;
 use crate::{
-    backend::AdminCommand,
+    backend::{AdminCommand, AdminCommandKind},
     fault::injection::{Abort, FaultResult, Injection, Stimulus},
     grudge::Grudge,
     network::{Network, NetworkError, PartitionId, last_attempt},
@@ -134,10 +134,11 @@ impl Injection<'_> {
     /// Generates traffic on idle `edges` by making a follower start an election, which sends vote
     /// requests to all nodes.
     pub(crate) fn force_traffic(&mut self, edges: &BTreeSet<Edge>, round: usize) {
-        let Some(admin) = self.injector.levers.admin.as_deref() else {
+        let admin = self.driver.backends.admin.as_deref();
+        let Some(admin) = admin.filter(|admin| admin.supports(AdminCommandKind::Campaign)) else {
             return;
         };
-        let leader = self.injector.observer.leader();
+        let leader = self.current_leader();
         let between = edges.iter().filter(|edge| edge.to != Endpoint::Clients);
         let senders: BTreeSet<Node> = between.filter_map(|edge| edge.from.node()).collect();
         let followers = senders.iter().filter(|node| Some(**node) != leader);

@@ -85,7 +85,8 @@ impl Injection<'_> {
     }
 
     /// Repeatedly starts `node` and kills it once it serves, until `pids` holds `kills` killed
-    /// processes or it is time to heal.
+    /// processes or it is time to heal. The second kill may be late, because many servers need
+    /// longer to restart than a fault lasts.
     fn kill_again(
         &self,
         processes: &dyn Lifecycle,
@@ -96,9 +97,12 @@ impl Injection<'_> {
         while pids.len() < usize::from(kills) && !self.is_over() {
             let since = Instant::now();
             let pid = processes.start(node)?;
-            while !self.injector.observer.serves_since(node, pid, since) {
+            while !self.driver.observer.serves_since(node, pid, since) {
                 let runs = matches!(processes.state(node), State::Running { .. });
-                if self.is_over() || !runs {
+                let may_be_late = pids.len() == 1
+                    && since.elapsed() < self.driver.timeouts.serving
+                    && !self.driver.stop.is_requested();
+                if (self.is_over() && !may_be_late) || !runs {
                     return Ok(());
                 }
                 self.wait_to_poll();

@@ -98,7 +98,7 @@ impl Injection<'_> {
             thread::sleep(after);
             let _ = processes.pause(node)?;
             let killed_after = started.elapsed();
-            let serves = self.injector.observer.serves_since(node, pid, since);
+            let serves = self.driver.observer.serves_since(node, pid, since);
             let was_up = processes.listens(node)? || serves;
             let killed = processes.kill(node)?;
             if !was_up || tries == START_KILLS_MAX {

@@ -1,7 +1,7 @@
 //! The `stop` and `restart` faults. They are confirmed if the process exited gracefully and its
 //! replacement serves.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use super::{any_nodes, some, some_or_leader};
 use crate::{
@@ -14,10 +14,6 @@ use crate::{
     proof::{Effect, Proof},
     text::spaced,
 };
-
-/// The time that a node has to exit after SIGTERM. This is the default of `docker stop`. An etcd
-/// leader may spend 7 s trying to transfer its leadership.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(some_or_leader(draw)));
 
@@ -32,12 +28,12 @@ impl Injection<'_> {
     /// Sends SIGTERM to `nodes`. A `restart` starts them again immediately, and a `stop` when it is
     /// healed.
     pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
-        let is_restart = matches!(self.planned.fault, Fault::Restart(_));
+        let is_restart = matches!(self.planned.fault.basic(), Some(Fault::Restart(_)));
         let processes = self.processes()?;
         let action = format!("stop {}", spaced(nodes));
         self.injecting_at(nodes, &action);
         let (mut stopped, mut failures) = at_least_one_ended(each_in_parallel(nodes, |node| {
-            processes.terminate(node, SHUTDOWN_TIMEOUT)
+            processes.terminate(node, self.driver.stop_timeout)
         }))?;
         self.mark_active();
         let is_graceful = stopped.iter().all(|process| process.in_order);

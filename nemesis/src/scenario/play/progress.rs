@@ -1,11 +1,11 @@
 //! Tracks the progress of one scenario step.
 
-use crate::node::Node;
 use crate::scenario::{
     condition::Condition,
     observation::{FaultState, Observation},
     template::Unbound,
 };
+use crate::{node::Node, topology::Topology};
 
 /// How long a step that refers to the leader waits for one to exist.
 pub(super) const LEADER_TIMEOUT_MS: u64 = 5_000;
@@ -26,6 +26,8 @@ pub(super) struct StepRun {
     pub(super) faults: Vec<u32>,
     /// Whether the step has issued its action.
     pub(super) acted: bool,
+    /// Whether the step's fault has nothing to heal, so that the step waits for its result.
+    pub(super) is_command: bool,
     /// The time since which the expected condition has held.
     pub(super) holds_since_ms: Option<u64>,
 }
@@ -57,11 +59,12 @@ impl StepProgress {
 impl StepRun {
     pub(super) fn wait(
         &mut self,
+        topology: &Topology,
         until: &Condition,
         within_ms: u64,
         observed: &Observation,
     ) -> StepProgress {
-        let (holds, state) = until.holds(observed, &self.baseline, &self.nodes);
+        let (holds, state) = until.holds_in(topology, [observed, &self.baseline], &self.nodes);
         let waited = self.waited(observed);
         if holds {
             return StepProgress::Met(format!("after {waited} ms: {state}"));
@@ -74,12 +77,13 @@ impl StepRun {
 
     pub(super) fn expect(
         &mut self,
+        topology: &Topology,
         that: &Condition,
         within_ms: u64,
         for_ms: u64,
         observed: &Observation,
     ) -> StepProgress {
-        let (holds, state) = that.holds(observed, &self.baseline, &self.nodes);
+        let (holds, state) = that.holds_in(topology, [observed, &self.baseline], &self.nodes);
         let waited = self.waited(observed);
         if that.is_cumulative() {
             // A cumulative condition can fail only when the step's time is up.

@@ -32,6 +32,9 @@ pub(crate) struct ClientProgram {
     #[serde(rename(serialize = "tells_leader"))]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) reports_leader: bool,
+    /// Whether the client handles status requests, even if the system has no leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_status: bool,
     /// Whether the client handles the `setup` request, which initializes the cluster.
     #[serde(rename(serialize = "sets_up"))]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

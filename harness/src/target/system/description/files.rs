@@ -2,14 +2,12 @@
 //! copied next to it.
 
 use super::super::{DIR, prepare_path, template};
-use super::{Description, SystemError};
+use super::{Description, Placeholders, SHARED, Site, SystemError};
 use crate::store::confined::{self, UnsafePath};
-use crate::target::NodeSpec;
 use nix::unistd::{AccessFlags, access};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::net::Ipv4Addr;
 use std::path::{Component, Path};
 
 /// The size of the largest text file that a plan embeds.
@@ -140,27 +138,24 @@ impl Description {
         &self,
         options: &BTreeMap<String, String>,
     ) -> Result<(), SystemError> {
-        // Only the relative layout of the directories matters, so any run directory will do.
-        let (home, dir) = (Path::new("/run/nodes/n1"), Path::new("/run/target"));
-        let node = NodeSpec {
-            id: 1,
-            addresses: &[Ipv4Addr::LOCALHOST],
-            members: 1,
-            cluster: "run",
-            data_dir: &home.join("data"),
-            seed: 0,
-            defects: &[],
-            flags: &[],
-            binary: None,
-        };
-        for text in self.config.keys() {
-            let value = |name: &str| self.placeholder_value(options, &node, dir, name);
-            let path = home.join(template::fill(text, value));
-            let is_inside = path.starts_with(home) || path.starts_with(dir);
-            if !is_inside || path.components().any(|part| part == Component::ParentDir) {
-                let message = "the path is outside the run directory; start it with {data}/, \
-                               {home}/ or {dir}/, and do not use `..`";
-                return Err(SystemError::at(format!("config.{text}"), message));
+        let site = Site::example(self, Path::new("/run/target"));
+        for role in &site.roles {
+            let node = site.topology.members(Some(&role.name))[0];
+            let values = Placeholders::new(self, options, &site, node);
+            for text in role.config.keys() {
+                let (home, shared) = (site.home(node), site.run_dir.join(SHARED));
+                let path = home.join(values.fill(text));
+                let is_inside = [&home, &shared, &site.dir]
+                    .iter()
+                    .any(|it| path.starts_with(it));
+                if !is_inside || path.components().any(|part| part == Component::ParentDir) {
+                    let message = "the path is outside the run directory; start it with {data}/, \
+                                   {home}/ or {dir}/, and do not use `..`";
+                    return Err(SystemError::at(
+                        format!("{}config.{text}", role.prefix),
+                        message,
+                    ));
+                }
             }
         }
         Ok(())
@@ -169,6 +164,11 @@ impl Description {
     /// Returns the names in `files` and those that a template mentions as `{dir}/NAME`.
     pub(in crate::target::system) fn referenced_files(&self) -> BTreeSet<String> {
         let mut names: BTreeSet<String> = self.files.iter().cloned().collect();
+        names.extend(
+            self.roles
+                .values()
+                .flat_map(|role| role.files.iter().cloned()),
+        );
         for (_, text) in self.templates() {
             for part in text.split("{dir}/").skip(1) {
                 let is_end = |c: char| c.is_whitespace() || ",;:'\"`()<>|&".contains(c);

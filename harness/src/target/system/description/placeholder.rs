@@ -1,49 +1,208 @@
 //! The values of placeholders: predefined ones such as `{ip}` and `{data}`, lists, and options.
 
 use super::super::template;
-use super::Description;
+use super::{Description, Role};
 use crate::target::NodeSpec;
-use std::collections::BTreeMap;
-use std::path::Path;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::Topology;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 
-impl Description {
-    /// Returns the value of the placeholder `name` for `node`. `dir` is the directory with the
-    /// target's own files.
-    pub(in crate::target::system) fn placeholder_value(
-        &self,
-        options: &BTreeMap<String, String>,
-        node: &NodeSpec<'_>,
-        dir: &Path,
-        name: &str,
-    ) -> String {
-        let ip = node.addresses[usize::from(node.id) - 1];
-        let home = node.data_dir.parent().unwrap_or(node.data_dir);
-        let port = self.port;
+/// The subdirectory of a run directory that all nodes share.
+pub(in crate::target::system) const SHARED: &str = "shared";
+
+/// The nodes and directories of one run.
+#[derive(Clone, Debug)]
+pub(in crate::target::system) struct Site {
+    pub(crate) run_dir: PathBuf,
+    /// The directory with the target's own files.
+    pub(crate) dir: PathBuf,
+    /// The address of each node, including the spares.
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    pub(crate) topology: Topology,
+    /// The description of each of the topology's roles.
+    pub(crate) roles: Vec<Role>,
+}
+
+impl Site {
+    /// Returns the site of a run whose first `members` of `addresses` are the initial nodes.
+    pub(crate) fn new(
+        description: &Description,
+        [run_dir, dir]: [&Path; 2],
+        addresses: &[Ipv4Addr],
+        members: u16,
+    ) -> Self {
+        Site {
+            run_dir: run_dir.to_owned(),
+            dir: dir.to_owned(),
+            addresses: addresses.to_vec(),
+            topology: description.topology(members),
+            roles: description.roles(),
+        }
+    }
+
+    /// Returns a site for checks that depend only on the relative layout of the directories.
+    pub(crate) fn example(description: &Description, dir: &Path) -> Self {
+        let count = u16::try_from(description.default_nodes()).unwrap_or(u16::MAX);
+        let addresses = vec![Ipv4Addr::LOCALHOST; count.into()];
+        Site::new(description, [Path::new("/run"), dir], &addresses, count)
+    }
+
+    pub(crate) fn role(&self, node: Node) -> &Role {
+        let name = &self.topology.role_of(node).name;
+        let found = self.roles.iter().find(|role| role.name == *name);
+        found.expect("the topology has the roles of the description")
+    }
+
+    /// Returns all nodes, including the spares.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> {
+        (1..).zip(&self.addresses).map(|(id, _)| Node(id))
+    }
+
+    pub(crate) fn ip(&self, node: Node) -> Ipv4Addr {
+        self.addresses[usize::from(node.0) - 1]
+    }
+
+    pub(crate) fn home(&self, node: Node) -> PathBuf {
+        self.run_dir.join(format!("nodes/{node}"))
+    }
+}
+
+/// The values of all placeholders for one node.
+#[derive(Clone, Copy)]
+pub(in crate::target::system) struct Placeholders<'a> {
+    pub(crate) description: &'a Description,
+    pub(crate) options: &'a BTreeMap<String, String>,
+    pub(crate) site: &'a Site,
+    pub(crate) node: Node,
+    pub(crate) seed: u64,
+    pub(crate) flags: &'a [String],
+    /// The members of the node's group, if they are not the initial ones.
+    pub(crate) members: Option<&'a BTreeSet<Node>>,
+    /// The nodes that an admin operation concerns.
+    pub(crate) subjects: &'a [Node],
+    /// The data directory and the cluster name, if a caller of the `Target` trait chose them.
+    pub(crate) spec: Option<&'a NodeSpec<'a>>,
+}
+
+impl<'a> Placeholders<'a> {
+    pub(crate) fn new(
+        description: &'a Description,
+        options: &'a BTreeMap<String, String>,
+        site: &'a Site,
+        node: Node,
+    ) -> Self {
+        Placeholders {
+            description,
+            options,
+            site,
+            node,
+            seed: 0,
+            flags: &[],
+            members: None,
+            subjects: &[],
+            spec: None,
+        }
+    }
+
+    /// Returns the node's data directory.
+    pub(crate) fn data(&self) -> PathBuf {
+        let chosen = self.spec.map(|spec| spec.data_dir.to_owned());
+        chosen.unwrap_or_else(|| self.site.home(self.node).join("data"))
+    }
+
+    /// Returns the parent of the node's data directory.
+    pub(crate) fn home(&self) -> PathBuf {
+        let data = self.data();
+        data.parent().unwrap_or(&data).to_owned()
+    }
+
+    /// Expands the validated template `text`.
+    pub(crate) fn fill(&self, text: &str) -> String {
+        template::fill(text, |name| self.value(name))
+    }
+
+    pub(crate) fn fill_all(&self, args: &[String]) -> Vec<String> {
+        args.iter().map(|arg| self.fill(arg)).collect()
+    }
+
+    /// Returns the value of the placeholder `name`. The description's own names take precedence,
+    /// because it may be older than some predefined ones.
+    pub(crate) fn value(&self, name: &str) -> String {
+        if let Some(list) = self.description.lists.get(name) {
+            let (each, join) = list.parts();
+            let nodes = self.site.nodes().filter(|node| self.is_listed(list, *node));
+            let entries = nodes.map(|node| Placeholders { node, ..*self }.predefined_in(each));
+            return entries.collect::<Vec<_>>().join(join);
+        }
+        self.options
+            .get(name)
+            .cloned()
+            .unwrap_or_else(|| self.predefined(name))
+    }
+
+    fn is_listed(&self, list: &super::NodeList, node: Node) -> bool {
+        let (topology, (role, has_spares)) = (&self.site.topology, list.selection());
+        let is_member = match self.members {
+            Some(members) if topology.contains(topology.admin_group(), node) => {
+                members.contains(&node)
+            }
+            _ => node.0 <= topology.count(),
+        };
+        (is_member || has_spares) && role.is_none_or(|role| topology.contains(role, node))
+    }
+
+    fn predefined_in(&self, text: &str) -> String {
+        template::fill(text, |name| self.predefined(name))
+    }
+
+    fn predefined(&self, name: &str) -> String {
+        let (site, node) = (self.site, self.node);
+        let (role, path) = (site.role(node), |path: &Path| path.display().to_string());
+        let subjects = |show: &dyn Fn(Node) -> String| {
+            Vec::from_iter(self.subjects.iter().copied().map(show)).join(",")
+        };
         match name {
-            "id" => node.id.to_string(),
-            "ip" => ip.to_string(),
-            "port" => port.to_string(),
-            "node" => format!("{ip}:{port}"),
-            "data" => node.data_dir.display().to_string(),
-            "home" => home.display().to_string(),
-            "dir" => dir.display().to_string(),
-            "cluster" => node.cluster.to_owned(),
-            "count" => node.addresses.len().to_string(),
-            "seed" => node.seed.to_string(),
-            "flags" => node.flags.join(" "),
-            name => match (self.lists.get(name), options.get(name)) {
-                (Some(list), _) => {
-                    let (each, join) = list.parts();
-                    let entries = (1..).zip(node.addresses).map(|(id, _)| {
-                        let other = NodeSpec { id, ..*node };
-                        template::fill(each, |name| {
-                            self.placeholder_value(options, &other, dir, name)
-                        })
-                    });
-                    entries.collect::<Vec<_>>().join(join)
-                }
-                (None, option) => option.cloned().unwrap_or_default(),
+            "id" => node.0.to_string(),
+            "ip" => site.ip(node).to_string(),
+            "host" => node.to_string(),
+            "port" => role.port.to_string(),
+            "node" => format!("{}:{}", site.ip(node), role.port),
+            "role" => role.name.clone(),
+            "index" => {
+                let peers = site
+                    .nodes()
+                    .filter(|other| site.role(*other).name == role.name);
+                peers.take_while(|other| *other <= node).count().to_string()
+            }
+            "count" => site.topology.role_of(node).count.to_string(),
+            "data" => path(&self.data()),
+            "home" => path(&self.home()),
+            "dir" => path(&site.dir),
+            "shared" => path(&site.run_dir.join(SHARED)),
+            "cluster" => match self.spec {
+                Some(spec) => spec.cluster.to_owned(),
+                None => site
+                    .run_dir
+                    .file_name()
+                    .unwrap_or_default()
+                    .display()
+                    .to_string(),
             },
+            "seed" => self.seed.to_string(),
+            "flags" => self.flags.join(" "),
+            "member" => subjects(&|node| node.to_string()),
+            "member_id" => subjects(&|node| node.0.to_string()),
+            "member_ip" | "members" => subjects(&|node| site.ip(node).to_string()),
+            // A port of another role is how this node reaches that role.
+            name => {
+                let mut roles = [role].into_iter().chain(&site.roles);
+                roles
+                    .find_map(|role| role.ports.get(name))
+                    .map(u16::to_string)
+                    .unwrap_or_default()
+            }
         }
     }
 }

@@ -73,7 +73,7 @@ fn invalid_descriptions_are_rejected() {
         "lists.data = 'n{id}'",
         "lists.1st = 'n{id}'",
         "lists.peers = '{data}'",
-        "lists.peers = { each = '{ip}' }",
+        "lists.peers = { each = '{ip}', role = 'db' }",
     ];
     let replaced = replacements.map(|(from, to)| {
         let error = Description::parse(&MINIMAL.replace(from, to)).unwrap_err();

@@ -1,7 +1,7 @@
 //! The timeouts and intervals of a `target.toml`.
 //!
 //! Users write `[timeouts]`, `status_interval` and `settle_time`. Stored plans and older files have
-//! all six values in one table, `[times]`. Deserialization merges both forms into [`Timing`].
+//! these values in one table, `[times]`. Deserialization merges both forms into [`Timing`].
 
 use super::Description;
 use crate::alias::Alias;
@@ -15,6 +15,10 @@ use std::time::Duration;
 /// and may need two rounds.
 const ELECTION: Duration = Duration::from_secs(10);
 
+/// The default and the maximum of `timeouts.command`.
+const COMMAND: Duration = Duration::from_secs(30);
+const COMMAND_MAX: Duration = Duration::from_secs(24 * 3600);
+
 /// The `[timeouts]` table. The fields of [`Times`] document the values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -23,6 +27,8 @@ pub(super) struct Timeouts {
     restart: Option<Span>,
     election: Option<Span>,
     status: Option<Span>,
+    stop: Option<Span>,
+    command: Option<Span>,
 }
 
 /// The timeouts and intervals that a description sets, with the key names of the `[times]` table.
@@ -41,6 +47,8 @@ pub(super) struct Timing {
     election: Option<Span>,
     #[serde(rename = "settle")]
     settle_time: Option<Span>,
+    stop: Option<Span>,
+    command: Option<Span>,
 }
 
 impl Description {
@@ -62,6 +70,8 @@ impl Description {
             ("times.look", "timeouts.status", from.status, &mut to.status),
             ("times.every", "status_interval", interval, &mut to.status_interval),
             ("times.settle", "settle_time", settle, &mut to.settle_time),
+            ("times.stop", "timeouts.stop", from.stop, &mut to.stop),
+            ("times.command", "timeouts.command", from.command, &mut to.command),
         ];
         for (old, new, value, merged) in values {
             if value.is_some() && merged.is_some() {
@@ -70,6 +80,13 @@ impl Description {
             *merged = merged.or(value);
         }
         Ok(has_new_key)
+    }
+
+    /// Returns the timeout of a lifecycle command, an admin operation or a step of a custom fault.
+    pub(crate) fn command_timeout(&self) -> Duration {
+        self.timing
+            .command
+            .map_or(COMMAND, |span| span.0.min(COMMAND_MAX))
     }
 
     /// Returns the target's timeouts and intervals, with defaults for those that are not set.
@@ -83,6 +100,7 @@ impl Description {
             every: or(set.status_interval, default.every).max(Duration::from_millis(1)),
             elect: or(set.election, ELECTION),
             settle: or(set.settle_time, default.settle),
+            stop: or(set.stop, default.stop),
         }
     }
 }

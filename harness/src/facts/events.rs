@@ -1,0 +1,112 @@
+//! `events.jsonl`: the evidence from inside the nodes.
+
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// Something that happened on a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct NodeEvent {
+    /// The time at which the harness noticed it.
+    pub(crate) time: Time,
+    pub(crate) node: Node,
+    #[serde(flatten)]
+    pub(crate) kind: NodeEventKind,
+}
+
+/// The content of a [`NodeEvent`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum NodeEventKind {
+    /// The node reports another role or term. These events are stored in `cluster.jsonl`.
+    Status { role: String, term: Option<u64> },
+    /// A line of the node's output matched the pattern `logs.events.NAME`.
+    LogEvent { name: String, line: String },
+    /// A line of the node's output matched a pattern of `logs.fail`, or is a sanitizer's report.
+    LogFailure { line: String, is_sanitizer: bool },
+    /// An SDK declared or evaluated an assertion.
+    Assertion(Assertion),
+    /// The node's state digest differs from the one that `other` reported for the same index.
+    Divergence {
+        index: u64,
+        digest: String,
+        other: Node,
+        other_digest: String,
+    },
+    /// The target's auditor found a violation in the traces.
+    TraceViolation { description: String },
+}
+
+/// An assertion record of an Antithesis SDK, with the field names of that format.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Assertion {
+    pub(crate) assert_type: AssertionType,
+    /// The name of the property. Assertions with the same message are one property.
+    pub(crate) message: String,
+    /// False if the record only declares that the assertion exists.
+    pub(crate) hit: bool,
+    pub(crate) condition: bool,
+    /// Whether the property is meant to be reached. A reachability assertion that is not is an
+    /// `unreachable`.
+    pub(crate) must_hit: bool,
+    #[serde(default)]
+    pub(crate) location: Option<SourceLocation>,
+    #[serde(default)]
+    pub(crate) details: Value,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum AssertionType {
+    Always,
+    Sometimes,
+    Reachability,
+}
+
+/// The place of an assertion in the target's source code.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct SourceLocation {
+    pub(crate) file: String,
+    pub(crate) begin_line: i64,
+}
+
+impl Assertion {
+    /// Returns true if this evaluation violates the property.
+    pub(crate) fn is_violated(&self) -> bool {
+        self.hit
+            && match self.assert_type {
+                AssertionType::Always => !self.condition,
+                AssertionType::Sometimes => false,
+                AssertionType::Reachability => !self.must_hit,
+            }
+    }
+
+    /// Returns true if this evaluation shows that the run reached what the property describes.
+    pub(crate) fn is_reached(&self) -> bool {
+        self.hit && (self.condition || self.assert_type != AssertionType::Sometimes)
+    }
+}
+
+impl NodeEventKind {
+    /// Returns true if the event is a violation, unless a fault explains it.
+    pub(crate) fn is_violation(&self) -> bool {
+        match self {
+            NodeEventKind::Status { .. } | NodeEventKind::LogEvent { .. } => false,
+            NodeEventKind::Assertion(assertion) => assertion.is_violated(),
+            _ => true,
+        }
+    }
+
+    /// Returns true if a fault that makes a node give up can explain the event.
+    pub(crate) fn is_excusable(&self) -> bool {
+        matches!(
+            self,
+            NodeEventKind::LogFailure {
+                is_sanitizer: false,
+                ..
+            }
+        )
+    }
+}

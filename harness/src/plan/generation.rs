@@ -1,0 +1,290 @@
+//! Generates the faults of a plan from its seed: a schedule for each group of nodes, combined with
+//! the faults that the target declares.
+
+use super::error::ListProblem;
+use super::timing::SpanRange;
+use super::{Plan, PlanError};
+use crate::target::system::Description;
+use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
+use ordeal_nemesis::planner::internal::{
+    Episode, Spacing, classes, default_episodes, in_turn, named_episodes, plan_list, sequence,
+    with_opening, within,
+};
+use ordeal_nemesis::planner::{self, Nemesis, PlanSpec};
+use ordeal_nemesis::{FaultClass, Schedule};
+use std::collections::BTreeSet;
+
+/// The number of generated episodes that run between the two halves of a rolling upgrade.
+const MIXED_VERSION_EPISODES: usize = 2;
+
+/// Returns true if `kinds` has the admin commands that compound faults rely on.
+pub(super) fn controls_elections(kinds: &BTreeSet<AdminCommandKind>) -> bool {
+    use AdminCommandKind::{Campaign, Membership, StepDown, Transfer};
+    [Campaign, Transfer, StepDown, Membership]
+        .iter()
+        .all(|kind| kinds.contains(kind))
+}
+
+/// Returns the time that the declared faults of a default run take, in milliseconds.
+pub(super) fn declared_ms(model: &ClusterModel) -> u64 {
+    let episodes = default_episodes(model, 0, !controls_elections(&model.admin)).concat();
+    episodes.iter().map(|episode| episode.length_ms).sum()
+}
+
+/// The inputs of the generation, besides the plan.
+struct Generation<'a> {
+    plan: &'a Plan,
+    model: ClusterModel,
+    /// Whether admin commands are part of the admin group's schedule, and not separate episodes.
+    has_compound_commands: bool,
+    detects_corruption: bool,
+}
+
+/// Draws the faults of the plan's nemesis for a period of `time_ms`.
+pub(super) fn draw(
+    plan: &Plan,
+    time_ms: u64,
+    detects_corruption: bool,
+) -> Result<FaultPlan, PlanError> {
+    let model = plan.model();
+    let is_full = plan.system.is_none() || controls_elections(&model.admin);
+    let generation = Generation {
+        plan,
+        has_compound_commands: plan.admin_commands && is_full,
+        model,
+        detects_corruption,
+    };
+    generation.combined(time_ms)
+}
+
+impl Generation<'_> {
+    fn combined(&self, time_ms: u64) -> Result<FaultPlan, PlanError> {
+        let (plan, model) = (self.plan, &self.model);
+        let with_admin = !self.has_compound_commands && plan.admin_commands;
+        let [early, late] = if plan.nemesis == Nemesis::Mixed {
+            default_episodes(model, plan.seed, with_admin)
+        } else {
+            Default::default()
+        };
+        let spec = self.spec(plan.nodes, time_ms);
+        let ranges = (spec.duration_ms, spec.interval_ms);
+        let named = named_episodes(model, plan.nemesis.declared(), ranges, time_ms, plan.seed);
+        let declared_ms: u64 = early.iter().chain(&late).map(|it| it.length_ms).sum();
+        let mut schedules = self.of_groups(time_ms.saturating_sub(declared_ms).max(time_ms / 2))?;
+        if model.topology.roles.len() == 1 && declared_ms == 0 && named.is_empty() {
+            return Ok(schedules.swap_remove(0).1);
+        }
+        let mut sources = vec![named];
+        for (group, schedule) in &schedules {
+            let mut episodes = Episode::all_of(schedule);
+            if plan.nemesis == Nemesis::Mixed
+                && !self.without(group).contains(&FaultClass::Partition)
+            {
+                let second = episodes.len().min(1);
+                episodes.splice(second..second, Episode::cut_off(model, group));
+            }
+            sources.push(episodes);
+        }
+        let mut episodes = in_turn(sources);
+        let middle = episodes.len().min(MIXED_VERSION_EPISODES);
+        episodes.splice(middle..middle, late);
+        Ok(sequence(
+            [early, episodes].concat(),
+            &schedules[0].1,
+            time_ms,
+        ))
+    }
+
+    /// Returns the schedule of each group that is large enough for the nemesis. The seed selects
+    /// the first group, because a slow system may not get far.
+    fn of_groups(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
+        let topology = &self.model.topology;
+        let mut groups: Vec<(u64, &str)> = (0..).zip(topology.groups()).collect();
+        let turn = self.plan.seed.wrapping_sub(1) % groups.len() as u64;
+        groups.rotate_left(usize::try_from(turn).expect("the remainder is less than a length"));
+        let (mut schedules, mut error) = (Vec::new(), None);
+        for (index, group) in groups {
+            let spec = PlanSpec {
+                without: self.without(group),
+                // Each group gets other faults, and another third of the classes.
+                seed: self.plan.seed.wrapping_add(index * 1_000_000),
+                ..self.spec(topology.size(group), time_ms)
+            };
+            match self.of_group(&spec, group == topology.admin_group()) {
+                Ok(schedule) => schedules.push((
+                    group,
+                    self.supported(within(schedule, topology, group), group),
+                )),
+                Err(problem) => error = error.or(Some(problem)),
+            }
+        }
+        error
+            .filter(|_| schedules.is_empty())
+            .map_or(Ok(schedules), Err)
+    }
+
+    /// Removes the faults that a described target does not support in `group`. A nemesis that the
+    /// user named keeps those that no group supports, so that they are reported.
+    fn supported(&self, mut schedule: FaultPlan, group: &str) -> FaultPlan {
+        let (plan, model) = (self.plan, &self.model);
+        let (is_admin, excluded) = (
+            group == model.topology.admin_group(),
+            plan.unsupported_in(group),
+        );
+        let is_flexible = plan.system.is_some() && plan.nemesis.is_combined();
+        schedule.faults.retain(|one| match one.fault.admin_kind() {
+            Some(kind) => is_admin && (!is_flexible || model.admin.contains(&kind)),
+            None => one
+                .fault
+                .class()
+                .basic()
+                .is_none_or(|class| !excluded.contains(&class)),
+        });
+        schedule
+    }
+
+    /// Returns the classes that a combined nemesis omits in `group`.
+    fn without(&self, group: &str) -> BTreeSet<FaultClass> {
+        let mut without = self.plan.unsupported_in(group);
+        without.extend(self.plan.excluded_faults.keys());
+        let is_admin = group == self.model.topology.admin_group();
+        if !is_admin || self.plan.nemesis == Nemesis::Mixed && !self.has_compound_commands {
+            without.extend([FaultClass::Admin, FaultClass::Membership]);
+        }
+        without
+    }
+
+    fn spec(&self, nodes: u16, time_ms: u64) -> PlanSpec {
+        let (plan, timing) = (self.plan, self.plan.timing);
+        let default = PlanSpec::new(plan.nemesis.members()[0], nodes, time_ms, plan.seed);
+        let or = |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
+        PlanSpec {
+            duration_ms: or(timing.fault_duration, default.duration_ms),
+            interval_ms: or(timing.fault_interval, default.interval_ms),
+            ..default
+        }
+    }
+
+    /// Generates the schedule of one group, as if it were the whole cluster.
+    fn of_group(&self, spec: &PlanSpec, is_admin: bool) -> Result<Schedule, PlanError> {
+        let plan = self.plan;
+        if !plan.has_extra_faults() {
+            let spacing = if plan.timing.is_custom() {
+                Spacing::Sequential
+            } else {
+                Spacing::Overlapping
+            };
+            let schedule = plan_list(spec, plan.nemesis.members(), spacing)?;
+            check_members(plan, &schedule)?;
+            return Ok(schedule);
+        }
+        let schedule = planner::plan_with_compound_faults(spec)?;
+        let mut schedule = planner::with_background_faults(schedule, spec);
+        if self.has_compound_commands && is_admin {
+            schedule = planner::with_admin_commands(schedule, spec);
+        }
+        if !plan.has_released_defaults {
+            schedule = with_opening(schedule, spec, !plan.is_bundled());
+        }
+        if self.detects_corruption {
+            schedule = planner::with_bit_rot(schedule, spec);
+        }
+        Ok(schedule)
+    }
+}
+
+/// Checks that `schedule` has a fault class of every member of a list of nemeses.
+fn check_members(plan: &Plan, schedule: &Schedule) -> Result<(), PlanError> {
+    let (members, planned) = (plan.nemesis.members(), schedule.classes());
+    let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
+    match members.iter().find(is_absent) {
+        Some(member) if members.len() > 1 => Err(PlanError::NemesisList {
+            list: plan.nemesis.to_string(),
+            problem: ListProblem::NoTime(*member),
+        }),
+        _ => Ok(()),
+    }
+}
+
+impl Plan {
+    /// Returns true if the schedule has faults with fixed timing in addition to the random ones.
+    pub(super) fn has_extra_faults(&self) -> bool {
+        self.nemesis == Nemesis::Mixed && !self.timing.is_custom()
+    }
+
+    /// Returns the fault classes that a role of `group` is not designed to tolerate.
+    fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
+        let (topology, roles) = (
+            self.topology(),
+            self.system.iter().flat_map(Description::roles),
+        );
+        let roles = roles.filter(|role| topology.group(Some(&role.name)) == group);
+        roles
+            .flat_map(|role| role.unsupported_faults.into_keys())
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Draft;
+    use super::*;
+    use crate::target::Targets;
+    use ordeal_nemesis::internal::FaultKind;
+
+    fn plan(target: &str, seed: u64, nemesis: &str) -> Plan {
+        let target = target.replace("./", concat!(env!("CARGO_MANIFEST_DIR"), "/"));
+        let mut draft = Draft {
+            target: Some(target.clone()),
+            nemesis: Some(nemesis.to_owned()),
+            ..Draft::default()
+        };
+        draft.read_files().unwrap();
+        let plan = draft.validate(&Targets::default(), || seed);
+        plan.unwrap_or_else(|error| panic!("{target}, {nemesis}, seed {seed}: {error}"))
+    }
+
+    /// Returns the classes in the default plans of three seeds.
+    fn classes_from(target: &str, first: u64) -> BTreeSet<FaultKind> {
+        let plans = (first..first + 3).map(|seed| plan(target, seed, "mixed"));
+        plans.flat_map(|plan| plan.schedule.classes()).collect()
+    }
+
+    #[test]
+    fn three_seeds_cover_every_supported_class() {
+        let all: BTreeSet<FaultKind> = FaultClass::ALL.map(FaultKind::from).into();
+        let mut of_etcd = all.clone();
+        of_etcd.remove(&FaultKind::Damage);
+        of_etcd.insert(FaultKind::Custom);
+        for first in 0..30 {
+            assert_eq!(classes_from("raft", first), all, "seed {first}");
+            assert_eq!(classes_from("./examples/raft", first), all, "seed {first}");
+            assert_eq!(classes_from("etcd", first), of_etcd, "seed {first}");
+        }
+    }
+
+    #[test]
+    fn plans_of_all_systems_are_valid_and_can_be_read_again() {
+        for target in Targets::default().names().chain(["./tests/layered"]) {
+            for (seed, nemesis) in
+                (0..24).zip(["mixed", "mixed", "swarm", "flip-flop"].iter().cycle())
+            {
+                let plan = plan(target, seed, nemesis);
+                let draft: Draft = toml::from_str(&plan.to_toml()).unwrap();
+                let again = draft.validate(&Targets::default(), || seed).unwrap();
+                assert_eq!(
+                    again.schedule, plan.schedule,
+                    "{target}, {nemesis}, seed {seed}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn default_workload_mixes_all_that_the_target_serves() {
+        let plan = plan("etcd", 1, "none");
+        let served: BTreeSet<_> = plan.system.unwrap().workloads.into_iter().collect();
+        assert_eq!(plan.mix.unwrap().parts(), served);
+    }
+}

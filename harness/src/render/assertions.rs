@@ -1,0 +1,106 @@
+//! The wording of the findings on evidence from inside the nodes.
+
+use super::{list, timestamp};
+use crate::facts::{AssertionSummary, ReachedEvents};
+use crate::facts::{AssertionType, NodeEvent, NodeEventKind};
+use ordeal_checker::render::{counted, grouped};
+use std::fmt::{self, Display};
+
+/// The number of names that a summary lists.
+const LISTED_MAX: usize = 8;
+/// The number of characters of an assertion's details that are shown.
+const DETAILS_CHARS_MAX: usize = 400;
+
+impl Display for NodeEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (node, time) = (self.node, timestamp(self.time));
+        match &self.kind {
+            NodeEventKind::Status { role, .. } => write!(f, "{node} became {role} at {time}"),
+            NodeEventKind::LogEvent { line, .. } | NodeEventKind::LogFailure { line, .. } => {
+                write!(f, "{node} logged {line:?} at {time}")
+            }
+            NodeEventKind::Assertion(assertion) => {
+                let what = match assertion.assert_type {
+                    AssertionType::Reachability => "reached the `unreachable` assertion",
+                    _ => "failed the `always` assertion",
+                };
+                write!(f, "{node} {what} {:?}", assertion.message)?;
+                if let Some(place) = assertion.location.as_ref().filter(|it| !it.file.is_empty()) {
+                    write!(f, " ({}:{})", place.file, place.begin_line)?;
+                }
+                write!(f, " at {time}")?;
+                match assertion.details.to_string().as_str() {
+                    "null" | "{}" => Ok(()),
+                    details => write!(f, "\nDetails: {details:.DETAILS_CHARS_MAX$}"),
+                }
+            }
+            NodeEventKind::Divergence {
+                index,
+                digest,
+                other,
+                other_digest,
+            } => write!(
+                f,
+                "{node} reported the digest {digest} for index {index} at {time}, but {other} \
+                 reported {other_digest}"
+            ),
+            NodeEventKind::TraceViolation { description } => f.write_str(description),
+        }
+    }
+}
+
+impl Display for AssertionSummary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(first) = &self.first {
+            f.write_str(first.to_string().lines().next().unwrap_or_default())?;
+            return match self.violations {
+                1 => Ok(()),
+                count => write!(f, " (first of {} violations)", grouped(count)),
+            };
+        }
+        let checked = [
+            (self.properties as u64, "assertion"),
+            (self.patterns as u64, "log pattern"),
+            (self.digests, "state digest"),
+        ];
+        let checked = checked.into_iter().filter(|(count, _)| *count > 0);
+        write!(
+            f,
+            "no violation in {}",
+            list(checked.map(|(count, noun)| counted(count, noun)))
+        )?;
+        match self.excused {
+            0 => Ok(()),
+            count => write!(
+                f,
+                "; injected faults explain {}",
+                counted(count, "matching line")
+            ),
+        }
+    }
+}
+
+impl Display for ReachedEvents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (reached, missed): (Vec<_>, Vec<_>) = self.counts.iter().partition(|(_, n)| **n > 0);
+        let reached = reached
+            .iter()
+            .map(|(name, count)| format!("{name} ×{}", grouped(**count)));
+        let missed = missed.iter().map(|(name, _)| (*name).clone());
+        let parts = [
+            ("", reached.collect::<Vec<_>>()),
+            ("not reached: ", missed.collect()),
+        ];
+        let parts = parts
+            .iter()
+            .filter(|(_, names)| !names.is_empty())
+            .map(|(label, names)| {
+                let listed = list(names.iter().take(LISTED_MAX));
+                match names.len().saturating_sub(LISTED_MAX) {
+                    0 => format!("{label}{listed}"),
+                    more => format!("{label}{listed} and {more} more"),
+                }
+            });
+        f.write_str(&parts.collect::<Vec<_>>().join("; "))
+    }
+}

@@ -1,0 +1,110 @@
+//! The checks on evidence from inside the nodes: log patterns, SDK assertions and state digests.
+
+use super::progress::excuses;
+use crate::evidence::Evidence;
+use crate::facts::{AssertionSummary, ReachedEvents};
+use crate::facts::{AssertionType, NodeEvent, NodeEventKind};
+use crate::verdict::{AxisVerdict, EVENTS};
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_nemesis::internal::{FaultKind, FaultReport};
+use std::collections::BTreeSet;
+
+/// The maximum number of anomalies in the finding.
+const ANOMALIES_MAX: usize = 100;
+
+/// Returns the `assertions` axis, or `None` if the target gave nothing to check.
+pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
+    let (mut properties, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    let (mut violations, mut excused) = (Vec::new(), 0);
+    for event in &evidence.events {
+        if let NodeEventKind::Assertion(assertion) = &event.kind
+            && (assertion.assert_type == AssertionType::Always || !assertion.must_hit)
+        {
+            properties.insert(&assertion.message);
+        }
+        let Some((kind, key)) = classify(&event.kind) else {
+            continue;
+        };
+        if event.kind.is_excusable() && is_excused(event, &evidence.record.faults) {
+            excused += 1;
+        } else if seen.insert((kind, key, event.node)) {
+            violations.push((kind, key, event));
+        }
+    }
+    let system = evidence.plan.system.as_ref();
+    let facts = AssertionSummary {
+        first: violations.first().map(|(.., event)| (*event).clone()),
+        violations: violations.len(),
+        properties: properties.len(),
+        patterns: system.map_or(0, |system| system.logs.fail.len()),
+        excused,
+        digests: evidence.record.digests_compared,
+    };
+    let validity = match facts.first {
+        Some(_) => Validity::Invalid,
+        None if facts.properties + facts.patterns == 0 && facts.digests == 0 => return None,
+        None => Validity::Valid,
+    };
+    let mut finding = Finding::new("assertions", validity, &facts);
+    let anomalies = violations
+        .into_iter()
+        .take(ANOMALIES_MAX)
+        .map(|(kind, key, event)| {
+            let mut anomaly = Anomaly::new(kind, event);
+            anomaly.key = key.map(str::to_owned);
+            anomaly.nodes = vec![event.node.to_string()];
+            anomaly
+        });
+    finding.anomalies = anomalies.collect();
+    Some(AxisVerdict::of(vec![finding]))
+}
+
+/// Returns the kind of anomaly that an event is, and the name of its property if it has one.
+fn classify(event: &NodeEventKind) -> Option<(&'static str, Option<&str>)> {
+    Some(match event {
+        NodeEventKind::LogFailure {
+            is_sanitizer: true, ..
+        } => ("sanitizer_report", None),
+        NodeEventKind::LogFailure { .. } => ("error_in_log", None),
+        NodeEventKind::Divergence { .. } => ("diverged_state", None),
+        NodeEventKind::Assertion(one) if one.is_violated() => {
+            ("failed_assertion", Some(&one.message))
+        }
+        _ => return None,
+    })
+}
+
+/// Returns true if the node had just hit a fault at which it may give up.
+fn is_excused(event: &NodeEvent, faults: &[FaultReport]) -> bool {
+    faults.iter().any(|fault| {
+        let is_hit = fault.met_by.iter().any(|(node, _)| *node == event.node);
+        is_hit && may_excuse(fault.planned.fault.class()) && excuses(fault, event.time)
+    })
+}
+
+/// Returns true if a fault of this class can explain an error in a node's log.
+pub(in crate::run) fn may_excuse(class: FaultKind) -> bool {
+    use FaultKind::{Custom, Damage, Disk, Memory};
+    matches!(class, Disk | Damage | Memory | Custom)
+}
+
+/// Returns the coverage finding that counts log events and reached assertions, if there are any.
+pub(super) fn reached(evidence: &Evidence) -> Option<Finding> {
+    let declared = evidence
+        .plan
+        .system
+        .iter()
+        .flat_map(|system| system.logs.events.keys());
+    let mut facts = ReachedEvents {
+        counts: declared.map(|name| (name.clone(), 0)).collect(),
+    };
+    for event in &evidence.events {
+        let (name, is_reached) = match &event.kind {
+            NodeEventKind::LogEvent { name, .. } => (name, true),
+            NodeEventKind::Assertion(one) if one.must_hit => (&one.message, one.is_reached()),
+            _ => continue,
+        };
+        *facts.counts.entry(name.clone()).or_default() += u64::from(is_reached);
+    }
+    (!facts.counts.is_empty()).then(|| Finding::new(EVENTS, Validity::Valid, &facts))
+}

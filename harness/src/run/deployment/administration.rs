@@ -1,0 +1,179 @@
+//! The fault backend for admin commands. It also starts the nodes that a membership change adds.
+
+use super::nodes::Nodes;
+use super::roster::{Roster, Standing};
+use crate::target::parts::{Task, TaskError};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::{Admin, AdminCommand, AdminCommandKind, AdminError, NodeStatus};
+use ordeal_nemesis::process::Lifecycle;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The pause after a declared operation has failed. Each attempt starts a process, and the faults
+/// retry without much delay.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The least time between two starts of a new member that exits before it responds.
+const REJOIN_DELAY: Duration = Duration::from_secs(1);
+
+/// The state of a cluster's administration.
+pub(super) struct Administration {
+    pub(super) nodes: Arc<Nodes>,
+    pub(super) roster: Arc<Roster>,
+    pub(super) kinds: BTreeSet<AdminCommandKind>,
+    /// Whether the status polls are the source of [`Admin::standing`].
+    pub(super) is_polled: bool,
+    /// The time that a new member may take to respond.
+    pub(super) start_timeout: Duration,
+    /// The last leader and the number of leaders so far, which stands in for a missing term.
+    pub(super) leaders: Mutex<(Option<Node>, u64)>,
+}
+
+impl Administration {
+    /// Returns the replication status that the last poll of `node` implies.
+    fn polled(&self, node: Node) -> Result<NodeStatus, String> {
+        let tasks = &self.nodes.tasks;
+        let status = tasks
+            .cluster
+            .status(node)
+            .ok_or("it does not respond to status requests")?;
+        let report = status.report;
+        if report.leads && status.members.is_none() && self.supports(AdminCommandKind::Membership) {
+            let message =
+                format!("admin.add_member needs `members` in the status, but {node} has none");
+            tasks.error.raise(message.clone());
+            return Err(message);
+        }
+        let mut leaders = self.leaders.lock();
+        if report.leads && leaders.0.replace(node) != Some(node) {
+            leaders.1 += 1;
+        }
+        Ok(NodeStatus {
+            leads: report.leads,
+            term: if report.term == 0 {
+                leaders.1
+            } else {
+                report.term
+            },
+            voters: status.members.unwrap_or_default(),
+            learners: status.learners,
+            is_settled: !status.is_changing_members,
+            members_index: report.applied.unwrap_or(0),
+            last: report.last,
+            first: status.first_index,
+            snapshot: status.snapshot_index,
+            applied: report.applied.unwrap_or(0),
+        })
+    }
+
+    /// Starts the added nodes that the leader lists in its `status`. A change is not settled while
+    /// a new voter is starting.
+    fn start_new_members(&self, status: &mut NodeStatus) -> Result<(), String> {
+        let members = &status.voters | &status.learners;
+        for &node in &members {
+            let since = match self.roster.get(node) {
+                None | Some(Standing::Outside) => continue,
+                Some(Standing::Added) => {
+                    self.nodes.join(node, members.clone())?;
+                    Instant::now()
+                }
+                Some(Standing::Starting(since))
+                    if since.elapsed() >= REJOIN_DELAY && self.nodes.has_died(node) =>
+                {
+                    self.nodes.start(node).map_err(|error| error.to_string())?;
+                    Instant::now()
+                }
+                Some(Standing::Starting(since)) => since,
+            };
+            self.roster.set(node, Some(Standing::Starting(since)));
+            status.is_settled &=
+                !status.voters.contains(&node) || since.elapsed() >= self.start_timeout;
+        }
+        Ok(())
+    }
+
+    /// Returns the situation in which `command` puts each node that joins without data.
+    fn transitions(&self, at: Node, command: &AdminCommand) -> Vec<(Node, Standing)> {
+        let mut changed = match command {
+            AdminCommand::AddLearner(node) => vec![(*node, Standing::Added)],
+            AdminCommand::Remove(node) => vec![(*node, Standing::Outside)],
+            AdminCommand::Change(voters) => {
+                let status = self.nodes.tasks.cluster.status(at);
+                let members = status.and_then(|status| status.members).unwrap_or_default();
+                members
+                    .difference(voters)
+                    .map(|node| (*node, Standing::Outside))
+                    .collect()
+            }
+            _ => Vec::new(),
+        };
+        changed.retain(|(node, _)| self.nodes.lifecycle(*node).joins_empty);
+        changed
+    }
+}
+
+impl Admin for Administration {
+    fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
+        let transitions = self.transitions(node, command);
+        // A node that is already starting must not be erased because a stale status omitted it.
+        let is_repeated = |(subject, next): &(Node, Standing)| {
+            *next == Standing::Added
+                && !matches!(self.roster.get(*subject), Some(Standing::Outside))
+        };
+        let changed = transitions.into_iter().filter(|one| !is_repeated(one));
+        let before: Vec<_> = changed
+            .map(|(subject, next)| {
+                let before = self.roster.get(subject);
+                self.roster.set(subject, Some(next));
+                (subject, before)
+            })
+            .collect();
+        let tasks = &self.nodes.tasks;
+        let result = tasks.run(node, &Task::Admin(command.clone()));
+        if self.is_polled && result.is_some() {
+            if matches!(result, Some(Err(_))) {
+                std::thread::sleep(RETRY_DELAY);
+            }
+            tasks.cluster.await_poll(node, Instant::now());
+        }
+        let order = command.to_string();
+        let why = match result {
+            Some(Ok(_)) => return Ok(()),
+            Some(Err(TaskError::Unclear(why) | TaskError::Broken(why))) => {
+                return Err(AdminError::Unclear { node, order, why });
+            }
+            Some(Err(TaskError::Refused(why))) => why,
+            None => "the target does not declare this operation".to_owned(),
+        };
+        // An earlier attempt may have added the node, so only a removal is taken back.
+        for (subject, before) in before {
+            if self.roster.get(subject) == Some(Standing::Outside) {
+                self.roster.set(subject, before);
+            }
+        }
+        Err(AdminError::Refused { node, order, why })
+    }
+
+    fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {
+        let queried = (!self.is_polled)
+            .then(|| self.nodes.tasks.replication(node))
+            .flatten();
+        let status = queried
+            .unwrap_or_else(|| self.polled(node))
+            .and_then(|mut status| {
+                if status.leads {
+                    self.start_new_members(&mut status)?;
+                }
+                Ok(status)
+            });
+        status.map_err(|why| {
+            let order = "report its status".to_owned();
+            AdminError::Unclear { node, order, why }
+        })
+    }
+
+    fn supports(&self, kind: AdminCommandKind) -> bool {
+        self.kinds.contains(&kind)
+    }
+}

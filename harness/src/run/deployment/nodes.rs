@@ -1,0 +1,202 @@
+//! Starts nodes with the command that their situation requires: as founders after an outage, as new
+//! members, or in another version.
+
+use crate::run::tasks::Tasks;
+use crate::target::parts::{NodePrograms, RoleLifecycle, Start, Task};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{CustomStep, DeclaredFaults, Topology};
+use ordeal_nemesis::process::{Lifecycle, ProcessError, Processes, State};
+use ordeal_nemesis::proof::{Killed, Paused, Slowed, Starved, Stopped};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The process backend of a cluster.
+pub(in crate::run) struct Nodes {
+    pub(in crate::run) processes: Processes,
+    pub(in crate::run) tasks: Arc<Tasks>,
+    topology: Topology,
+    programs: Arc<dyn NodePrograms>,
+    /// How each node starts next.
+    starts: Mutex<BTreeMap<Node, Start>>,
+    /// The founder of each group and the time of its selection, until the group responds. The lock
+    /// is held while one of the group's nodes starts.
+    founders: BTreeMap<String, Mutex<Option<(Node, Instant)>>>,
+}
+
+impl Nodes {
+    pub(super) fn new(
+        processes: Processes,
+        tasks: Arc<Tasks>,
+        topology: Topology,
+        programs: Arc<dyn NodePrograms>,
+    ) -> Self {
+        let founders = topology.groups().into_iter().map(|group| {
+            let first = (topology.members(Some(group))[0], Instant::now());
+            (group.to_owned(), Mutex::new(Some(first)))
+        });
+        Nodes {
+            founders: founders.collect(),
+            processes,
+            tasks,
+            topology,
+            programs,
+            starts: Mutex::default(),
+        }
+    }
+
+    /// Returns the lifecycle of the role of `node`.
+    pub(in crate::run) fn lifecycle(&self, node: Node) -> RoleLifecycle {
+        let role = self.topology.role_of(node);
+        let index = self.topology.roles.iter().position(|other| other == role);
+        self.programs.lifecycle(index.unwrap_or(0))
+    }
+
+    /// Starts `node` without data, as a new one of `members`. Ends its old process first.
+    pub(in crate::run) fn join(&self, node: Node, members: BTreeSet<Node>) -> Result<(), String> {
+        if self.is_running(node) {
+            // This fails if the process has just exited, which is as good.
+            drop(self.processes.kill(node));
+        }
+        let erased = self.programs.erase(node);
+        erased.map_err(|error| format!("cannot erase the data of {node}: {error}"))?;
+        self.starts.lock().entry(node).or_default().joined = Some(members);
+        self.start(node)
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+
+    fn is_running(&self, node: Node) -> bool {
+        matches!(
+            self.state(node),
+            State::Running { .. } | State::Paused { .. }
+        )
+    }
+
+    /// Returns true if the last process of `node` exited on its own.
+    pub(in crate::run) fn has_died(&self, node: Node) -> bool {
+        matches!(self.state(node), State::Died(_))
+    }
+
+    /// Runs the recovery step for all `members`, which are down. Returns the next founder.
+    fn recover(&self, members: &[Node]) -> Result<Node, String> {
+        let position = |node: Node| {
+            let Some(output) = self.tasks.run(node, &Task::Recover) else {
+                return Ok(i128::MIN);
+            };
+            let output = output.map_err(|error| error.to_string())?;
+            output.parse::<i128>().or_else(|_| {
+                let key = self
+                    .tasks
+                    .driver
+                    .declares(node, &Task::Recover)
+                    .unwrap_or_default();
+                let message = format!(
+                    "{key} printed {output:?} for {node}; its last line must be an integer"
+                );
+                if self.lifecycle(node).has_founder {
+                    Err(message)
+                } else {
+                    Ok(0)
+                }
+            })
+        };
+        let positions: Vec<Result<i128, String>> = std::thread::scope(|scope| {
+            let threads =
+                Vec::from_iter(members.iter().map(|node| scope.spawn(|| position(*node))));
+            let results = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
+            results
+                .map(|result| result.expect("a task does not panic"))
+                .collect()
+        });
+        let positions: Vec<i128> = positions.into_iter().collect::<Result<_, _>>()?;
+        let highest = members
+            .iter()
+            .zip(positions)
+            .rev()
+            .max_by_key(|(_, position)| *position);
+        Ok(*highest.expect("a group has a node").0)
+    }
+}
+
+/// Implements methods of [`Lifecycle`] by calling those of `self.processes`.
+macro_rules! delegate {
+    ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
+        fn $name(&self, node: Node, $($argument: $type),*) -> $result {
+            self.processes.$name(node, $($argument),*)
+        }
+    )*};
+}
+
+impl Lifecycle for Nodes {
+    fn start(&self, node: Node) -> Result<u32, ProcessError> {
+        let failed = |what: &str, source| ProcessError::Start {
+            node,
+            what: what.to_owned(),
+            source,
+        };
+        let group = &self.topology.role_of(node).group;
+        let (members, mut founder) = (
+            self.topology.members(Some(group)),
+            self.founders[group].lock(),
+        );
+        let has_responded = |since| {
+            members
+                .iter()
+                .any(|it| self.tasks.cluster.has_responded_since(*it, since))
+        };
+        founder.take_if(|(_, since)| has_responded(*since));
+        let is_down =
+            |node: &Node| matches!(self.state(*node), State::Ended { .. } | State::Died(_));
+        if members.iter().all(is_down) {
+            let recovered = self.recover(&members).map_err(|message| {
+                self.tasks.error.raise(message.clone());
+                failed("the recovery step", io::Error::other(message))
+            })?;
+            *founder = Some((recovered, Instant::now()));
+        }
+        let start = Start {
+            is_founder: founder.is_some_and(|(founder, _)| founder == node),
+            ..self.starts.lock().get(&node).cloned().unwrap_or_default()
+        };
+        let configured = self.programs.configure(node, &start);
+        configured.map_err(|source| failed("its instructions", source))?;
+        self.processes.start(node)
+    }
+
+    delegate! {
+        kill() -> Result<Killed, ProcessError>;
+        pause() -> Result<Paused, ProcessError>;
+        resume() -> Result<u32, ProcessError>;
+        terminate(deadline: Duration) -> Result<Stopped, ProcessError>;
+        listens() -> Result<bool, ProcessError>;
+        slow(percent: u8) -> Result<u32, ProcessError>;
+        slowed() -> Option<Slowed>;
+        hasten() -> Result<Slowed, ProcessError>;
+        limit_memory(headroom: u64) -> Result<Starved, ProcessError>;
+        memory() -> Result<u64, ProcessError>;
+        refused_memory() -> Option<String>;
+        allow_memory() -> Result<(), ProcessError>;
+        state() -> State;
+    }
+}
+
+impl DeclaredFaults for Nodes {
+    fn run(&self, name: &str, step: CustomStep, node: Node) -> Option<Result<String, String>> {
+        let result = self.tasks.run(node, &Task::Custom(name.to_owned(), step))?;
+        Some(result.map_err(|error| error.to_string()))
+    }
+
+    fn is_upgraded(&self, node: Node) -> bool {
+        self.starts
+            .lock()
+            .get(&node)
+            .is_some_and(|start| start.is_upgraded)
+    }
+
+    fn set_upgraded(&self, node: Node, is_upgraded: bool) {
+        self.starts.lock().entry(node).or_default().is_upgraded = is_upgraded;
+    }
+}

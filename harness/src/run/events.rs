@@ -1,0 +1,48 @@
+//! The event stream, which carries everything that happens inside the nodes.
+//!
+//! ```text
+//!   status polls ──▶ roles, digests ─┐               ┌─▶ cluster.jsonl, events.jsonl
+//!   node output ───▶ log patterns ───┼─▶ EventStream ┤
+//!   SDK files ─────▶ assertions ─────┤               └─▶ --stop-on-violation
+//!   traces ────────▶ auditor ────────┘
+//! ```
+
+mod digests;
+mod monitor;
+mod tail;
+
+pub(super) use digests::Digests;
+pub(super) use monitor::OutputMonitor;
+
+use crate::clock::RunClock;
+use crate::facts::{NodeEvent, NodeEventKind};
+use ordeal_nemesis::Node;
+use std::sync::Arc;
+
+/// A function that receives every event, on the thread that published it.
+pub(super) type Subscriber = Box<dyn Fn(&NodeEvent) + Send + Sync>;
+
+/// A handle for publishing events. Clones have the same subscribers.
+#[derive(Clone)]
+pub(super) struct EventStream {
+    clock: RunClock,
+    subscribers: Arc<[Subscriber]>,
+}
+
+impl EventStream {
+    pub(super) fn new(clock: RunClock, subscribers: Vec<Subscriber>) -> Self {
+        EventStream {
+            clock,
+            subscribers: subscribers.into(),
+        }
+    }
+
+    /// Timestamps an event of `node`, and passes it to all subscribers.
+    pub(super) fn publish(&self, node: Node, kind: NodeEventKind) {
+        let time = self.clock.now();
+        let event = NodeEvent { time, node, kind };
+        self.subscribers
+            .iter()
+            .for_each(|subscriber| subscriber(&event));
+    }
+}

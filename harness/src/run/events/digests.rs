@@ -1,0 +1,68 @@
+//! Compares the state digests that the nodes of a group report for the same log index.
+
+use crate::facts::NodeEventKind;
+use ordeal_nemesis::Node;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of indexes per group for which the first digest is kept.
+const INDEXES_MAX: usize = 100_000;
+
+/// The digests that were reported so far.
+#[derive(Debug, Default)]
+pub(in crate::run) struct Digests {
+    /// For each group and index, the first digest and the node that reported it.
+    first: BTreeMap<String, BTreeMap<u64, (Node, String)>>,
+    /// The nodes that have diverged. Their later digests would only repeat that.
+    diverged: BTreeSet<Node>,
+    /// The number of digests that were compared with another node's.
+    pub(in crate::run) compared: u64,
+}
+
+impl Digests {
+    /// Records a digest of `node`. Returns an event if it contradicts an earlier one, which may be
+    /// the node's own from before a restart.
+    pub(in crate::run) fn record(
+        &mut self,
+        group: &str,
+        node: Node,
+        index: u64,
+        digest: &str,
+    ) -> Option<NodeEventKind> {
+        let first = self.first.entry(group.to_owned()).or_default();
+        if first.len() > INDEXES_MAX {
+            first.pop_first();
+        }
+        let (other, other_digest) = first
+            .entry(index)
+            .or_insert_with(|| (node, digest.to_owned()));
+        self.compared += u64::from(*other != node);
+        (other_digest != digest && self.diverged.insert(node)).then(|| NodeEventKind::Divergence {
+            index,
+            digest: digest.to_owned(),
+            other: *other,
+            other_digest: other_digest.clone(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digests_conflict_only_at_one_index_of_one_group() {
+        let mut digests = Digests::default();
+        let reports = [
+            ("a", 1, 5, "x"),
+            ("a", 2, 6, "y"),
+            ("b", 3, 5, "z"),
+            ("a", 2, 5, "x"),
+            ("a", 4, 6, "x"),
+        ];
+        let conflicts = reports.map(|(group, node, index, digest)| {
+            digests.record(group, Node(node), index, digest).is_some()
+        });
+        assert_eq!(conflicts, [false, false, false, false, true]);
+        assert_eq!(digests.compared, 2);
+    }
+}

@@ -1,0 +1,146 @@
+//! Starts a cluster's roles in their order, and checks that each group works again after the last
+//! heal.
+
+use super::Runner;
+use crate::clock::nanos;
+use crate::facts::StalledGroup;
+use crate::run::error::RunError;
+use crate::target::parts::Task;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::process::Lifecycle as _;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+/// The interval between checks of the nodes' status.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The delay before a failed bootstrap command is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+impl Runner<'_> {
+    /// Starts each role once those that it comes after are bootstrapped, and then bootstraps the
+    /// cluster. `deadline` is the end of the startup timeout.
+    pub(super) async fn start_roles(&self, deadline: Instant) -> Result<(), RunError> {
+        let (topology, nodes) = (self.plan.topology(), &self.deployment.nodes);
+        let roles = topology.roles.iter().map(|role| {
+            let members = topology.members(Some(&role.name));
+            let members = members
+                .into_iter()
+                .filter(|node| topology.role_of(*node) == role);
+            (role.name.clone(), members.collect::<Vec<Node>>())
+        });
+        let mut waiting: Vec<(String, Vec<Node>)> = roles.collect();
+        let after = |members: &[Node]| nodes.lifecycle(members[0]).after;
+        let awaited: BTreeSet<String> = waiting.iter().flat_map(|(_, it)| after(it)).collect();
+        let (mut started, mut done) = (Vec::new(), BTreeSet::new());
+        loop {
+            let can_start = |(_, members): &mut (_, Vec<Node>)| {
+                after(members).iter().all(|it| done.contains(it))
+            };
+            for (name, members) in waiting.extract_if(.., can_start) {
+                members
+                    .iter()
+                    .try_for_each(|node| nodes.start(*node).map(drop))?;
+                started.push((name, members));
+            }
+            if started.is_empty() {
+                break;
+            }
+            let (name, members) = started.remove(0);
+            let steps = [
+                Task::Ready,
+                Task::BootstrapRole(0),
+                Task::BootstrapCluster(0),
+            ];
+            if awaited.contains(&name) || steps.iter().any(|it| nodes.tasks.has(members[0], it)) {
+                self.await_ready(&members, deadline).await?;
+                self.bootstrap(members[0], Task::BootstrapRole, deadline)
+                    .await?;
+            }
+            done.insert(name);
+        }
+        self.bootstrap(Node(1), Task::BootstrapCluster, deadline)
+            .await
+    }
+
+    async fn await_ready(&self, members: &[Node], deadline: Instant) -> Result<(), RunError> {
+        while let Some(&node) = members
+            .iter()
+            .find(|node| self.cluster.view(**node).is_none())
+        {
+            self.check_startup()?;
+            if Instant::now() >= deadline {
+                let tasks = &self.deployment.nodes.tasks;
+                let silent = || format!("{node} did not respond on its port or to status requests");
+                return Err(self.not_started(tasks.unready(node).unwrap_or_else(silent)));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Runs the commands `task(0)`, `task(1)` and so on for `node`, each until it succeeds.
+    async fn bootstrap(
+        &self,
+        node: Node,
+        task: fn(usize) -> Task,
+        deadline: Instant,
+    ) -> Result<(), RunError> {
+        let mut index = 0;
+        loop {
+            self.check_startup()?;
+            let tasks = self.deployment.nodes.tasks.clone();
+            match spawn_blocking(move || tasks.run(node, &task(index))).await? {
+                None => return Ok(()),
+                Some(Ok(_)) => index += 1,
+                Some(Err(error)) if Instant::now() >= deadline => {
+                    return Err(self.not_started(error.to_string()));
+                }
+                Some(Err(_)) => sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+
+    fn not_started(&self, last: String) -> RunError {
+        RunError::NotSetUp {
+            within: self.setting.parts.target.times().start,
+            last,
+            logs: self.logs(),
+        }
+    }
+
+    /// Waits until every node responds and every group that reports a leader has one, for at most
+    /// the recovery bound after `start`. Returns the groups for which that did not happen.
+    ///
+    /// The clients' probes show this for a single group, but a probe reaches only one shard.
+    pub(super) async fn stalled_groups(&self, start: Time) -> Vec<StalledGroup> {
+        let (topology, clock) = (self.plan.topology(), self.setting.clock);
+        let until = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        let stalled = |group: &str| {
+            let mut silent = topology.members(Some(group));
+            let leads = |node: &Node| self.cluster.view(*node).is_some_and(|view| view.leads);
+            let lacks_leader = topology.reports_leader(group) && !silent.iter().any(leads);
+            silent.retain(|node| self.cluster.view(*node).is_none());
+            (lacks_leader || !silent.is_empty()).then(|| StalledGroup {
+                group: group.to_owned(),
+                silent,
+                lacks_leader,
+            })
+        };
+        let mut groups = topology.groups();
+        groups.retain(|_| topology.roles.len() > 1);
+        loop {
+            let found: Vec<StalledGroup> =
+                groups.iter().filter_map(|group| stalled(group)).collect();
+            groups.retain(|group| found.iter().any(|one| one.group == *group));
+            let has_died = |node: &Node| self.deployment.nodes.has_died(*node);
+            let is_final = |one: &StalledGroup| one.silent.iter().any(has_died);
+            if found.iter().all(is_final) || clock.now() >= until {
+                return found;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}

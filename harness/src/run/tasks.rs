@@ -1,0 +1,146 @@
+//! Runs a target's own commands and requests for a node, and decides whether a failure is the
+//! fault of their declaration.
+//!
+//! A command can fail because the system is under attack. It counts as wrong only if it failed
+//! while its node was serving and no other fault was active.
+
+use super::cluster_view::ClusterView;
+use super::error::DeclarationError;
+use super::namespace::spawn_inside;
+use crate::target::parts::{Driver, Task, TaskError};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::NodeStatus;
+use ordeal_nemesis::injector::FaultPhase;
+use ordeal_nemesis::internal::{CustomStep, FaultUpdate};
+use ordeal_nemesis::network::Network;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::runtime::Handle;
+
+/// The runner of tasks. Each task runs in its node's network namespace, so that partitions do not
+/// block it.
+pub(super) struct Tasks {
+    pub(super) driver: Arc<dyn Driver>,
+    pub(super) network: Arc<dyn Network>,
+    pub(super) cluster: Arc<ClusterView>,
+    pub(super) error: DeclarationError,
+    pub(super) state: Mutex<TaskState>,
+    /// The runtime that keeps a described target's client programs running between tasks. Other
+    /// targets open sockets themselves, so each of their tasks needs a runtime in the namespace.
+    pub(super) runtime: Option<Handle>,
+}
+
+/// What is known about the tasks so far.
+#[derive(Default)]
+pub(super) struct TaskState {
+    /// The ids of the active faults.
+    active: BTreeSet<u32>,
+    /// The number of faults that have started.
+    started: u64,
+    /// The keys of the tasks that have succeeded.
+    succeeded: BTreeSet<String>,
+    /// The last failure that no fault explains, by key.
+    suspects: BTreeMap<String, String>,
+    /// The last failure of each node's `ready` command.
+    unready: BTreeMap<Node, String>,
+}
+
+impl Tasks {
+    /// Tracks which faults are active.
+    pub(super) fn observe(&self, update: &FaultUpdate) {
+        let mut state = self.state.lock();
+        match update.what {
+            FaultPhase::Injecting => state.started += u64::from(state.active.insert(update.fault)),
+            FaultPhase::Installed | FaultPhase::Healing => {}
+            _ => drop(state.active.remove(&update.fault)),
+        }
+    }
+
+    /// Returns true if the target declares `task` for `node`.
+    pub(super) fn has(&self, node: Node, task: &Task) -> bool {
+        self.driver.declares(node, task).is_some()
+    }
+
+    /// Performs `task` for `node`, and blocks until it ends. Returns `None` if the target does not
+    /// declare it. The message of a broken task starts with its key.
+    pub(super) fn run(&self, node: Node, task: &Task) -> Option<Result<String, TaskError>> {
+        let key = self.driver.declares(node, task)?;
+        let before = self.calm(node);
+        let (driver, ip, own) = (
+            self.driver.clone(),
+            self.network.address(node),
+            task.clone(),
+        );
+        let result = self.inside(node, async move || driver.perform((node, ip), &own).await);
+        let result = result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)));
+        let Err(TaskError::Broken(reason)) = result else {
+            if result.is_ok() {
+                self.state.lock().succeeded.insert(key);
+            }
+            return Some(result);
+        };
+        let message = format!("{key} failed for {node}: {reason}");
+        // The command may have ended its node, as a failpoint does.
+        let is_unexplained = || {
+            before.is_some()
+                && self.cluster.await_poll(node, Instant::now())
+                && self.calm(node) == before
+        };
+        match task {
+            Task::Ready => drop(self.state.lock().unready.insert(node, message.clone())),
+            Task::BootstrapRole(_) | Task::BootstrapCluster(_) | Task::Recover => {}
+            _ if !is_unexplained() => {}
+            Task::Custom(_, CustomStep::Inject | CustomStep::Heal) => {
+                self.error.raise(message.clone());
+            }
+            Task::Custom(..) | Task::Admin(_) => {
+                drop(self.state.lock().suspects.insert(key, message.clone()));
+            }
+        }
+        Some(Err(TaskError::Broken(message)))
+    }
+
+    /// Returns the number of faults so far if `node` is serving and at most one fault is active.
+    fn calm(&self, node: Node) -> Option<u64> {
+        let state = self.state.lock();
+        (state.active.len() <= 1 && self.cluster.view(node).is_some()).then_some(state.started)
+    }
+
+    /// Returns the last failure of the `ready` command of `node`.
+    pub(super) fn unready(&self, node: Node) -> Option<String> {
+        self.state.lock().unready.get(&node).cloned()
+    }
+
+    /// Raises an error for a task that failed without a reason and never succeeded.
+    pub(super) fn conclude(&self) {
+        let state = self.state.lock();
+        let mut suspects = state.suspects.iter();
+        if let Some((_, message)) = suspects.find(|(key, _)| !state.succeeded.contains(*key)) {
+            self.error
+                .raise(format!("{message}; it never succeeded in this run"));
+        }
+    }
+
+    /// See [`Driver::replication`].
+    pub(super) fn replication(&self, node: Node) -> Option<Result<NodeStatus, String>> {
+        let (driver, ip) = (self.driver.clone(), self.network.address(node));
+        let status = self.inside(node, async move || driver.replication(ip).await);
+        status.unwrap_or_else(|reason| Some(Err(reason)))
+    }
+
+    fn inside<T: Send + 'static>(
+        &self,
+        node: Node,
+        work: impl AsyncFnOnce() -> T + Send + 'static,
+    ) -> Result<T, String> {
+        let namespace = self.network.namespace(node);
+        let thread = match self.runtime.clone() {
+            Some(runtime) => namespace.spawn("task", move || runtime.block_on(work())),
+            None => spawn_inside(namespace, "task", work),
+        };
+        let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
+        thread.join().map_err(|_| "the thread panicked".to_owned())
+    }
+}

@@ -1,0 +1,239 @@
+//! The `[admin]`, `[faults]` and `[logs]` tables of a `target.toml`.
+
+use super::role::check_name;
+use super::{Description, SystemError, is_default};
+use crate::names;
+use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
+use ordeal_nemesis::internal::{ClusterModel, CustomDeclaration, CustomStep};
+use ordeal_nemesis::planner::Nemesis;
+use regex_lite::Regex;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The values of a custom fault's `nodes` key.
+const SELECTORS: [&str; 6] = ["one", "minority", "majority", "leader", "followers", "all"];
+
+/// The way in which an admin operation or a step of a custom fault is performed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "expected a command as a list of strings, or \"client\""
+)]
+pub(crate) enum Action {
+    Command(Vec<String>),
+    Request(Recipient),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Recipient {
+    Client,
+}
+
+/// The admin operations of one role.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Admin {
+    pub(super) role: Option<String>,
+    transfer_leader: Option<Action>,
+    step_down: Option<Action>,
+    campaign: Option<Action>,
+    add_member: Option<Action>,
+    promote_member: Option<Action>,
+    remove_member: Option<Action>,
+    change_members: Option<Action>,
+    snapshot: Option<Action>,
+    compact: Option<Action>,
+}
+
+impl Admin {
+    /// Returns an example of each command.
+    fn commands() -> [AdminCommand; 9] {
+        use AdminCommand::*;
+        let node = ordeal_nemesis::Node(1);
+        let change = Change(BTreeSet::new());
+        [
+            Transfer(node),
+            StepDown,
+            Campaign,
+            AddLearner(node),
+            Promote(node),
+            Remove(node),
+            change,
+            Snapshot,
+            Compact,
+        ]
+    }
+
+    /// Returns the key of the operation that performs `command`, and its value.
+    pub(crate) fn operation(&self, command: &AdminCommand) -> (&'static str, Option<&Action>) {
+        let (key, action) = match command {
+            AdminCommand::Transfer(_) => ("transfer_leader", &self.transfer_leader),
+            AdminCommand::StepDown => ("step_down", &self.step_down),
+            AdminCommand::Campaign => ("campaign", &self.campaign),
+            AdminCommand::AddLearner(_) => ("add_member", &self.add_member),
+            AdminCommand::Promote(_) => ("promote_member", &self.promote_member),
+            AdminCommand::Remove(_) => ("remove_member", &self.remove_member),
+            AdminCommand::Change(_) => ("change_members", &self.change_members),
+            AdminCommand::Snapshot => ("snapshot", &self.snapshot),
+            AdminCommand::Compact => ("compact", &self.compact),
+        };
+        (key, action.as_ref())
+    }
+
+    /// Returns the kinds of the declared operations.
+    pub(crate) fn kinds(&self) -> BTreeSet<AdminCommandKind> {
+        let commands = Admin::commands().into_iter();
+        let declared = commands.filter(|command| self.operation(command).1.is_some());
+        declared.map(|command| command.kind()).collect()
+    }
+}
+
+/// A fault that consists of the target's own commands.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CustomFault {
+    inject: Action,
+    confirm: Option<Action>,
+    heal: Option<Action>,
+    role: Option<String>,
+    nodes: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    stops_node: bool,
+}
+
+impl CustomFault {
+    /// Returns the key of `step`, and its value.
+    pub(crate) fn step(&self, step: CustomStep) -> (&'static str, Option<&Action>) {
+        match step {
+            CustomStep::Inject => ("inject", Some(&self.inject)),
+            CustomStep::Confirm => ("confirm", self.confirm.as_ref()),
+            CustomStep::Heal => ("heal", self.heal.as_ref()),
+        }
+    }
+}
+
+/// The patterns that are matched against the nodes' output.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Logs {
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) fail: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) ignore: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) events: BTreeMap<String, String>,
+}
+
+impl Logs {
+    fn check(&self) -> Result<(), SystemError> {
+        let fail = self.fail.iter().map(|it| ("fail".to_owned(), it));
+        let ignore = self.ignore.iter().map(|it| ("ignore".to_owned(), it));
+        let events = self
+            .events
+            .iter()
+            .map(|(name, it)| (format!("events.{name}"), it));
+        for (key, pattern) in fail.chain(ignore).chain(events) {
+            let message = match Regex::new(pattern) {
+                Err(error) => format!("invalid regular expression {pattern:?}: {error}"),
+                Ok(regex) if regex.is_match("") => {
+                    format!("{pattern:?} matches an empty line; make it more specific")
+                }
+                Ok(_) => continue,
+            };
+            return Err(SystemError::at(format!("logs.{key}"), message));
+        }
+        Ok(())
+    }
+}
+
+impl Description {
+    /// Returns the topology of a cluster of `nodes` nodes, and the faults that apply to it.
+    pub(crate) fn model(&self, nodes: u16) -> ClusterModel {
+        let roles = self.roles();
+        let custom = self.faults.iter().map(|(name, fault)| {
+            let declaration = CustomDeclaration {
+                role: fault.role.clone().unwrap_or_else(|| roles[0].name.clone()),
+                nodes: fault
+                    .nodes
+                    .clone()
+                    .unwrap_or_else(|| SELECTORS[0].to_owned()),
+                may_stop: fault.stops_node,
+            };
+            (name.clone(), declaration)
+        });
+        let upgrades = roles.iter().filter(|role| role.upgrade.is_some());
+        ClusterModel {
+            topology: self.topology(nodes),
+            admin: self.admin.kinds(),
+            custom: custom.collect(),
+            upgrades: upgrades
+                .map(|role| (role.name.clone(), role.can_downgrade))
+                .collect(),
+        }
+    }
+
+    /// Returns the commands of all admin operations and custom faults, each with its key.
+    pub(super) fn operation_commands(&self) -> Vec<(String, &[String])> {
+        let admin = Admin::commands().map(|command| self.admin.operation(&command));
+        let mut all = Vec::from(admin.map(|(key, action)| (format!("admin.{key}"), action)));
+        for (name, fault) in &self.faults {
+            let steps = [CustomStep::Inject, CustomStep::Confirm, CustomStep::Heal];
+            let steps = steps.map(|step| fault.step(step));
+            all.extend(steps.map(|(key, action)| (format!("faults.{name}.{key}"), action)));
+        }
+        let commands = all.into_iter().filter_map(|(key, action)| match action? {
+            Action::Command(command) => Some((key, command.as_slice())),
+            Action::Request(_) => None,
+        });
+        commands.collect()
+    }
+
+    /// Validates the three tables.
+    pub(super) fn check_operations(&self) -> Result<(), SystemError> {
+        self.check_admin()
+            .map_err(|(key, message)| SystemError::at(format!("admin.{key}"), message))?;
+        for (name, fault) in &self.faults {
+            let at = |key| move |message| SystemError::at(format!("faults.{name}{key}"), message);
+            check_name(name).map_err(at(""))?;
+            if name.parse::<Nemesis>().is_ok() || self.roles.contains_key(name) {
+                return Err(at("")(format!(
+                    "{name} is already a nemesis or a role; choose another name"
+                )));
+            }
+            if let Some(role) = &fault.role {
+                self.check_role_name(role).map_err(at(".role"))?;
+            }
+            if let Some(nodes) = &fault.nodes {
+                let known = names::exact("value", nodes, SELECTORS);
+                known.map_err(|error| at(".nodes")(error.to_string()))?;
+            }
+        }
+        self.logs.check()
+    }
+
+    fn check_admin(&self) -> Result<(), (&'static str, String)> {
+        let admin = &self.admin;
+        if let Some(role) = &admin.role {
+            self.check_role_name(role)
+                .map_err(|message| ("role", message))?;
+        }
+        let role = &self.roles()[self.topology(0).admin_role];
+        let is_complete = admin.add_member.is_some() && admin.remove_member.is_some();
+        for command in Admin::commands() {
+            let (key, action) = admin.operation(&command);
+            let needed = match command.kind() {
+                _ if action.is_none() => continue,
+                AdminCommandKind::Snapshot | AdminCommandKind::Compact => continue,
+                AdminCommandKind::Membership if !is_complete => {
+                    "both `add_member` and `remove_member`".to_owned()
+                }
+                _ if role.reports_leader() => continue,
+                _ if role.prefix.is_empty() => "`client.reports_leader = true`".to_owned(),
+                _ => format!("`{}reports_leader = true`", role.prefix),
+            };
+            return Err((key, format!("this operation requires {needed}")));
+        }
+        Ok(())
+    }
+}

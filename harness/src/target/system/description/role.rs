@@ -1,0 +1,361 @@
+//! The `[roles]` of a `target.toml`, and the topology that follows from them.
+
+use super::{Description, Sidecar, StopSignal, SystemError, is_default};
+use crate::names;
+use ordeal_nemesis::internal::{self, Availability, Topology, is_reserved};
+use ordeal_nemesis::network::NODES_MAX;
+use ordeal_nemesis::{FaultClass, Node};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of nodes of a role without a `count`.
+const COUNT: u8 = 3;
+/// The default size of a cluster without roles.
+const UNIFORM_COUNT: u32 = 5;
+
+/// A kind of node. `docs/reference/cluster.md` documents the keys.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Role {
+    count: Option<u8>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) port: u16,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) ports: BTreeMap<String, u16>,
+    serves_clients: Option<bool>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) after: Vec<String>,
+    available: Option<Available>,
+    group: Option<String>,
+    reports_leader: Option<bool>,
+    pub(crate) has_status: Option<bool>,
+    pub(crate) command: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) prepare: Vec<Vec<String>>,
+    pub(crate) user: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stop_signal: StopSignal,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stop_codes: Vec<i32>,
+    pub(crate) ready: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) bootstrap: Vec<Vec<String>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) founder_flags: Vec<String>,
+    pub(crate) recover: Option<Vec<String>>,
+    pub(crate) join: Option<Vec<String>>,
+    pub(crate) upgrade: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) can_downgrade: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) files: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) env: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) config: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) sidecars: BTreeMap<String, Sidecar>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) unsupported_faults: BTreeMap<FaultClass, String>,
+    /// The role's name. [`Description::roles`] sets it.
+    #[serde(skip)]
+    pub(crate) name: String,
+    /// The text that precedes the role's keys in messages, such as `roles.db.`.
+    #[serde(skip)]
+    pub(crate) prefix: String,
+}
+
+/// The value of a role's `available` key.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "expected \"majority\", \"any\", \"all\" or a number of nodes"
+)]
+enum Available {
+    Rule(Rule),
+    Count(u8),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Rule {
+    Majority,
+    Any,
+    All,
+}
+
+impl Role {
+    fn serves_clients(&self) -> bool {
+        self.serves_clients.unwrap_or(true)
+    }
+
+    fn count(&self) -> u16 {
+        self.count.unwrap_or(COUNT).into()
+    }
+
+    fn availability(&self) -> Availability {
+        match self.available {
+            None | Some(Available::Rule(Rule::Majority)) => Availability::Majority,
+            Some(Available::Rule(Rule::Any)) => Availability::AtLeast(1),
+            Some(Available::Rule(Rule::All)) => Availability::All,
+            Some(Available::Count(count)) => Availability::AtLeast(count.into()),
+        }
+    }
+
+    /// Returns true if the client reports whether a node of this role is the leader.
+    pub(crate) fn reports_leader(&self) -> bool {
+        self.reports_leader == Some(true)
+    }
+
+    /// Returns the role's commands, each with its key. `sidecars` is that key's spelling.
+    pub(super) fn commands(&self, sidecars: &str) -> Vec<(String, &[String])> {
+        let mut commands = vec![("command".to_owned(), &self.command)];
+        commands.extend(self.prepare.iter().map(|it| ("prepare".to_owned(), it)));
+        commands.extend(self.bootstrap.iter().map(|it| ("bootstrap".to_owned(), it)));
+        let optional = [&self.ready, &self.recover, &self.join, &self.upgrade];
+        for (key, command) in ["ready", "recover", "join", "upgrade"]
+            .into_iter()
+            .zip(optional)
+        {
+            commands.extend(command.as_ref().map(|it| (key.to_owned(), it)));
+        }
+        for (name, sidecar) in &self.sidecars {
+            commands.push((format!("{sidecars}.{name}.command"), &sidecar.command));
+        }
+        let with_prefix =
+            |(key, command)| (format!("{}{key}", self.prefix), Vec::as_slice(command));
+        commands.into_iter().map(with_prefix).collect()
+    }
+}
+
+impl Description {
+    /// Returns the roles in the order of their nodes, with the keys that they inherit.
+    pub(crate) fn roles(&self) -> Vec<Role> {
+        let declared = self.roles.iter().map(|(name, role)| Role {
+            name: name.clone(),
+            prefix: format!("roles.{name}."),
+            ..role.clone()
+        });
+        let mut roles: Vec<Role> = declared.collect();
+        if roles.is_empty() {
+            roles.push(self.top_level_role());
+        }
+        for role in &mut roles {
+            let (client, serves) = (&self.client, role.serves_clients());
+            let reports = *role
+                .reports_leader
+                .get_or_insert(serves && client.reports_leader);
+            let has_status = role.has_status.unwrap_or(serves && client.has_status);
+            role.has_status = Some(reports || has_status);
+            role.port = if role.port == 0 { self.port } else { role.port };
+            role.user = role.user.take().or_else(|| self.user.clone());
+            role.env = self
+                .env
+                .clone()
+                .into_iter()
+                .chain(role.env.clone())
+                .collect();
+        }
+        roles.sort_by_key(|role| !role.serves_clients());
+        roles
+    }
+
+    /// Returns the role that the top-level keys describe, without the keys that all roles inherit.
+    fn top_level_role(&self) -> Role {
+        Role {
+            name: Topology::DEFAULT_ROLE.to_owned(),
+            command: self.command.clone(),
+            prepare: self.prepare.clone(),
+            config: self.config.clone(),
+            sidecars: self.sidecars.clone(),
+            stop_signal: self.stop_signal,
+            stop_codes: self.stop_codes.clone(),
+            ready: self.ready.clone(),
+            founder_flags: self.founder_flags.clone(),
+            recover: self.recover.clone(),
+            join: self.join.clone(),
+            upgrade: self.upgrade.clone(),
+            can_downgrade: self.can_downgrade,
+            ..Role::default()
+        }
+    }
+
+    /// Returns true if each node has its own host name and temporary directories.
+    pub(crate) fn has_own_hosts(&self) -> bool {
+        self.own_host.unwrap_or(!self.roles.is_empty())
+    }
+
+    /// Returns the cluster size if the plan sets none.
+    pub(crate) fn default_nodes(&self) -> u32 {
+        let counts = self.roles.values().map(|role| u32::from(role.count()));
+        counts
+            .reduce(|sum, count| sum + count)
+            .unwrap_or(UNIFORM_COUNT)
+    }
+
+    /// Returns the smallest cluster in which every role can be available.
+    pub(super) fn min_role_nodes(&self) -> u32 {
+        let roles = self.roles();
+        let first = match roles[0].availability() {
+            Availability::AtLeast(count) => count.max(1),
+            _ => 1,
+        };
+        let others = roles[1..].iter().map(|role| u32::from(role.count()));
+        u32::from(first) + others.sum::<u32>()
+    }
+
+    /// Returns the topology of a cluster of `nodes` nodes. The first role gets those that the other
+    /// roles leave.
+    pub(crate) fn topology(&self, nodes: u16) -> Topology {
+        let declared = self.roles();
+        let roles = declared.iter().map(|role| internal::Role {
+            name: role.name.clone(),
+            group: role.group.clone().unwrap_or_else(|| role.name.clone()),
+            count: role.count(),
+            serves_clients: role.serves_clients(),
+            reports_leader: role.reports_leader(),
+            availability: role.availability(),
+        });
+        let mut roles: Vec<internal::Role> = roles.collect();
+        let others: u16 = roles[1..].iter().map(|role| role.count).sum();
+        roles[0].count = nodes.saturating_sub(others);
+        let is_admin = |role: &Role| self.admin.role.as_ref() == Some(&role.name);
+        Topology {
+            roles,
+            admin_role: declared.iter().position(is_admin).unwrap_or(0),
+            primary: (!self.failover).then_some(Node(1)),
+        }
+    }
+
+    /// Validates the roles and their references to each other, and that they fit into `nodes`
+    /// nodes if that is given.
+    pub(crate) fn check_roles(&self, nodes: Option<u16>) -> Result<(), SystemError> {
+        let (roles, unset) = (self.roles(), Role::default());
+        let unset = Role {
+            name: Topology::DEFAULT_ROLE.to_owned(),
+            ..unset
+        };
+        if !self.roles.is_empty() && self.top_level_role() != unset {
+            let keys = toml::Table::try_from(self.top_level_role()).unwrap_or_default();
+            let mut keys = keys
+                .iter()
+                .filter(|(_, value)| value.as_array().is_none_or(|it| !it.is_empty()));
+            let key = keys.next().map_or("command", |(key, _)| key);
+            let message = "with [roles], this key belongs to a role; move it there";
+            return Err(SystemError::at(key, message));
+        }
+        if self.default_nodes() > NODES_MAX.into() {
+            let message = format!(
+                "a cluster has at most {NODES_MAX} nodes, got {}",
+                self.default_nodes()
+            );
+            return Err(SystemError::at("roles", message));
+        }
+        if !roles[0].serves_clients() {
+            return Err(SystemError::at(
+                "roles",
+                "no role serves clients; remove one `serves_clients = false`",
+            ));
+        }
+        for role in &roles {
+            let invalid = |(key, message)| {
+                SystemError::at(
+                    format!("{}{key}", role.prefix).trim_end_matches('.'),
+                    message,
+                )
+            };
+            self.check_role(role).map_err(invalid)?;
+        }
+        if let Some(nodes) = nodes.filter(|nodes| u32::from(*nodes) < self.min_role_nodes()) {
+            return Err(SystemError::at(
+                "roles",
+                format!("they do not fit into {nodes} nodes"),
+            ));
+        }
+        check_start_order(&roles)
+    }
+
+    /// Validates one role. An error has the key and a message.
+    fn check_role(&self, role: &Role) -> Result<(), (&'static str, String)> {
+        check_name(&role.name).map_err(|message| ("", message))?;
+        if let Some(group) = &role.group {
+            check_name(group).map_err(|message| ("group", message))?;
+            let namesake = self.roles.get(group).and_then(|other| other.group.as_ref());
+            if namesake.is_some_and(|other| other != group) {
+                return Err((
+                    "group",
+                    format!("{group} is a role of another group; choose another name"),
+                ));
+            }
+        }
+        for name in &role.after {
+            self.check_role_name(name)
+                .map_err(|message| ("after", message))?;
+        }
+        match role.availability() {
+            _ if role.count() == 0 => Err(("count", "must be at least 1, got 0".to_owned())),
+            Availability::AtLeast(needed) if needed > role.count() => Err((
+                "available",
+                format!("{needed} exceeds the role's count of {}", role.count()),
+            )),
+            _ if role.port == 0 => Err((
+                "port",
+                "set it to a TCP port between 1 and 65535".to_owned(),
+            )),
+            _ if role.can_downgrade && role.upgrade.is_none() => {
+                Err(("can_downgrade", "requires an `upgrade` command".to_owned()))
+            }
+            _ if role.join.is_some() && role.upgrade.is_some() => {
+                let message = "cannot be combined with `join`, which names one version; remove one";
+                Err(("upgrade", message.to_owned()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that `name` is a role.
+    pub(super) fn check_role_name(&self, name: &str) -> Result<(), String> {
+        let known = self.roles.keys().map(String::as_str);
+        names::exact("role", name, known)
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+}
+
+/// Checks that `name` can stand for a role, a group or a custom fault in the notation of faults.
+pub(super) fn check_name(name: &str) -> Result<(), String> {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !name.starts_with(|c: char| c.is_ascii_lowercase()) || !name.chars().all(is_plain) {
+        Err(format!(
+            "the name {name:?} must start with a lowercase letter, and consist of lowercase \
+             letters, digits and `-`"
+        ))
+    } else if is_reserved(name) {
+        Err(format!(
+            "{name:?} has a meaning in the notation of faults; choose another name"
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+fn check_start_order(roles: &[Role]) -> Result<(), SystemError> {
+    let mut waiting: Vec<&Role> = roles.iter().collect();
+    loop {
+        let names: BTreeSet<&str> = waiting.iter().map(|role| role.name.as_str()).collect();
+        // A role is not part of a cycle if it waits for no role, or if no role waits for it.
+        let awaited: BTreeSet<&String> = waiting.iter().flat_map(|role| &role.after).collect();
+        waiting.retain(|role| {
+            awaited.contains(&role.name) && role.after.iter().any(|it| names.contains(it.as_str()))
+        });
+        match waiting.first() {
+            None => return Ok(()),
+            Some(role) if waiting.len() == names.len() => {
+                let names = Vec::from_iter(names).join(", ");
+                let message = format!("the start order of {names} is circular; remove an entry");
+                return Err(SystemError::at(format!("{}after", role.prefix), message));
+            }
+            Some(_) => {}
+        }
+    }
+}

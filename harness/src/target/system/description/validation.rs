@@ -1,0 +1,194 @@
+//! Validates the values and the templates of a description.
+
+use super::super::template;
+use super::{Description, Role, SIDECARS, SystemError, client, join_names};
+use ordeal_nemesis::network::NODES_MAX;
+use ordeal_workloads::WorkloadName;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The placeholders that every template may use, in addition to the names of lists and options.
+const PLACEHOLDERS: [&str; 11] = [
+    "id", "ip", "port", "node", "data", "home", "dir", "cluster", "count", "seed", "flags",
+];
+/// The placeholders that the template of a node list may use.
+const LIST_PLACEHOLDERS: [&str; 4] = ["id", "ip", "port", "node"];
+/// The placeholders of a node that lists may also use. An option or a list of the same name takes
+/// precedence, because released descriptions could define them.
+const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
+
+/// The upper limit of `client.max_concurrent_requests`.
+const CONCURRENT_REQUESTS_MAX: u32 = 1024;
+
+impl Description {
+    /// Returns all commands except `version`, each with its key in the file. `roles` are those of
+    /// the description.
+    pub(in crate::target::system) fn commands<'a>(
+        &'a self,
+        roles: &'a [Role],
+    ) -> Vec<(String, &'a [String])> {
+        let sidecars = self.spellings.name(SIDECARS);
+        let mut commands: Vec<_> = roles
+            .iter()
+            .flat_map(|role| role.commands(sidecars))
+            .collect();
+        commands.insert(1, ("client.command".to_owned(), &self.client.command));
+        commands.extend(
+            self.bootstrap
+                .iter()
+                .map(|it| ("bootstrap".to_owned(), it.as_slice())),
+        );
+        commands.extend(self.operation_commands());
+        commands
+    }
+
+    /// Returns every string that may contain placeholders, each with its key in the file.
+    pub(in crate::target::system) fn templates(&self) -> Vec<(String, String)> {
+        let mut templates = self.argument_templates();
+        for role in self.roles() {
+            for (path, contents) in role.config {
+                let key = format!("{}config.{path}", role.prefix);
+                templates.extend([(key.clone(), path), (key, contents)]);
+            }
+        }
+        templates
+    }
+
+    /// Returns the templates of command arguments and environment variables, each with its key.
+    pub(super) fn argument_templates(&self) -> Vec<(String, String)> {
+        let roles = self.roles();
+        let mut commands = self.commands(&roles);
+        commands.push(("version".to_owned(), &self.version));
+        let mut templates = Vec::from_iter(
+            self.env
+                .iter()
+                .map(|(name, it)| (format!("env.{name}"), it.clone())),
+        );
+        for role in &roles {
+            commands.push((format!("{}founder_flags", role.prefix), &role.founder_flags));
+            let env = role.env.iter();
+            templates
+                .extend(env.map(|(name, it)| (format!("{}env.{name}", role.prefix), it.clone())));
+        }
+        let args = commands
+            .iter()
+            .flat_map(|(key, args)| args.iter().map(|it| (key.clone(), it.clone())));
+        args.chain(templates).collect()
+    }
+
+    /// Validates the description without accessing the file system.
+    ///
+    /// # Errors
+    /// The first invalid value, with its key.
+    pub(in crate::target::system) fn check(&self) -> Result<(), SystemError> {
+        self.check_values().map_err(SystemError)?;
+        self.check_roles(None)?;
+        self.check_operations()?;
+        self.check_lists_and_options()?;
+        let ports = || self.roles.values().flat_map(|role| role.ports.keys());
+        let defined = self.lists.keys().chain(self.options.keys()).chain(ports());
+        let known = defined
+            .map(String::as_str)
+            .chain(PLACEHOLDERS)
+            .chain(NODE_PLACEHOLDERS);
+        let known: BTreeSet<&str> = known.chain(["shared"]).collect();
+        for (key, text) in self.templates() {
+            let mut known = Vec::from_iter(known.iter().copied());
+            known.extend(subject_placeholders(&key));
+            template::check(&text, &known).map_err(|error| SystemError::at(key, error))?;
+        }
+        let of_node = ports()
+            .map(String::as_str)
+            .chain(LIST_PLACEHOLDERS)
+            .chain(NODE_PLACEHOLDERS);
+        let (of_node, topology) = (Vec::from_iter(of_node), self.topology(0));
+        for (name, list) in &self.lists {
+            let checked = template::check(list.parts().0, &of_node);
+            checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;
+            if let Some(role) = list.selection().0 {
+                let known = crate::names::exact("role or group", role, topology.names());
+                known.map_err(|error| SystemError::at(format!("lists.{name}.role"), error))?;
+            }
+        }
+        self.resolve_options(&BTreeMap::new()).map(drop)
+    }
+
+    /// Validates the name, the workloads, the commands and the numeric keys.
+    fn check_values(&self) -> Result<(), String> {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if self.name.is_empty() || !self.name.chars().all(is_allowed) {
+            return Err(format!(
+                "name must consist of letters, digits, `-`, `_` and `.`, got {:?}",
+                self.name
+            ));
+        }
+        if self.workloads.is_empty() {
+            let known = join_names(WorkloadName::all().filter(|name| !name.is_mix()));
+            return Err(format!("workloads must list at least one of: {known}"));
+        }
+        if let Some(mix) = self.workloads.iter().find(|name| name.is_mix()) {
+            let parts = join_names(mix.parts());
+            return Err(format!(
+                "workloads must not contain {mix}, which is a mix; list its parts instead: {parts}"
+            ));
+        }
+        for (key, command) in self.commands(&self.roles()) {
+            if command.first().is_none_or(String::is_empty) {
+                return Err(format!(
+                    "{key} must start with an executable, got {command:?}"
+                ));
+            }
+        }
+        let concurrency = self.client.spellings.name(client::MAX_CONCURRENT_REQUESTS);
+        let concurrency = format!("client.{concurrency}");
+        let requests = self.client.max_concurrent_requests;
+        for (key, value, max) in [
+            ("nodes", self.nodes, NODES_MAX.into()),
+            (&concurrency, requests, CONCURRENT_REQUESTS_MAX),
+        ] {
+            if !(1..=max).contains(&value) {
+                return Err(format!("{key} must be between 1 and {max}, got {value}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Validates the options, and the names of lists and options, which become placeholders.
+    fn check_lists_and_options(&self) -> Result<(), SystemError> {
+        let lists = self.lists.keys().map(|name| ("lists", name));
+        let options = self.options.keys().map(|name| ("options", name));
+        let ports: BTreeSet<&String> = self
+            .roles
+            .values()
+            .flat_map(|role| role.ports.keys())
+            .collect();
+        let ports = ports.into_iter().map(|name| ("ports", name));
+        let mut used: BTreeSet<&str> = PLACEHOLDERS.into();
+        for (table, name) in lists.chain(options).chain(ports) {
+            let problem = if !template::is_name(name) {
+                "must consist of letters, digits and `_`, and must not start with a digit"
+            } else if !used.insert(name) {
+                "is already used by another placeholder"
+            } else {
+                continue;
+            };
+            let message = format!("the name {name:?} {problem}");
+            return Err(SystemError::at(format!("{table}.{name}"), message));
+        }
+        for (name, option) in &self.options {
+            let checked = option.check();
+            checked.map_err(|error| SystemError::at(format!("options.{name}"), error))?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the placeholders for the nodes that the admin operation `key` concerns, if it is one.
+fn subject_placeholders(key: &str) -> &'static [&'static str] {
+    match key.strip_prefix("admin.") {
+        Some("change_members") => &["members"],
+        Some("transfer_leader" | "add_member" | "promote_member" | "remove_member") => {
+            &["member", "member_id", "member_ip"]
+        }
+        _ => &[],
+    }
+}

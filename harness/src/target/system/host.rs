@@ -1,0 +1,121 @@
+//! Gives the calling process a node's own host name, temporary directories and user.
+
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
+use nix::unistd::{Uid, User, getegid, geteuid, sethostname};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+/// The directories that each node has for itself, with their names in the node's directory.
+const PRIVATE: [(&str, &str); 2] = [("/tmp", "tmp"), ("/dev/shm", "shm")];
+
+/// The parts of a machine that a node does not share.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Host {
+    pub(super) name: String,
+    /// The entries of the machine's temporary directories that stay visible.
+    pub(super) visible: BTreeSet<PathBuf>,
+    /// The data directories of the other nodes.
+    pub(super) other_disks: Vec<PathBuf>,
+}
+
+/// Returns the files and directories directly in the machine's temporary directories that `text`
+/// mentions.
+pub(super) fn mentioned_in(text: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for (directory, _) in PRIVATE {
+        for (at, prefix) in text.match_indices(&format!("{directory}/")) {
+            let rest = &text[at + prefix.len()..];
+            let name = rest.split(['/', '\n']).next().unwrap_or_default();
+            // A name may contain any of the characters that can also end a path.
+            let ends =
+                name.match_indices(|c: char| c.is_whitespace() || ",;:'\"`()<>|&".contains(c));
+            let ends = ends.map(|(end, _)| end).chain([name.len()]);
+            let names = ends
+                .map(|end| &name[..end])
+                .filter(|name| !["", ".", ".."].contains(name));
+            let paths = names.map(|name| Path::new(directory).join(name));
+            found.extend(paths.filter(|path| path.is_dir() || path.is_file()));
+        }
+    }
+    found
+}
+
+impl Host {
+    /// Moves this process into new mount and UTS namespaces. `home` is the node's directory.
+    pub(super) fn enter(&self, home: &Path) -> io::Result<()> {
+        unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS)?;
+        let none = None::<&str>;
+        mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
+        sethostname(&self.name)?;
+        for disk in &self.other_disks {
+            // This copy of a mount would keep its disk alive through a power loss. The call fails
+            // if the directory is not a mount point.
+            let _ = umount2(disk, MntFlags::MNT_DETACH);
+        }
+        // Open every source first, because the first mount may hide it.
+        let mut mounts = Vec::new();
+        for (directory, name) in PRIVATE.into_iter().filter(|(it, _)| Path::new(it).is_dir()) {
+            let own = home.join(name);
+            fs::create_dir_all(&own)?;
+            fs::set_permissions(&own, Permissions::from_mode(0o1777))?;
+            mounts.push((open_path(&own)?, Path::new(directory)));
+        }
+        for path in &self.visible {
+            mounts.extend(open_path(path).ok().map(|source| (source, path.as_path())));
+        }
+        for (source, target) in mounts {
+            if source.metadata()?.is_dir() {
+                fs::create_dir_all(target)?;
+            } else if !target.exists() {
+                File::create(target)?;
+            }
+            let source = format!("/proc/self/fd/{}", source.as_raw_fd());
+            mount(
+                Some(source.as_str()),
+                target,
+                none,
+                MsFlags::MS_BIND | MsFlags::MS_REC,
+                none,
+            )?;
+        }
+        Ok(())
+    }
+}
+
+fn open_path(path: &Path) -> io::Result<File> {
+    File::options()
+        .read(true)
+        .custom_flags(nix::libc::O_PATH)
+        .open(path)
+}
+
+/// Returns the user and group ids of `user`, which is a name or a number.
+pub(super) fn find_user(user: &str) -> Option<(u32, u32)> {
+    let number = user.parse().ok();
+    let entry = match number {
+        Some(id) => User::from_uid(Uid::from_raw(id)),
+        None => User::from_name(user),
+    };
+    let known = entry
+        .ok()
+        .flatten()
+        .map(|it| (it.uid.as_raw(), it.gid.as_raw()));
+    known.or(number.map(|id| (id, id)))
+}
+
+/// Moves this process into a user namespace in which its user and group appear as `user`'s.
+pub(super) fn become_user(user: &str) -> io::Result<()> {
+    let unknown = || io::Error::other(format!("user {user} does not exist"));
+    let (uid, gid) = find_user(user).ok_or_else(unknown)?;
+    let (real_uid, real_gid) = (geteuid(), getegid());
+    unshare(CloneFlags::CLONE_NEWUSER)?;
+    fs::write("/proc/self/setgroups", "deny")?;
+    fs::write("/proc/self/uid_map", format!("{uid} {real_uid} 1"))?;
+    fs::write("/proc/self/gid_map", format!("{gid} {real_gid} 1"))
+}

@@ -1,0 +1,143 @@
+//! The result of a client program's `status` request.
+
+use super::response::find_node;
+use crate::target::parts::Status;
+use crate::target::{ClockOffset, NodeReport};
+use ordeal_nemesis::Node;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::time::SystemTime;
+
+/// The properties of a target that determine how its status is read.
+#[derive(Clone, Debug)]
+pub(super) struct StatusFormat {
+    /// Whether a status without `is_leader` means that the node is not serving.
+    pub(super) reports_leader: bool,
+    /// Whether the fields of protocol 2 are read. An older client may use their names otherwise.
+    pub(super) has_details: bool,
+    /// The address of each node.
+    pub(super) cluster: Vec<Ipv4Addr>,
+}
+
+impl StatusFormat {
+    /// Parses `result`, which was requested at `sent`. Returns `None` if the node is not serving.
+    ///
+    /// # Errors
+    /// If a field has the wrong type, or names an unknown node.
+    pub(super) fn parse(&self, result: &Value, sent: SystemTime) -> Result<Option<Status>, String> {
+        let empty = Map::new();
+        let fields = result.as_object().unwrap_or(&empty);
+        // `leads` is the old name. It takes precedence, because an old client may use `is_leader`
+        // for something else.
+        let claim = ["leads", "is_leader"]
+            .iter()
+            .find_map(|name| fields.get(*name)?.as_bool());
+        let role = match claim {
+            _ if !self.reports_leader => "up",
+            Some(true) => "leader",
+            Some(false) => "follower",
+            None if self.has_details && fields.get("is_leader").is_some_and(|it| !it.is_null()) => {
+                return field::<bool>(fields, "is_leader").map(|_| None);
+            }
+            None => return Ok(None),
+        };
+        let mut status = Status::from(NodeReport {
+            role: role.to_owned(),
+            leads: role == "leader",
+            term: fields.get("term").and_then(Value::as_u64).unwrap_or(0),
+            ..NodeReport::default()
+        });
+        if self.has_details {
+            self.read_details(fields, sent, &mut status)?;
+        }
+        Ok(Some(status))
+    }
+
+    fn read_details(
+        &self,
+        fields: &Map<String, Value>,
+        sent: SystemTime,
+        status: &mut Status,
+    ) -> Result<(), String> {
+        let (report, number) = (&mut status.report, |name| field::<u64>(fields, name));
+        report.term = number("term")?.unwrap_or(0);
+        report.applied = number("applied")?;
+        report.last = number("last_index")?.or(report.applied).unwrap_or(0);
+        report.installed = number("snapshots_installed")?;
+        report.silent_ms = number("primary_silent_ms")?;
+        let clock = number("wall_clock_ns")?;
+        report.ahead = clock.and_then(|ns| ClockOffset::estimate(ns, sent, SystemTime::now()));
+        status.first_index = number("first_index")?.unwrap_or(0);
+        status.snapshot_index = number("snapshot_index")?.unwrap_or(0);
+        status.is_changing_members = field(fields, "is_changing_members")?.unwrap_or(false);
+        status.members = self.nodes(fields, "members")?;
+        status.learners = self.nodes(fields, "learners")?.unwrap_or_default();
+        status.digest = field(fields, "digest")?.map(|digest: Value| match digest {
+            Value::String(text) => text,
+            other => other.to_string(),
+        });
+        if status.digest.is_some() && report.applied.is_none() {
+            return Err("the status has a `digest` but no `applied` index; report both".to_owned());
+        }
+        Ok(())
+    }
+
+    fn nodes(
+        &self,
+        fields: &Map<String, Value>,
+        name: &str,
+    ) -> Result<Option<BTreeSet<Node>>, String> {
+        let nodes = field::<Vec<String>>(fields, name)?.map(|names| {
+            let find = |node: &String| find_node(&self.cluster, name, node);
+            names.iter().map(find).collect()
+        });
+        nodes.transpose()
+    }
+}
+
+fn field<T: DeserializeOwned>(
+    fields: &Map<String, Value>,
+    name: &str,
+) -> Result<Option<T>, String> {
+    let value = fields.get(name).filter(|value| !value.is_null());
+    let parsed = value.map(T::deserialize).transpose();
+    parsed.map_err(|error| format!("the status field `{name}` is invalid: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn parse(has_details: bool, result: &Value) -> Result<Option<Status>, String> {
+        let format = StatusFormat {
+            reports_leader: true,
+            has_details,
+            cluster: vec![[10, 77, 0, 1].into(), [10, 77, 0, 2].into()],
+        };
+        format.parse(result, SystemTime::now())
+    }
+
+    #[test]
+    fn members_may_be_names_or_addresses() {
+        let result = json!({"is_leader": true, "members": ["n1", "10.77.0.2:80"], "applied": 7});
+        let status = parse(true, &result).unwrap().unwrap();
+        assert_eq!(status.members, Some([Node(1), Node(2)].into()));
+        assert_eq!((status.report.applied, status.report.last), (Some(7), 7));
+    }
+
+    #[test]
+    fn malformed_fields_are_errors_only_in_protocol_2() {
+        for (name, value) in [
+            ("applied", json!("7")),
+            ("members", json!(["n9"])),
+            ("digest", json!(1)),
+        ] {
+            let result = json!({"is_leader": false, name: value});
+            assert!(parse(true, &result).unwrap_err().contains(name));
+            assert!(parse(false, &result).unwrap().is_some());
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Performs a target's lifecycle commands, admin operations and custom faults.
+
+use super::description::{Action, Description, Placeholders, Site};
+use super::launch::Launch;
+use super::pool::PooledClient;
+use super::request::ProgramRequest;
+use crate::printable;
+use crate::target::Outcome;
+use crate::target::parts::{Task, TaskError};
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::AdminCommand;
+use ordeal_nemesis::internal::CustomStep;
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+/// The exit code with which a command says that it is not possible at the moment (`EX_TEMPFAIL`).
+const NOT_NOW: i32 = 75;
+/// The number of trailing bytes of each output stream that are kept.
+const OUTPUT_BYTES_MAX: u64 = 16 << 10;
+/// The number of characters of a command's last line that messages quote.
+const LINE_CHARS_MAX: usize = 200;
+/// The interval between checks of whether a command has exited.
+const EXIT_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Returns the key that declares `task` for `node`, and its value.
+pub(super) fn declaration(
+    description: &Description,
+    site: &Site,
+    node: Node,
+    task: &Task,
+) -> Option<(String, Action)> {
+    let role = site.role(node);
+    let of_role = |key: &str, command: &Vec<String>| {
+        (
+            format!("{}{key}", role.prefix),
+            Action::Command(command.clone()),
+        )
+    };
+    Some(match task {
+        Task::Ready => of_role("ready", role.ready.as_ref()?),
+        Task::Recover => of_role("recover", role.recover.as_ref()?),
+        Task::BootstrapRole(index) => of_role("bootstrap", role.bootstrap.get(*index)?),
+        Task::BootstrapCluster(index) => {
+            let command = description.bootstrap.get(*index)?.clone();
+            ("bootstrap".to_owned(), Action::Command(command))
+        }
+        Task::Admin(command) => {
+            let (key, action) = description.admin.operation(command);
+            (format!("admin.{key}"), action?.clone())
+        }
+        Task::Custom(name, step) => {
+            let (key, action) = description.faults.get(name)?.step(*step);
+            (format!("faults.{name}.{key}"), action?.clone())
+        }
+    })
+}
+
+/// Returns the other nodes that `task` concerns.
+pub(super) fn subjects(task: &Task) -> Vec<Node> {
+    use AdminCommand::{AddLearner, Change, Promote, Remove, Transfer};
+    match task {
+        Task::Admin(AddLearner(node) | Promote(node) | Remove(node) | Transfer(node)) => {
+            vec![*node]
+        }
+        Task::Admin(Change(nodes)) => nodes.iter().copied().collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// One task for one node.
+pub(super) struct Performance<'a> {
+    pub(super) values: Placeholders<'a>,
+    pub(super) task: &'a Task,
+    /// The key that declares the task.
+    pub(super) key: &'a str,
+    pub(super) timeout: Duration,
+}
+
+impl Performance<'_> {
+    /// Runs `command` in the node's environment and in this thread's network namespace. Blocks
+    /// until it exits or times out.
+    pub(super) fn run(&self, command: &[String]) -> Result<String, TaskError> {
+        let args = self.values.fill_all(command);
+        let shown = printable::line(&args.join(" ")).to_string();
+        let launch = Launch::of_task(&self.values, args);
+        let (status, [stdout, stderr]) = execute(&launch, self.timeout)
+            .map_err(|error| TaskError::Broken(format!("cannot run `{shown}`: {error}")))?;
+        let ending = match status {
+            Some(status) => format!("ended with {status}"),
+            None => format!("was killed after {:?} (timeouts.command)", self.timeout),
+        };
+        self.log(&format!("`{shown}` {ending}\n{stdout}{stderr}"));
+        let reason = last_line(&stderr).or_else(|| last_line(&stdout));
+        let message = format!(
+            "`{shown}` {ending}{}",
+            reason.map_or_else(String::new, |it| format!(": {it}"))
+        );
+        let is_confirm = matches!(self.task, Task::Custom(_, CustomStep::Confirm));
+        match status.and_then(|status| status.code()) {
+            Some(0) => Ok(last_line(&stdout).unwrap_or_default()),
+            Some(NOT_NOW) => Err(TaskError::Refused(message)),
+            Some(1) if is_confirm => Err(TaskError::Refused(message)),
+            _ => Err(TaskError::Broken(message)),
+        }
+    }
+
+    /// Sends the task to `client` as a request.
+    pub(super) async fn request(&self, client: &PooledClient) -> Result<String, TaskError> {
+        let site = self.values.site;
+        let subjects = self.values.subjects.iter();
+        let mut subjects = subjects.map(|it| json!({"id": it.0, "name": it, "ip": site.ip(*it)}));
+        let value = match self.task {
+            Task::Custom(name, _) => Some(json!(name)),
+            Task::Admin(AdminCommand::Change(_)) => Some(subjects.collect()),
+            _ => subjects.next(),
+        };
+        let f = self
+            .key
+            .rsplit('.')
+            .next()
+            .unwrap_or_default()
+            .replace('_', "-");
+        let request = ProgramRequest::control(self.values.description.client.protocol(), &f, value);
+        let response = client.control(request, self.timeout).await;
+        let result = match response.ok().flatten() {
+            Some(Outcome::Ok(Value::String(text))) => Ok(last_line(&text).unwrap_or_default()),
+            Some(Outcome::Ok(_)) => Ok(String::new()),
+            Some(Outcome::Fail(reason)) if reason.0.starts_with("unsupported operation") => Err(
+                TaskError::Broken(format!("the client answered `{f}` with: {}", reason.0)),
+            ),
+            Some(Outcome::Fail(reason)) => Err(TaskError::Refused(reason.0)),
+            Some(Outcome::Info(reason)) => Err(TaskError::Unclear(reason.0)),
+            None => Err(TaskError::Broken(format!(
+                "the client exited or did not answer `{f}` within {:?}",
+                self.timeout
+            ))),
+        };
+        self.log(
+            &result
+                .as_ref()
+                .map_or_else(ToString::to_string, |_| "ok".to_owned()),
+        );
+        result
+    }
+
+    fn log(&self, text: &str) {
+        let (path, node) = (
+            self.values.site.run_dir.join("commands.log"),
+            self.values.node,
+        );
+        let entry = format!("--- {} for {node}: {}\n", self.key, text.trim_end());
+        // This log is only diagnostic. The writers of the evidence report a full disk.
+        let file = File::options().append(true).create(true).open(path);
+        let _ = file.and_then(|mut file| file.write_all(entry.as_bytes()));
+    }
+}
+
+fn last_line(output: &str) -> Option<String> {
+    let line = output
+        .lines()
+        .map(str::trim)
+        .rfind(|line| !line.is_empty())?;
+    Some(line.chars().take(LINE_CHARS_MAX).collect())
+}
+
+/// Runs `launch`. Returns its exit status, or `None` if it timed out, and its stdout and stderr.
+fn execute(launch: &Launch, timeout: Duration) -> io::Result<(Option<ExitStatus>, [String; 2])> {
+    // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
+    let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
+    let (stdout, stderr) = (create()?, create()?);
+    let mut child = Command::new("/proc/self/exe")
+        .args(["launch", &launch.to_json()])
+        .stdin(Stdio::null())
+        .stdout(stdout.try_clone()?)
+        .stderr(stderr.try_clone()?)
+        .process_group(0)
+        .spawn()?;
+    let (deadline, mut status) = (Instant::now() + timeout, None);
+    while status.is_none() && Instant::now() < deadline {
+        std::thread::sleep(EXIT_INTERVAL);
+        status = child.try_wait()?;
+    }
+    if status.is_none() {
+        let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
+        killpg(Pid::from_raw(pid), Signal::SIGKILL)?;
+        child.wait()?;
+    }
+    Ok((status, [tail(stdout)?, tail(stderr)?]))
+}
+
+fn tail(mut file: File) -> io::Result<String> {
+    let (length, mut bytes) = (file.metadata()?.len(), Vec::new());
+    file.seek(SeekFrom::Start(length.saturating_sub(OUTPUT_BYTES_MAX)))?;
+    file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}

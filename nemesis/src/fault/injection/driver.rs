@@ -1,0 +1,88 @@
+//! Everything that an injection needs from its environment.
+
+use std::time::Duration;
+
+use super::{FaultEvent, FaultUpdate};
+use crate::{
+    backend::{DeclaredFaults, FaultBackends, Observer},
+    fault::ClusterModel,
+    sync::Stop,
+};
+
+/// The injector's timeouts for events that it does not control.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Timeouts {
+    /// How long to wait for a leader if a fault needs one.
+    pub leader: Duration,
+    /// How long to wait for a restarted node to serve, or for a node that another fault has
+    /// reserved.
+    pub serving: Duration,
+    /// How long to watch a node that serves on a damaged disk, in case it detects the damage by
+    /// talking to its peers and exits.
+    pub refusal: Duration,
+    /// How long to wait for the original members to be restored. Other active faults may delay
+    /// this.
+    pub members: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Self {
+            leader: Duration::from_secs(1),
+            serving: Duration::from_secs(10),
+            refusal: Duration::from_millis(300),
+            members: Duration::from_secs(30),
+        }
+    }
+}
+
+/// Injects and heals faults. Use [`Injector::run`] for a schedule and [`Injector::inject`] for a
+/// single fault.
+pub struct Injector<'a> {
+    /// The initial number of cluster members.
+    pub nodes: u16,
+    /// The number of spare nodes that run in addition to the members.
+    pub spares: u16,
+    /// The fault backends.
+    pub levers: &'a FaultBackends,
+    /// The source of the current leader and of the nodes' serving state.
+    pub observer: &'a dyn Observer,
+    /// A function that returns the harness's monotonic time in nanoseconds.
+    pub clock: &'a (dyn Fn() -> u64 + Sync),
+    /// A callback that receives each fault event as it happens.
+    pub sink: &'a (dyn Fn(FaultEvent) + Sync),
+    /// A signal that ends the run early.
+    pub stop: &'a Stop,
+    /// The plan's seed. It determines random choices at injection time, such as which packets a
+    /// fault hits.
+    pub seed: u64,
+    /// The timeouts for leaders, restarts and membership changes.
+    pub patience: Timeouts,
+}
+
+/// Injects and heals the faults of schedules and scenarios. The fields without a description are
+/// those of [`Injector`], which is the released form of this type.
+#[derive(Clone, Copy)]
+#[allow(missing_docs, reason = "documented in `Injector`")]
+pub struct FaultDriver<'a> {
+    /// The cluster's roles and declared faults.
+    pub model: &'a ClusterModel,
+    pub spares: u16,
+    pub backends: &'a FaultBackends,
+    /// The backend for custom faults and upgrades, if the target declares any.
+    pub declared: Option<&'a dyn DeclaredFaults>,
+    pub observer: &'a dyn Observer,
+    pub clock: &'a (dyn Fn() -> u64 + Sync),
+    pub sink: &'a (dyn Fn(FaultUpdate) + Sync),
+    pub stop: &'a Stop,
+    pub seed: u64,
+    pub timeouts: &'a Timeouts,
+    /// The time that a node has to exit after its stop signal.
+    pub stop_timeout: Duration,
+}
+
+impl FaultDriver<'_> {
+    /// The default stop timeout, which is that of `docker stop`. An etcd leader may spend 7 s
+    /// trying to transfer its leadership.
+    pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+}

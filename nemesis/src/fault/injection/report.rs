@@ -1,0 +1,54 @@
+//! The events and the final record of any fault. These types extend the released
+//! [`FaultEvent`](super::FaultEvent) and [`FaultRecord`](super::FaultRecord), which cannot grow,
+//! and have the same fields.
+
+use serde::{Deserialize, Serialize};
+
+use super::FaultPhase;
+use crate::{
+    fault::{FaultKind, ScheduledFault},
+    node::{Edge, Node},
+    proof::{Confirmation, FaultEffect},
+};
+
+/// One line of `faults.jsonl`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultUpdate {
+    /// The time of the event, in nanoseconds on the harness's clock.
+    pub time_ns: u64,
+    /// The id of the fault.
+    pub fault: u32,
+    /// The class of the fault.
+    pub class: FaultKind,
+    /// The phase that the fault entered.
+    pub what: FaultPhase,
+    /// The affected nodes, once they are known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<Node>,
+    /// The affected network edges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub edges: Vec<Edge>,
+    /// The evidence that the fault took effect, if there is any yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<Confirmation>,
+    /// A human-readable description of the event.
+    pub message: String,
+}
+
+/// The outcome of one scheduled fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultReport {
+    /// The fault as it was scheduled.
+    pub planned: ScheduledFault,
+    /// The affected nodes.
+    pub nodes: Vec<Node>,
+    /// The start and end of the active window, or `None` if the fault was never active.
+    pub window_ns: Option<(u64, u64)>,
+    /// Whether the fault took effect, with the evidence or the reason.
+    pub effect: FaultEffect,
+    /// Whether the fault is known to be inactive.
+    pub healed: bool,
+    /// The node and pid of each process that the fault may have made exit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub met_by: Vec<(Node, u32)>,
+}

@@ -1,0 +1,232 @@
+//! The faults that apply to one cluster, and the notation that refers to its roles.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Fault, FaultAction, FaultSpec, Targets, target::is_selector};
+use crate::{
+    backend::AdminCommandKind,
+    node::Node,
+    text::{joined, spaced},
+    topology::Topology,
+};
+
+/// A cluster's topology, and the faults that its target declares.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterModel {
+    /// The roles and groups.
+    pub topology: Topology,
+    /// The kinds of admin commands that the admin role supports.
+    pub admin: BTreeSet<AdminCommandKind>,
+    /// The custom faults, by name.
+    pub custom: BTreeMap<String, CustomDeclaration>,
+    /// The roles that can be upgraded, and whether each can also be downgraded.
+    pub upgrades: BTreeMap<String, bool>,
+}
+
+/// The properties of a custom fault that schedules depend on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CustomDeclaration {
+    /// The role whose nodes the fault affects.
+    pub role: String,
+    /// The nodes that generated schedules choose, such as `one` or `leader`.
+    pub nodes: String,
+    /// Whether the nodes may exit or stop serving.
+    pub may_stop: bool,
+}
+
+/// Returns true if `word` has a meaning in the notation of faults or scenarios, and so cannot name
+/// a role, a group or a custom fault.
+pub fn is_reserved(word: &str) -> bool {
+    const OTHERS: [&str; 7] = [
+        "of",
+        "any",
+        "clients",
+        "leaders",
+        "follower",
+        "rest",
+        "partition",
+    ];
+    is_selector(word)
+        || OTHERS.contains(&word)
+        || FaultAction::is_keyword(word)
+        || word.parse::<Node>().is_ok()
+}
+
+impl ClusterModel {
+    /// Returns the model of a cluster that declares no faults and no admin commands.
+    pub fn new(topology: Topology) -> Self {
+        Self {
+            topology,
+            admin: BTreeSet::new(),
+            custom: BTreeMap::new(),
+            upgrades: BTreeMap::new(),
+        }
+    }
+
+    /// Parses a fault that may name roles, groups and custom faults.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the notation is invalid, or names something that the target does not declare.
+    pub fn parse(&self, text: &str) -> Result<FaultSpec, String> {
+        let fault = self.expand(text).parse::<FaultSpec>();
+        let fault = fault.map_err(|error| format!("{error}{}", self.names_hint()))?;
+        self.qualify(fault)
+            .map_err(|problem| format!("invalid fault `{text}`: {problem}"))
+    }
+
+    fn names_hint(&self) -> String {
+        let names = self.topology.names();
+        let roles = (names.len() > 1).then(|| format!("; the roles are {}", joined(names, ", ")));
+        let custom = joined(self.custom.keys(), ", ");
+        let custom = (!custom.is_empty()).then(|| format!("; the custom faults are {custom}"));
+        roles.into_iter().chain(custom).collect()
+    }
+
+    /// Rewrites the forms that depend on this cluster into the stored notation.
+    fn expand(&self, text: &str) -> String {
+        let (head, parameters) = text.split_at(text.find(':').unwrap_or(text.len()));
+        let nodes = |name: &str| self.topology.members(Some(name));
+        let mut words: Vec<&str> = head.split_whitespace().collect();
+        match words.as_slice() {
+            ["isolate", name] if !nodes(name).is_empty() => {
+                let mut rest = self.topology.members(None);
+                rest.retain(|node| !self.topology.contains(name, *node));
+                return format!("halves {} | {}", spaced(nodes(name)), spaced(rest));
+            }
+            ["partition", ..] => words[0] = "halves",
+            [name, ..] if self.custom.contains_key(*name) => words.insert(0, "custom"),
+            _ => {}
+        }
+        let previous = [""].into_iter().chain(words.iter().copied());
+        let expanded = words.iter().zip(previous).map(|(word, previous)| {
+            let name = word.trim_end_matches(',');
+            if nodes(name).is_empty() || ["", "of", "custom"].contains(&previous) {
+                (*word).to_owned()
+            } else {
+                spaced(nodes(name)) + &word[name.len()..]
+            }
+        });
+        spaced(expanded) + parameters
+    }
+
+    /// Checks the names in `fault`, and gives it the scope that its declaration implies.
+    pub(crate) fn qualify(&self, mut fault: FaultSpec) -> Result<FaultSpec, String> {
+        let topology = &self.topology;
+        if let Some(scope) = &fault.scope
+            && !topology.names().contains(scope.as_str())
+        {
+            let names = joined(topology.names(), ", ");
+            return Err(format!(
+                "unknown role or group `{scope}`; expected one of: {names}"
+            ));
+        }
+        let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
+        let home = self.home(&mut fault)?;
+        if let Some(home) = home {
+            let mut nodes = fault.named();
+            nodes.extend(
+                fault
+                    .scope
+                    .iter()
+                    .flat_map(|scope| topology.members(Some(scope))),
+            );
+            if let Some(node) = nodes.iter().find(|node| !topology.contains(home, **node)) {
+                return Err(format!(
+                    "it applies only to {home}, which {node} does not belong to"
+                ));
+            }
+        }
+        let is_relative = !is_listed || fault.class().uses_admin_commands();
+        let implied = home.filter(|_| is_relative);
+        let implied = implied.or(fault.needs_leader().then(|| topology.group(None)));
+        if topology.roles.len() > 1 && fault.scope.is_none() {
+            fault.scope = implied.map(str::to_owned);
+        }
+        Ok(fault)
+    }
+
+    /// Returns the role or group to which `fault` is limited, if any. Completes a custom fault from
+    /// its declaration.
+    fn home(&self, fault: &mut FaultSpec) -> Result<Option<&str>, String> {
+        let first = fault.named().pop_first();
+        let named = first.map(|node| self.topology.role_of(node).name.as_str());
+        match &mut fault.action {
+            FaultAction::Basic(Fault::Admin(_) | Fault::Member(_)) => {
+                Ok(Some(self.topology.admin_group()))
+            }
+            FaultAction::Custom(custom) => {
+                let name = &custom.name;
+                let unknown = || format!("the target has no [faults.{name}]{}", self.names_hint());
+                let declaration = self.custom.get(name).ok_or_else(unknown)?;
+                custom.may_stop = declaration.may_stop;
+                Ok(Some(&declaration.role))
+            }
+            FaultAction::Version(change) => {
+                let wanted = fault.scope.as_deref().or(named);
+                let mut roles = self.upgrades.iter();
+                match roles.find(|(role, _)| wanted.is_none_or(|wanted| wanted == *role)) {
+                    None => Err("the role has no `upgrade` command".to_owned()),
+                    Some((_, false)) if !change.is_upgrade => {
+                        Err("the role does not set `can_downgrade = true`".to_owned())
+                    }
+                    Some((role, _)) => Ok(Some(role)),
+                }
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::topology::tests::sharded;
+
+    /// Returns the sharded topology with a custom fault, an upgrade and all admin commands.
+    pub(crate) fn model() -> ClusterModel {
+        let crash = CustomDeclaration {
+            role: "b".to_owned(),
+            nodes: "leader".to_owned(),
+            may_stop: true,
+        };
+        ClusterModel {
+            admin: AdminCommandKind::ALL.into(),
+            custom: [("crash".to_owned(), crash)].into(),
+            upgrades: [("b".to_owned(), false)].into(),
+            ..ClusterModel::new(sharded())
+        }
+    }
+
+    #[test]
+    fn names_expand_to_the_stored_notation() {
+        for (text, stored) in [
+            ("partition router | a", "halves n1 n2 | n3 n4 n5"),
+            ("isolate b", "halves n6 n7 n8 | n1 n2 n3 n4 n5"),
+            ("power-loss b: torn", "power-loss n6 n7 n8: torn"),
+            ("kill leader", "kill leader of a"),
+            ("kill all", "kill all"),
+            ("shrink n4", "shrink n4 of a"),
+            ("crash one", "custom crash one of b: may-stop"),
+            ("upgrade all", "upgrade all of b"),
+        ] {
+            assert_eq!(model().parse(text).unwrap().to_string(), stored);
+            assert_eq!(model().parse(stored).unwrap().to_string(), stored);
+        }
+    }
+
+    #[test]
+    fn undeclared_names_are_rejected() {
+        for (text, named) in [
+            ("kill leader of c", "`c`"),
+            ("crash n1", "n1"),
+            ("custom vacuum n1", "faults.vacuum"),
+            ("upgrade n1", "upgrade"),
+            ("downgrade n6", "can_downgrade"),
+            ("transfer any of b", "n6"),
+        ] {
+            let error = model().parse(text).unwrap_err();
+            assert!(error.contains(named), "{error}");
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Schedules the faults and admin operations that a target declares, and the faults in the table
+//! of `fault/actions.rs`.
+
+use std::{collections::BTreeSet, ops::RangeInclusive};
+
+use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
+
+use super::{
+    groups::{Episode, in_turn},
+    spec::Stream,
+};
+use crate::{
+    backend::AdminCommandKind,
+    fault::{ClusterModel, FaultSpec},
+    topology::minority,
+};
+
+/// The time that a schedule allows for a custom fault, and for each restart of an upgrade.
+const FAULT_MS: u64 = 2000;
+/// The duration of an admin command's fault window.
+const COMMAND_MS: u64 = 1000;
+/// The fault-free time after each declared fault.
+const REST_MS: u64 = 500;
+
+/// A nemesis for a fault of `fault/actions.rs`.
+struct AddedNemesis {
+    /// The name that selects it in `--nemesis`.
+    name: &'static str,
+    /// Returns its faults in order, or none if the cluster does not support it. See [`episode`].
+    steps: fn(&ClusterModel) -> Vec<Episode>,
+    /// Whether `--nemesis` starts over after the last step.
+    repeats: bool,
+}
+
+/// The added nemeses. Default runs include the steps of all of them.
+const ADDED: &[AddedNemesis] = &[AddedNemesis {
+    name: "upgrade",
+    steps: upgrades,
+    repeats: false,
+}];
+
+/// Returns the names of the added nemeses and custom faults that `model` supports.
+pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
+    let added = ADDED.iter().filter(|it| !(it.steps)(model).is_empty());
+    let custom = model.custom.keys().map(String::as_str);
+    custom.chain(added.map(|it| it.name)).collect()
+}
+
+/// Returns the declared faults of a default run: those that precede the generated ones, and those
+/// that interrupt them. Includes admin operations if `with_admin` is true.
+pub fn default_episodes(model: &ClusterModel, seed: u64, with_admin: bool) -> [Vec<Episode>; 2] {
+    let (mut early, mut late) = (Vec::new(), Vec::new());
+    for nemesis in ADDED {
+        let mut steps = (nemesis.steps)(model).into_iter();
+        early.extend(steps.next());
+        late.extend(steps);
+    }
+    early.extend(
+        model
+            .custom
+            .keys()
+            .filter_map(|name| custom(model, name, FAULT_MS)),
+    );
+    if with_admin {
+        early.extend(admin_operations(model, seed));
+    }
+    [early, late]
+}
+
+/// Returns faults of the custom faults and added nemeses `names` for about `time_ms`.
+pub fn named_episodes(
+    model: &ClusterModel,
+    names: &BTreeSet<String>,
+    (duration_ms, interval_ms): (RangeInclusive<u64>, RangeInclusive<u64>),
+    time_ms: u64,
+    seed: u64,
+) -> Vec<Episode> {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    rng.set_stream(Stream::Declared as u64);
+    let (mut episodes, mut total_ms) = (Vec::new(), 0);
+    for turn in 0.. {
+        let count = episodes.len();
+        for name in names {
+            let next = match ADDED.iter().find(|it| it.name == name) {
+                Some(nemesis) => {
+                    let steps = (nemesis.steps)(model);
+                    let limit = if nemesis.repeats {
+                        turn + 1
+                    } else {
+                        steps.len()
+                    };
+                    steps.iter().cycle().take(limit).nth(turn).cloned()
+                }
+                None => custom(model, name, rng.random_range(duration_ms.clone())),
+            };
+            if let Some(mut episode) = next {
+                episode.length_ms += rng
+                    .random_range(interval_ms.clone())
+                    .saturating_sub(REST_MS);
+                total_ms += episode.length_ms;
+                episodes.push(episode);
+            }
+        }
+        if episodes.len() == count || total_ms >= time_ms {
+            break;
+        }
+    }
+    episodes
+}
+
+/// Returns the fault `text` as an episode, or `None` if it does not apply to the cluster.
+fn episode(model: &ClusterModel, text: &str, for_ms: u64) -> Option<Episode> {
+    let fault: FaultSpec = model.parse(text).ok()?;
+    fault.check_nodes(0, &model.topology).ok()?;
+    let is_supported = fault
+        .admin_kind()
+        .is_none_or(|kind| model.admin.contains(&kind));
+    is_supported.then(|| Episode::single(fault, for_ms, REST_MS))
+}
+
+fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Episode> {
+    let nodes = &model.custom.get(name)?.nodes;
+    // A small role may have no minority and no followers.
+    let chosen = |nodes: &str| episode(model, &format!("custom {name} {nodes}"), for_ms);
+    chosen(nodes).or_else(|| chosen("one"))
+}
+
+fn upgrades(model: &ClusterModel) -> Vec<Episode> {
+    let roles = model.upgrades.keys();
+    in_turn(roles.map(|role| upgrade_steps(model, role)).collect())
+}
+
+/// Returns an upgrade of a minority of `role`, then of the rest, and then a downgrade of one node.
+fn upgrade_steps(model: &ClusterModel, role: &str) -> Vec<Episode> {
+    let count = model.topology.members(Some(role)).len();
+    let first = minority(count).max(1);
+    let scope = match model.topology.roles.len() {
+        1 => String::new(),
+        _ => format!(" of {role}"),
+    };
+    let some = if count > 2 {
+        "upgrade minority"
+    } else {
+        "upgrade one"
+    };
+    let steps = [
+        (some, first),
+        ("upgrade all", count - first),
+        ("downgrade one", 1),
+    ];
+    let steps = steps.into_iter().filter(|(_, restarts)| *restarts > 0);
+    let step =
+        |(text, restarts)| episode(model, &format!("{text}{scope}"), FAULT_MS * restarts as u64);
+    steps.filter_map(step).collect()
+}
+
+/// Returns one fault for each supported kind of admin command. The seed varies the membership
+/// change.
+fn admin_operations(model: &ClusterModel, seed: u64) -> Vec<Episode> {
+    let topology = &model.topology;
+    let size = topology.members(Some(topology.admin_group())).len();
+    let spare = topology.count() + 1;
+    let change = match seed % 3 {
+        0 if size > 2 => format!("replace one -> n{spare}"),
+        1 if size > 2 => "shrink one".to_owned(),
+        _ => format!("grow n{spare}"),
+    };
+    let has_compact = model.admin.contains(&AdminCommandKind::Compact);
+    let commands = [
+        (size > 1, "transfer any"),
+        (true, "step-down"),
+        (size > 1, "campaign any"),
+        (!has_compact, "snapshot leader"),
+        (true, "compact leader"),
+    ];
+    let commands = commands.into_iter().filter(|(applies, _)| *applies);
+    let commands = commands.map(|(_, text)| episode(model, text, COMMAND_MS));
+    let change = episode(model, &change, FAULT_MS);
+    commands.chain([change]).flatten().collect()
+}

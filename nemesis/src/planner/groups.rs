@@ -1,0 +1,185 @@
+//! Combines the schedules of several groups, and declared faults, into one plan.
+//!
+//! A schedule is cut into episodes at its fault-free intervals. Episodes from different sources
+//! then take turns, so each keeps its own timing and none overlaps another.
+//!
+//! ```text
+//!   shard1   ├ A1 ┤ ├─ A2 ─┤
+//!   shard2   ├─ B1 ─┤  ├ B2 ┤
+//!   plan     ├ A1 ┤ ├─ B1 ─┤  ├─ A2 ─┤ ├ B2 ┤
+//! ```
+
+use super::{atlas::CATCH_UP_MS, spec::FINAL_IDLE_MS};
+use crate::{
+    fault::{ClusterModel, Fault, FaultKind, FaultSpec, ScheduledFault, Shape, Targets},
+    node::Node,
+    schedule::{FaultPlan, Schedule},
+    topology::Topology,
+};
+
+/// The time for which a group is cut off from all others.
+const CUT_OFF_MS: u64 = 3000;
+/// The fault-free time before the first episode, and after a cut-off or a schedule's last episode.
+const REST_MS: u64 = 1000;
+
+/// Overlapping faults, and the fault-free interval that follows them.
+#[derive(Debug, Clone, Default)]
+pub struct Episode {
+    /// The faults, with times relative to the start of the episode.
+    faults: Vec<ScheduledFault>,
+    /// The time until the next episode may start.
+    pub length_ms: u64,
+}
+
+impl Episode {
+    pub(super) fn single(fault: FaultSpec, for_ms: u64, rest_ms: u64) -> Self {
+        let fault = ScheduledFault {
+            id: 0,
+            at_ms: 0,
+            for_ms,
+            fault,
+        };
+        Self {
+            faults: vec![fault],
+            length_ms: for_ms + rest_ms,
+        }
+    }
+
+    /// Returns an episode that cuts `group` off from the rest of the cluster, if there is a rest.
+    pub fn cut_off(model: &ClusterModel, group: &str) -> Option<Self> {
+        let fault = model.parse(&format!("isolate {group}")).ok()?;
+        Some(Self::single(fault, CUT_OFF_MS, REST_MS))
+    }
+
+    /// Cuts `plan` into episodes. Omits background latency, which lasts for the whole run.
+    pub fn all_of(plan: &FaultPlan) -> Vec<Self> {
+        let (mut episodes, mut start_ms, mut end_ms) = (Vec::<Self>::new(), 0, 0);
+        for fault in plan
+            .faults
+            .iter()
+            .filter(|it| !it.fault.is_background_latency())
+        {
+            if fault.at_ms > end_ms || episodes.is_empty() {
+                if let Some(last) = episodes.last_mut() {
+                    last.length_ms = fault.at_ms - start_ms;
+                }
+                start_ms = fault.at_ms;
+                episodes.push(Self::default());
+            }
+            end_ms = end_ms.max(fault.heal_ms());
+            let episode = episodes.last_mut().expect("an episode was just added");
+            episode.length_ms = end_ms - start_ms + REST_MS;
+            episode.faults.push(ScheduledFault {
+                at_ms: fault.at_ms - start_ms,
+                ..fault.clone()
+            });
+        }
+        episodes
+    }
+
+    /// Returns true if nodes must be undisturbed before and after the episode; see the atlas.
+    fn needs_catch_up(&self) -> bool {
+        let mut faults = self.faults.iter();
+        faults.any(|one| one.fault.class() == FaultKind::Damage)
+    }
+}
+
+/// Returns the episodes of all `sources`, taking one from each in turn.
+pub fn in_turn(sources: Vec<Vec<Episode>>) -> Vec<Episode> {
+    let numbered = sources
+        .into_iter()
+        .flat_map(|source| source.into_iter().enumerate());
+    let mut numbered: Vec<(usize, Episode)> = numbered.collect();
+    numbered.sort_by_key(|(turn, _)| *turn);
+    numbered.into_iter().map(|(_, episode)| episode).collect()
+}
+
+/// Returns a plan that runs `episodes` one after another for `time_ms`, together with the
+/// background latency of `background`.
+pub fn sequence(episodes: Vec<Episode>, background: &FaultPlan, time_ms: u64) -> FaultPlan {
+    let end_ms = time_ms.saturating_sub(FINAL_IDLE_MS);
+    let mut plan = background.clone();
+    plan.faults.retain(|one| one.fault.is_background_latency());
+    let mut start_ms = REST_MS.min(end_ms / 4);
+    for episode in episodes {
+        let margin_ms = u64::from(episode.needs_catch_up()) * CATCH_UP_MS;
+        for mut fault in episode.faults {
+            fault.at_ms += start_ms + margin_ms;
+            // The last fault may be shortened, but not to less than half.
+            if fault.at_ms + fault.for_ms.div_ceil(2) <= end_ms {
+                fault.for_ms = fault.for_ms.min(end_ms - fault.at_ms);
+                plan.faults.push(fault);
+            }
+        }
+        start_ms += episode.length_ms + 2 * margin_ms;
+    }
+    plan.numbered()
+}
+
+/// Converts a schedule that was generated for a cluster of the size of `group` into faults on that
+/// group.
+pub fn within(schedule: Schedule, topology: &Topology, group: &str) -> FaultPlan {
+    let mut plan = FaultPlan::from(schedule);
+    if topology.roles.len() == 1 {
+        return plan;
+    }
+    let members = topology.members(Some(group));
+    let spares = (topology.count() + 1..).map(Node);
+    let rename = |node: Node| {
+        members
+            .iter()
+            .copied()
+            .chain(spares.clone())
+            .nth(usize::from(node.0) - 1)
+    };
+    let moved = plan.faults.iter().filter_map(|one| {
+        let mut fault = one.fault.renamed(rename)?;
+        let is_relative = match fault.basic()? {
+            Fault::Partition(Shape::ClientCut(nodes)) => {
+                nodes
+                    .iter()
+                    .find(|node| node.0 <= topology.serving_count())?;
+                false
+            }
+            Fault::Packets(_) => fault.named().is_empty() && !fault.is_background_latency(),
+            Fault::Partition(_) => fault.needs_leader(),
+            Fault::Admin(_) | Fault::Member(_) => true,
+            _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
+        };
+        fault.scope = is_relative.then(|| group.to_owned());
+        Some(one.with(fault))
+    });
+    plan.faults = moved.collect();
+    plan
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        fault::model::tests::model,
+        planner::{self, Nemesis, PlanSpec, atlas, declared::default_episodes},
+    };
+
+    #[test]
+    fn combined_plans_are_valid_and_survivable() {
+        let (model, time_ms) = (model(), 120_000);
+        let topology = &model.topology;
+        for (seed, nemesis) in (0..60).zip([Nemesis::Mixed, Nemesis::Swarm].iter().cycle()) {
+            let of_group = |group: &str| {
+                let mut spec = PlanSpec::new(*nemesis, 3, time_ms, seed);
+                spec.without = [crate::FaultClass::Admin, crate::FaultClass::Membership].into();
+                Episode::all_of(&within(planner::plan(&spec).unwrap(), topology, group))
+            };
+            let [declared, _] = default_episodes(&model, seed, true);
+            let episodes = in_turn(vec![declared, of_group("a"), of_group("b")]);
+            let plan = sequence(episodes, &FaultPlan::default(), time_ms);
+            plan.validate(topology, time_ms).unwrap();
+            assert!(plan.classes().contains(&FaultKind::Upgrade));
+            assert_eq!(atlas::too_close(&plan.footprint(topology), 8), None);
+            for group in ["a", "b"] {
+                assert!(atlas::max_destroyed(&plan.of_group(topology, group), 3) <= 1);
+            }
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! The outcome of any fault. These types extend the released [`Effect`] and [`Proof`], which cannot
+//! grow, and are stored in the same form.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Effect, Proof};
+use crate::{node::Node, text::joined};
+
+/// The outcome of a fault. The variants are those of [`Effect`].
+#[must_use = "an unconfirmed fault must not be counted as injected"]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "status", content = "detail", rename_all = "kebab-case")]
+pub enum FaultEffect {
+    /// The fault took effect.
+    Installed(Confirmation),
+    /// The fault was not attempted.
+    Skipped(String),
+    /// The fault affected nothing.
+    NoEffect(String),
+    /// The fault may or may not have taken effect.
+    Indeterminate(String),
+}
+
+/// Evidence that a fault took effect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Confirmation {
+    /// A command of the target succeeded.
+    Command {
+        /// The name of the command, such as `compact` or `confirm`.
+        command: String,
+        /// The nodes for which it succeeded, each with the last line of its output.
+        nodes: Vec<(Node, String)>,
+    },
+    /// A backend measured the effect.
+    #[serde(untagged)]
+    Measured(Proof),
+}
+
+impl FaultEffect {
+    /// Returns true if the fault is confirmed to have taken effect.
+    pub fn is_installed(&self) -> bool {
+        matches!(self, Self::Installed(_))
+    }
+
+    /// Returns the measurement that confirmed the fault, if there is one.
+    pub fn proof(&self) -> Option<&Proof> {
+        match self {
+            Self::Installed(Confirmation::Measured(proof)) => Some(proof),
+            _ => None,
+        }
+    }
+}
+
+impl From<Effect> for FaultEffect {
+    fn from(effect: Effect) -> Self {
+        match effect {
+            Effect::Installed(proof) => Self::Installed(proof.into()),
+            Effect::Skipped(reason) => Self::Skipped(reason),
+            Effect::NoEffect(reason) => Self::NoEffect(reason),
+            Effect::Indeterminate(reason) => Self::Indeterminate(reason),
+        }
+    }
+}
+
+impl From<Proof> for Confirmation {
+    fn from(proof: Proof) -> Self {
+        Self::Measured(proof)
+    }
+}
+
+impl fmt::Display for FaultEffect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Installed(confirmation) => write!(f, "installed: {confirmation}"),
+            Self::Skipped(reason) => write!(f, "skipped: {reason}"),
+            Self::NoEffect(reason) => write!(f, "no effect: {reason}"),
+            Self::Indeterminate(reason) => write!(f, "indeterminate: {reason}"),
+        }
+    }
+}
+
+impl fmt::Display for Confirmation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Measured(proof) => proof.fmt(f),
+            Self::Command { command, nodes } => {
+                let nodes = nodes.iter().map(|(node, output)| match output.as_str() {
+                    "" => node.to_string(),
+                    output => format!("{node} ({output})"),
+                });
+                write!(f, "{command} succeeded on {}", joined(nodes, ", "))
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Checks the names in a script's steps before it runs, using example nodes for the placeholders.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+
+use super::{
+    condition::Condition,
+    template::{Bindings, Template, Unbound},
+};
+use crate::{
+    fault::{ClusterModel, Fault, FaultKind, FaultSpec},
+    node::Node,
+    text::joined,
+};
+
+/// The node and fault names that the steps so far have defined.
+pub(super) struct BoundNames<'a> {
+    model: &'a ClusterModel,
+    nodes: BTreeMap<String, Vec<Node>>,
+    faults: BTreeSet<String>,
+}
+
+impl<'a> BoundNames<'a> {
+    pub(super) fn new(model: &'a ClusterModel) -> Self {
+        Self {
+            model,
+            nodes: BTreeMap::new(),
+            faults: BTreeSet::new(),
+        }
+    }
+
+    /// Binds `name` to placeholder nodes, as many as `template` will resolve to.
+    pub(super) fn bind(&mut self, name: &str, template: &Template) -> Result<(), String> {
+        self.known(template)?;
+        let mut bindings = Bindings {
+            topology: &self.model.topology,
+            leaders: &self.model.topology.members(None),
+            bound: &self.nodes,
+            rng: &mut ChaCha8Rng::seed_from_u64(0),
+        };
+        let nodes = template.nodes(&mut bindings).map_err(unbound_message)?;
+        self.nodes.insert(name.to_owned(), nodes);
+        Ok(())
+    }
+
+    pub(super) fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
+        let Some(name) = name else { return Ok(()) };
+        if self.faults.insert(name.to_owned()) {
+            Ok(())
+        } else {
+            Err(format!("the fault name `{name}` is already in use"))
+        }
+    }
+
+    pub(super) fn check_injected(&self, name: &str) -> Result<(), String> {
+        if self.faults.contains(name) {
+            return Ok(());
+        }
+        let known = if self.faults.is_empty() {
+            "none".to_owned()
+        } else {
+            joined(&self.faults, ", ")
+        };
+        Err(format!(
+            "no earlier step injects a fault named `{name}`; known names: {known}"
+        ))
+    }
+
+    pub(super) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
+        match condition.nodes() {
+            Some(nodes) => self.known(nodes),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn fault(&self, template: &Template) -> Result<FaultSpec, String> {
+        self.bound(template)?;
+        let text = self.fill(template)?;
+        let fault = self.model.parse(&text)?;
+        let spares = match fault.basic() {
+            Some(Fault::Member(fault)) => fault.joining(),
+            _ => BTreeSet::new(),
+        };
+        check_nodes_exist(template, self.model.topology.count(), &spares)?;
+        let checked = fault.check_nodes(1, &self.model.topology);
+        checked.map_err(|error| error.to_string())?;
+        Ok(fault)
+    }
+
+    pub(super) fn command(&self, template: &Template) -> Result<FaultSpec, String> {
+        let fault = self.fault(template)?;
+        if fault.class().uses_admin_commands() || fault.class() == FaultKind::Upgrade {
+            return Ok(fault);
+        }
+        Err(format!(
+            "`{fault}` is not an admin command; use `inject` instead"
+        ))
+    }
+
+    /// Checks that every `$name` in `template` is defined and every named node exists.
+    fn known(&self, template: &Template) -> Result<(), String> {
+        self.bound(template)?;
+        check_nodes_exist(template, self.model.topology.count(), &BTreeSet::new())
+    }
+
+    /// Checks that every `$name` in `template` is a role or was bound by `let`.
+    fn bound(&self, template: &Template) -> Result<(), String> {
+        let roles = self.model.topology.names();
+        if let Some(scope) = template.scopes().find(|scope| !roles.contains(scope)) {
+            let roles = joined(roles, ", ");
+            return Err(format!(
+                "unknown role or group `{scope}`; expected one of: {roles}"
+            ));
+        }
+        let mut names = template.bound_names();
+        match names.find(|name| !self.nodes.contains_key(*name) && !roles.contains(name)) {
+            Some(name) => Err(format!(
+                "`${name}` is not defined; bind it with `let` in an earlier step"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Substitutes placeholder nodes for the names in `template`, distinct ones if possible.
+    fn fill(&self, template: &Template) -> Result<String, String> {
+        let (topology, count) = (&self.model.topology, self.model.topology.count());
+        let used: Vec<Node> = template.literals().collect();
+        let leader = Node::first(count).find(|node| !used.contains(node));
+        // Try several assignments, because a role and a name may resolve to the same node by
+        // chance.
+        let mut last = String::new();
+        for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
+        {
+            let mut rng = ChaCha8Rng::seed_from_u64(seed);
+            let bound = self.shuffled(&mut rng);
+            let leaders: Vec<Node> = [leader].into_iter().chain(Node::first(count)).collect();
+            let mut bindings = Bindings {
+                topology,
+                leaders: &leaders,
+                bound: &bound,
+                rng: &mut rng,
+            };
+            last = template.fill(&mut bindings).map_err(unbound_message)?;
+            if self.model.parse(&last).is_ok() {
+                break;
+            }
+        }
+        Ok(last)
+    }
+
+    /// Returns the `let` bindings with each node replaced by a random one of the same role.
+    fn shuffled(&self, rng: &mut ChaCha8Rng) -> BTreeMap<String, Vec<Node>> {
+        let topology = &self.model.topology;
+        let mut unused = BTreeMap::new();
+        let mut replace = |node: &Node| {
+            let role = topology.role_of(*node).name.as_str();
+            let nodes = unused.entry(role).or_insert_with(|| {
+                let mut nodes = topology.members(Some(role));
+                nodes.shuffle(rng);
+                nodes.into_iter().cycle()
+            });
+            nodes.next()
+        };
+        let bound = self.nodes.iter().map(|(name, nodes)| {
+            let mut nodes: Vec<Node> = nodes.iter().filter_map(&mut replace).collect();
+            nodes.sort();
+            (name.clone(), nodes)
+        });
+        bound.collect()
+    }
+}
+
+/// Checks that every node named in `template` is in the cluster or in `spares`.
+fn check_nodes_exist(
+    template: &Template,
+    count: u16,
+    spares: &BTreeSet<Node>,
+) -> Result<(), String> {
+    let is_missing = |node: &Node| node.0 > count && !spares.contains(node);
+    match template.literals().find(is_missing) {
+        Some(node) => Err(format!("{node} does not exist in a {count}-node cluster")),
+        None => Ok(()),
+    }
+}
+
+fn unbound_message(unbound: Unbound) -> String {
+    match unbound {
+        Unbound::NoLeader => "there is no leader".to_owned(),
+        Unbound::NoNodes(why) => why,
+    }
+}

@@ -1,0 +1,194 @@
+//! The faults of a plan, for a cluster with any topology.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Schedule, ScheduleError};
+use crate::{
+    backend::AdminCommandKind,
+    fault::{
+        AdminFault, Fault, FaultKind, FaultSpec, InvalidFault, ScheduledFault, Shape, Targets,
+    },
+    node::Node,
+    text::spaced,
+    topology::Topology,
+};
+
+/// A list of faults in injection order. It extends the released [`Schedule`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FaultPlan {
+    /// The faults, sorted by `at_ms`.
+    pub faults: Vec<ScheduledFault>,
+}
+
+impl FaultPlan {
+    /// Returns the fault classes in the plan.
+    pub fn classes(&self) -> BTreeSet<FaultKind> {
+        self.faults.iter().map(|one| one.fault.class()).collect()
+    }
+
+    /// Returns the released faults without their scopes. They determine which backends and spare
+    /// nodes the plan needs.
+    pub fn basic(&self) -> Schedule {
+        self.schedule(|fault| fault.basic().cloned())
+    }
+
+    /// Returns a schedule that hinders the cluster as much as this plan may. It names the nodes
+    /// that each scoped fault can affect.
+    pub fn footprint(&self, topology: &Topology) -> Schedule {
+        self.schedule(|fault| Some(fault.footprint(topology)))
+    }
+
+    /// Returns the faults that affect the nodes of `group`, as if that were the whole cluster.
+    pub fn of_group(&self, topology: &Topology, group: &str) -> Schedule {
+        let members = topology.members(Some(group));
+        let rename = |node| Some(Node((1..).zip(&members).find(|(_, it)| **it == node)?.0));
+        self.schedule(|fault| match &fault.scope {
+            _ if topology.roles.len() == 1 => fault.basic().cloned(),
+            Some(scope) if topology.group(Some(scope)) != group => None,
+            _ => fault.renamed(rename)?.basic().cloned(),
+        })
+    }
+
+    fn schedule(&self, convert: impl Fn(&FaultSpec) -> Option<Fault>) -> Schedule {
+        let faults = self.faults.iter();
+        let faults = faults.filter_map(|one| Some(one.planned(convert(&one.fault)?)));
+        Schedule {
+            faults: faults.collect(),
+        }
+    }
+
+    /// Checks that the plan can run on `topology` in a main phase of `time_ms` milliseconds.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first problem found, with the id of the fault.
+    pub fn validate(&self, topology: &Topology, time_ms: u64) -> Result<(), ScheduleError> {
+        for one in &self.faults {
+            one.fault.check_nodes(one.id, topology)?;
+        }
+        self.footprint(topology).validate(topology.count(), time_ms)
+    }
+
+    /// Sorts the faults by injection time and numbers them from 1.
+    pub(crate) fn numbered(mut self) -> Self {
+        self.faults.sort_by_key(|one| one.at_ms);
+        (1..)
+            .zip(&mut self.faults)
+            .for_each(|(id, one)| one.id = id);
+        self
+    }
+}
+
+impl From<Schedule> for FaultPlan {
+    fn from(schedule: Schedule) -> Self {
+        Self {
+            faults: schedule.faults.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl FaultSpec {
+    /// Returns the kind of admin command that the target must support for this fault, if any.
+    pub fn admin_kind(&self) -> Option<AdminCommandKind> {
+        match self.basic()? {
+            Fault::Member(_) => Some(AdminCommandKind::Membership),
+            Fault::Admin(fault) => fault.kinds().last().copied(),
+            _ => None,
+        }
+    }
+
+    /// Checks that the named nodes exist, and that the fault has an effect within its scope.
+    pub(crate) fn check_nodes(&self, id: u32, topology: &Topology) -> Result<(), ScheduleError> {
+        let count = topology.count();
+        if let Some(node) = self.named().into_iter().find(|node| node.0 > count) {
+            return Err(ScheduleError::NoSuchNode { id, node, count });
+        }
+        let size = self
+            .scope
+            .as_ref()
+            .map_or(count, |scope| topology.size(scope));
+        let is_empty = self.targets().is_some_and(|it| it.max_nodes(size) == 0);
+        let fault = self.to_string();
+        match self.validate(count) {
+            Err(InvalidFault::Members(why)) => Err(ScheduleError::Members {
+                id,
+                fault,
+                why,
+                count,
+            }),
+            Ok(()) if !is_empty || self.scope.is_none() => Ok(()),
+            _ => Err(ScheduleError::NoOp {
+                id,
+                fault,
+                count: size,
+            }),
+        }
+    }
+
+    /// Returns a released fault for the whole cluster that conflicts with the same faults.
+    pub(crate) fn footprint(&self, topology: &Topology) -> Fault {
+        let mut nodes = self.targets().cloned().unwrap_or(Targets::All);
+        if self.scope.is_some() && !matches!(nodes, Targets::Nodes(_)) {
+            nodes = Targets::Nodes(
+                topology
+                    .members(self.scope.as_deref())
+                    .into_iter()
+                    .collect(),
+            );
+        }
+        match (self.basic(), self.targets(), &nodes) {
+            (None, ..) if self.hits_processes() => Fault::Restart(nodes),
+            // A custom fault may keep nodes from replicating, like a partition.
+            (None, ..) if topology.count() > 1 => Fault::Partition(Shape::IsolateLeader),
+            (None, ..) => Fault::Admin(AdminFault::StepDown),
+            (Some(fault @ Fault::Member(_)), ..) => fault.clone(),
+            (Some(fault), Some(targets), Targets::Nodes(nodes)) => {
+                let text = fault.to_string();
+                let text = text.replacen(&format!(" {targets}"), &format!(" {}", spaced(nodes)), 1);
+                text.parse().unwrap_or_else(|_| fault.clone())
+            }
+            (Some(fault), ..) => fault.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{planner::atlas, topology::tests::sharded};
+
+    fn overlapping(faults: &[&str]) -> FaultPlan {
+        let faults = (1..).zip(faults).map(|(id, text)| ScheduledFault {
+            id,
+            at_ms: 0,
+            for_ms: 1000,
+            fault: text.parse().unwrap(),
+        });
+        FaultPlan {
+            faults: faults.collect(),
+        }
+    }
+
+    #[test]
+    fn faults_conflict_only_within_a_group() {
+        let is_valid = |faults| overlapping(faults).validate(&sharded(), 1000).is_ok();
+        assert!(is_valid(&[
+            "kill leader of a",
+            "pause leader of b",
+            "kill n1"
+        ]));
+        assert!(!is_valid(&["kill leader of a", "pause n4"]));
+        assert!(!is_valid(&["upgrade all of b", "kill n7"]));
+        assert!(!is_valid(&["kill minority of router"]));
+    }
+
+    #[test]
+    fn destroyed_disks_are_counted_per_group() {
+        let plan = overlapping(&["damage n3 n6: wipe", "damage leader of b: wipe"]);
+        let destroyed = |group| atlas::max_destroyed(&plan.of_group(&sharded(), group), 3);
+        assert_eq!(["router", "a", "b"].map(destroyed), [0, 1, 2]);
+    }
+}
