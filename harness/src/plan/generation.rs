@@ -78,14 +78,18 @@ impl Generation<'_> {
         let mut sources = vec![named];
         for (group, schedule) in &schedules {
             let mut episodes = Episode::all_of(schedule);
-            if plan.nemesis == Nemesis::Mixed
-                && !self.without(group).contains(&FaultClass::Partition)
-            {
-                let second = episodes.len().min(1);
-                episodes.splice(second..second, Episode::cut_off(model, group));
-            }
+            let second = episodes.len().min(1);
+            episodes.splice(second..second, self.cut_off(group));
             sources.push(episodes);
         }
+        // A group that is too small to be partitioned can still be cut off.
+        let mut small = model.topology.groups();
+        small.retain(|group| schedules.iter().all(|(other, _)| other != group));
+        sources.extend(
+            small
+                .iter()
+                .map(|group| Vec::from_iter(self.cut_off(group))),
+        );
         let mut episodes = in_turn(sources);
         let middle = episodes.len().min(MIXED_VERSION_EPISODES);
         episodes.splice(middle..middle, late);
@@ -94,6 +98,15 @@ impl Generation<'_> {
             &schedules[0].1,
             time_ms,
         ))
+    }
+
+    /// Returns an episode that cuts `group` off from the others, if the nemesis includes that.
+    fn cut_off(&self, group: &str) -> Option<Episode> {
+        use Nemesis::{Halves, Isolate, Mixed, Partition};
+        let mut members = self.plan.nemesis.members().iter();
+        let is_included = members.any(|it| matches!(it, Mixed | Partition | Halves | Isolate));
+        let is_supported = !self.without(group).contains(&FaultClass::Partition);
+        Episode::cut_off(&self.model, group).filter(|_| is_included && is_supported)
     }
 
     /// Returns the schedule of each group that is large enough for the nemesis. The seed selects
@@ -261,6 +274,14 @@ mod tests {
             assert_eq!(classes_from("raft", first), all, "seed {first}");
             assert_eq!(classes_from("./examples/raft", first), all, "seed {first}");
             assert_eq!(classes_from("etcd", first), of_etcd, "seed {first}");
+        }
+    }
+
+    #[test]
+    fn partitions_separate_the_roles() {
+        for nemesis in ["mixed", "partition", "halves"] {
+            let text = plan("./tests/layered", 1, nemesis).to_toml();
+            assert!(text.contains("n3 | n1 n2"), "{nemesis}: {text}");
         }
     }
 

@@ -77,7 +77,11 @@ impl Tasks {
         let result = result.unwrap_or_else(|reason| Err(TaskError::Unclear(reason)));
         let Err(TaskError::Broken(reason)) = result else {
             if result.is_ok() {
-                self.state.lock().succeeded.insert(key);
+                let mut state = self.state.lock();
+                state.succeeded.insert(key);
+                if matches!(task, Task::Ready) {
+                    state.unready.remove(&node);
+                }
             }
             return Some(result);
         };
@@ -108,7 +112,7 @@ impl Tasks {
         (state.active.len() <= 1 && self.cluster.view(node).is_some()).then_some(state.started)
     }
 
-    /// Returns the last failure of the `ready` command of `node`.
+    /// Returns the failure of the `ready` command of `node`, if its last attempt failed.
     pub(super) fn unready(&self, node: Node) -> Option<String> {
         self.state.lock().unready.get(&node).cloned()
     }

@@ -332,3 +332,37 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
             > Some(50)
     );
 }
+
+#[test]
+fn target_check_runs_the_recovery_step() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let target = copy(&results, "tests/layered", &[("wc -l <", "false")]);
+    let mut command = ordeal(&["target", "check", &target]);
+    let output = command.env("TMPDIR", results.path()).output().unwrap();
+    assert_exit(&output, 70);
+    let message = transcript(&output);
+    assert!(message.contains("roles.store.recover"), "{message}");
+}
+
+#[test]
+fn custom_fault_lasts_until_its_heal_command_ends() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let slow = (
+        "heal = [\"bash\"",
+        "heal = ['sh', '-c', 'sleep 2; exec \"$@\"', 'sh', 'bash'",
+    );
+    let plan = scenario(
+        &results,
+        &[
+            "inject = 'read-only store'",
+            "heal = 'all'",
+            "wait = 'ok 50'",
+        ],
+    );
+    assert_exit(&run_layered(&results, &[slow], &[&plan]), 0);
+    let course = fs::read_to_string(results.latest("course.json")).unwrap();
+    let course: Value = serde_json::from_str(&course).unwrap();
+    let injected = course["faults"][0]["window_ns"][0].as_u64().unwrap();
+    let last_heal = course["phases"]["last_heal"].as_u64().unwrap();
+    assert!(last_heal - injected >= 2_000_000_000, "{course}");
+}

@@ -32,7 +32,8 @@ pub struct Episode {
 }
 
 impl Episode {
-    pub(super) fn single(fault: FaultSpec, for_ms: u64, rest_ms: u64) -> Self {
+    /// Returns an episode of one fault that lasts for `for_ms`, followed by a rest.
+    pub fn single(fault: FaultSpec, for_ms: u64, rest_ms: u64) -> Self {
         let fault = ScheduledFault {
             id: 0,
             at_ms: 0,

@@ -68,7 +68,9 @@ fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
 /// Returns the nodes whose processes are paused or may have exited while the fault is active.
 fn stopped_nodes(record: &FaultReport) -> &[Node] {
     let fault = &record.planned.fault;
-    if fault.hits_processes() && fault.class() != FaultKind::SlowCpu {
+    // A custom fault may do anything to its nodes.
+    let is_custom = fault.class() == FaultKind::Custom;
+    if is_custom || fault.hits_processes() && fault.class() != FaultKind::SlowCpu {
         &record.nodes
     } else {
         &[]

@@ -37,7 +37,9 @@ impl Unreached {
         let (plan, record) = (&evidence.plan, &evidence.record);
         let waits = plan.timing.await_elections || plan.timing.await_recovery;
         let is_mixed = plan.nemesis == Nemesis::Mixed;
-        let chancy = CHANCY.into_iter().filter(|_| is_mixed);
+        // A role such as a proxy may never use its disk.
+        let disk = (plan.topology().roles.len() > 1).then_some(FaultKind::Disk);
+        let chancy = CHANCY.into_iter().chain(disk).filter(|_| is_mixed);
         if !waits || record.interrupted.is_some() {
             return Unreached {
                 optional: chancy.collect(),

@@ -46,6 +46,7 @@ impl Tail {
             }
             piece.clear();
             if is_complete {
+                self.partial.pop_if(|last| *last == b'\r');
                 visit(&String::from_utf8_lossy(&std::mem::take(&mut self.partial)));
             }
         }

@@ -288,13 +288,26 @@ impl DisruptedClients {
             reply = &mut reply => Some(reply),
             () = relay.triggered() => None,
         };
-        let has_happened = self.has_happened(&write, before).await?;
+        let mut has_happened = self.has_happened(&write, before.clone()).await?;
+        let is_pending = early.is_none();
         relay.resume();
         let reply = match early {
             Some(reply) => reply,
             None => reply.await,
         };
-        Ok(relay.broken().map(|connection| DisruptedWrite {
+        let connection = relay.broken();
+        // If the relay broke a driver's background connection, the write was still under way.
+        if is_pending
+            && matches!(
+                (&reply.outcome, has_happened),
+                (Outcome::Ok(_), Some(false))
+            )
+            && connection.is_some_and(|it| !it.is_retried)
+            && self.has_happened(&write, before).await? != Some(false)
+        {
+            has_happened = None;
+        }
+        Ok(connection.map(|connection| DisruptedWrite {
             write,
             has_happened,
             connection,

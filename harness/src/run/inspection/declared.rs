@@ -3,16 +3,28 @@
 use super::InspectionResult;
 use crate::plan::Plan;
 use crate::target::parts::Status;
+use crate::target::system::Description;
 use ordeal_nemesis::internal::{FaultEffect, FaultPlan, FaultReport};
-use ordeal_nemesis::planner::internal::{default_episodes, sequence};
+use ordeal_nemesis::planner::internal::{Episode, default_episodes, sequence};
 
 /// The longest time that the faults may take, in milliseconds.
 const TIME_MS: u64 = 3_600_000;
 
-/// Makes the schedule of `plan` one fault for each admin operation, custom fault and upgrade step.
+/// Makes the schedule of `plan` one fault for each admin operation, custom fault and upgrade step,
+/// and a crash of each group that has a recovery step.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
     // This seed selects a removal, which also adds the node again.
-    let episodes = default_episodes(&plan.model(), 1, true).concat();
+    let model = plan.model();
+    let mut episodes = default_episodes(&model, 1, true).concat();
+    let roles = plan.system.iter().flat_map(Description::roles);
+    for role in roles.filter(|role| role.recover.is_some()) {
+        let text = match model.topology.roles.len() {
+            1 => "kill all".to_owned(),
+            _ => format!("kill {}", role.group.as_ref().unwrap_or(&role.name)),
+        };
+        let crash = model.parse(&text).expect("the group exists");
+        episodes.push(Episode::single(crash, 100, 500));
+    }
     plan.schedule = sequence(episodes, &FaultPlan::default(), TIME_MS);
     plan.time = crate::span::Span::from_millis(TIME_MS);
 }

@@ -39,6 +39,10 @@ impl Runner<'_> {
             self.record.served = self.served(start).await?;
             self.record.stalled_groups = self.stalled_groups(start).await;
             let nodes = Node::first(self.plan.nodes);
+            let tasks = &self.deployment.nodes.tasks;
+            for failure in Node::first(self.plan.nodes).filter_map(|node| tasks.unready(node)) {
+                self.live.log("warning", failure);
+            }
             self.record.statuses = nodes.map(|node| self.status(node)).collect();
         }
         self.record.phases.recovered = self.setting.clock.now();

@@ -73,7 +73,12 @@ impl Runner<'_> {
             self.check_startup()?;
             if Instant::now() >= deadline {
                 let tasks = &self.deployment.nodes.tasks;
-                let silent = || format!("{node} did not respond on its port or to status requests");
+                let silent = || {
+                    format!(
+                        "{node} did not respond on its port or to status requests (with \
+                         `reports_leader`, a status without `is_leader` counts as no response)"
+                    )
+                };
                 return Err(self.not_started(tasks.unready(node).unwrap_or_else(silent)));
             }
             sleep(POLL_INTERVAL).await;

@@ -68,6 +68,7 @@ impl<'a> Injection<'a> {
             }
         }
         self.heal_custom(backend, &fault.name, nodes, &mut failures);
+        self.extend_window();
         let effect = match confirmation {
             _ if !failures.is_empty() => FaultEffect::Indeterminate(failures.to_string()),
             Some(confirmation) => FaultEffect::Installed(confirmation),

@@ -79,6 +79,14 @@ impl Injection<'_> {
                 failures.push_unhealed(error);
             }
         }
+        // Few programs still work after a failed allocation. Kill them, as the OOM killer would.
+        for process in limited.iter().filter(|process| process.ended.is_some()) {
+            if processes.state(process.node) == (State::Running { pid: process.pid })
+                && let Err(error) = processes.kill(process.node)
+            {
+                failures.push_kill_error(&error);
+            }
+        }
         let down = limited.iter_mut().filter(|process| process.ended.is_some());
         self.restart_all(processes, down, &mut failures);
         let was_hit = limited.iter().any(Starved::reached_limit);

@@ -26,7 +26,7 @@ pub(crate) struct Role {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) after: Vec<String>,
     available: Option<Available>,
-    group: Option<String>,
+    pub(crate) group: Option<String>,
     reports_leader: Option<bool>,
     pub(crate) has_status: Option<bool>,
     pub(crate) command: Vec<String>,
