@@ -266,7 +266,8 @@ mod tests {
 
     #[test]
     fn three_seeds_cover_every_supported_class() {
-        let all: BTreeSet<FaultKind> = FaultClass::ALL.map(FaultKind::from).into();
+        let mut all = BTreeSet::from(FaultKind::ALL);
+        all.retain(|kind| !matches!(kind, FaultKind::Custom | FaultKind::Upgrade));
         let mut of_etcd = all.clone();
         of_etcd.remove(&FaultKind::Damage);
         of_etcd.insert(FaultKind::Custom);

@@ -5,7 +5,7 @@ use super::draft::{Draft, read};
 use super::error::ListProblem;
 use crate::names::{self, UnknownName};
 use crate::target::system::{Description, built_in};
-use ordeal_nemesis::internal::ClusterModel;
+use ordeal_nemesis::internal::{ClusterModel, Topology};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::internal::declared_names;
 use serde::{Deserialize, Serialize};
@@ -136,9 +136,8 @@ impl Draft {
             .as_ref()
             .and_then(Option::as_ref)
             .map(|system| system.model(0));
-        let known = model
-            .as_ref()
-            .map_or_else(|| names::nemeses().collect(), Nemeses::names);
+        let model = model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(5)));
+        let known = Nemeses::names(&model);
         match names::expand_nemeses(list, &known) {
             Ok(expanded) => *list = expanded,
             Err(unknown) if system.is_some() => return Err(unknown),

@@ -72,19 +72,15 @@ mod tests {
             let checked = check_run("", evidence, &*evidence.plan.load(), &DEFAULT_BUDGET);
             checked.unwrap().verdict.not_exercised.unwrap()
         };
+        let mut supported = FaultKind::ALL.to_vec();
+        supported.retain(|kind| !matches!(kind, FaultKind::Custom | FaultKind::Upgrade));
         let actual = missing(&evidence);
         assert_eq!(actual.workloads, ["lock"]);
-        assert_eq!(
-            actual.fault_classes.len(),
-            ordeal_nemesis::FaultClass::ALL.len() - 1
-        );
+        assert_eq!(actual.fault_classes.len(), supported.len() - 1);
         assert!(!actual.fault_classes.contains(&FaultKind::Partition));
         for fault in &mut evidence.record.faults {
             fault.effect = FaultEffect::NoEffect("no packet was dropped".into());
         }
-        assert_eq!(
-            missing(&evidence).fault_classes,
-            ordeal_nemesis::FaultClass::ALL.map(FaultKind::from)
-        );
+        assert_eq!(missing(&evidence).fault_classes, supported);
     }
 }
