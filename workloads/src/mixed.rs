@@ -119,7 +119,10 @@ pub fn mix_of_all(served: &[WorkloadName]) -> Mix {
 
 /// Returns true if `request` is a transaction on lists. `workload` made it, and may be a mix.
 pub fn is_on_lists(workload: &dyn Workload, is_mix: bool, request: &Request) -> bool {
-    let Some((_, key, _)) = steps_in(&request.value).next().filter(|_| request.f == "txn") else {
+    let Some((_, key, _)) = steps_in(&request.value)
+        .next()
+        .filter(|_| request.f == "txn")
+    else {
         return false;
     };
     if is_mix && key != PROBE_KEY {

@@ -75,7 +75,7 @@ pub(crate) struct Description {
     pub(crate) failover: bool,
     /// The capacity of each node's disk, if the default is too small.
     pub(crate) disk_capacity: Option<Capacity>,
-    /// The default request rate in operations per second, if the usual one is too high.
+    /// The default request rate in operations per second, for a system that is slow.
     pub(crate) rate: Option<std::num::NonZeroU16>,
     /// The command that runs one node, unless the description has roles.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

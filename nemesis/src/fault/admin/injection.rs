@@ -12,7 +12,7 @@ use crate::{
     backend::{Admin, AdminCommand, AdminError, NodeStatus},
     fault::{
         AdminFault, CommandTarget, Follower,
-        injection::{Abort, FaultResult, Injection, each_in_parallel, widen},
+        injection::{Abort, FaultResult, Injection, each, widen},
     },
     node::Node,
     proof::{Confirmation, Effect, FaultEffect, LogIndexes, Proof},
@@ -231,7 +231,7 @@ impl Injection<'_> {
         let action = format!("{command} on {}", spaced(nodes));
         self.injecting_at(nodes, &action);
         self.mark_active();
-        let (logs, errors) = each_in_parallel(nodes, |node| compact_log(admin, node, &commands));
+        let (logs, errors) = each(nodes, |node| compact_log(admin, node, &commands));
         let has_indexes = |log: &LogIndexes| log.first != (0, 0) || log.snapshot != (0, 0);
         if !errors.is_empty() || logs.iter().any(has_indexes) {
             return self.hold(log_effect(logs, &errors)).map(widen);

@@ -104,10 +104,10 @@ pub(crate) fn each<T, E>(
 }
 
 /// Applies `action` to all nodes concurrently, and separates results from errors.
-pub(crate) fn each_in_parallel<T: Send, E: Send>(
+pub(crate) fn each_in_parallel<T: Send>(
     nodes: &BTreeSet<Node>,
-    action: impl Fn(Node) -> Result<T, E> + Sync,
-) -> NodeResults<T, E> {
+    action: impl Fn(Node) -> Result<T, ProcessError> + Sync,
+) -> NodeResults<T> {
     split(in_parallel(nodes, action).into_values())
 }
 
