@@ -60,6 +60,7 @@ impl<R: BufRead> JsonlEvents<R> {
                 // An ordeal process never continues after an indeterminate operation.
                 reader.is_jepsen = process != event.process;
                 event.process = process;
+                event.phase = event.phase.or_else(|| jepsen_phase(line.text));
                 return Ok(Some((number, Some(event))));
             }
             native => native.err(),
@@ -85,6 +86,16 @@ impl<R: BufRead> JsonlEvents<R> {
         };
         Err(error.torn_if(is_torn))
     }
+}
+
+/// Returns the phase that the field `final?` gives to the event in `line`.
+fn jepsen_phase(line: &[u8]) -> Option<String> {
+    if !line.contains(&b'?') {
+        return None;
+    }
+    let mut fields = Fields::default();
+    fields.put_all(serde_json::from_slice(line).ok()?);
+    fields.phase
 }
 
 /// Returns true if `text` exceeds the limit on values, which it estimates by counting commas. Only

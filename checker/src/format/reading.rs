@@ -158,3 +158,29 @@ fn guess(ahead: &[u8]) -> Option<Format> {
         Err(_) => Format::guess(&String::from_utf8_lossy(&ahead[..enough])),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn final_flag_sets_the_phase_unless_one_is_named() {
+        let edn = "{:process 0, :type :invoke, :f :read, FIELDS}";
+        let json = r#"{"process":0,"type":"invoke","f":"read",FIELDS}"#;
+        let lines = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"read",FIELDS}"#;
+        for (event, fields, phase) in [
+            (edn, ":final? true", Some("final")),
+            (edn, ":final? false", None),
+            (edn, ":phase \"recovery\", :final? true", Some("recovery")),
+            (json, r#""final?":true"#, Some("final")),
+            (json, r#""final?":true,"phase":null"#, Some("final")),
+            (lines, r#""final?":true"#, Some("final")),
+            (lines, r#""value":"final?""#, None),
+        ] {
+            let text = io::Cursor::new(event.replace("FIELDS", fields) + "\n");
+            let mut reader = EventReader::open(text, None).unwrap().unwrap();
+            let (_, event) = reader.next().unwrap().unwrap();
+            assert_eq!(event.phase.as_deref(), phase, "{fields}");
+        }
+    }
+}

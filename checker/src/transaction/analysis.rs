@@ -49,9 +49,11 @@ impl Analysis {
     pub fn finding(&self, level: Level) -> Finding {
         let validity = self.validity(level);
         let violations = self.violations.iter();
-        let anomalies = violations.filter(|one| one.rules_out <= level).map(|one| {
-            Anomaly::new(&one.kind, one).with_events(one.indices.iter().copied().map(u64::from))
-        });
+        let anomalies = violations
+            .filter(|one| level.implies(one.rules_out))
+            .map(|one| {
+                Anomaly::new(&one.kind, one).with_events(one.indices.iter().copied().map(u64::from))
+            });
         let anomalies: Vec<Anomaly> = anomalies.collect();
         let summary = self.summary(level, validity, &anomalies);
         let mut finding = Finding::new("serializability", validity, &summary);

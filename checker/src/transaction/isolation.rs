@@ -72,9 +72,12 @@ impl LevelBounds {
     }
 
     pub(super) fn at(self, level: Level) -> Validity {
-        if self.violated.is_some_and(|violated| violated <= level) {
+        if self
+            .violated
+            .is_some_and(|violated| level.implies(violated))
+        {
             Validity::Invalid
-        } else if self.holds.is_some_and(|holds| holds >= level) {
+        } else if self.holds.is_some_and(|holds| holds.implies(level)) {
             Validity::Valid
         } else {
             Validity::Unknown

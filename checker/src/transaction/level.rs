@@ -1,25 +1,37 @@
-//! Isolation levels, ordered from weakest to strongest.
+//! Isolation levels, and the partial order in which they imply each other.
 //!
 //! ```text
-//!   read uncommitted ◀─ read committed ◀─ snapshot isolation ◀─ repeatable read ◀─ serializable
-//!     ◀─ strong session serializable ◀─ strict serializable
+//!   isolation            any order   order of each process   also real-time order
+//!
+//!   read uncommitted         ●  ◀──  strong session …  ◀──  strong …
+//!   read committed           ●  ◀──  strong session …  ◀──  strong …
+//!   read atomic              ●
+//!   snapshot isolation       ●  ◀──  strong session …  ◀──  strong …
+//!   repeatable read          ●
+//!   serializable             ●  ◀──  strong session …  ◀──  strict serializable
 //! ```
+//!
+//! A level implies those that are neither below it nor to its right. The names are Elle's.
 //!
 //! A level is defined by the anomalies that it forbids (Adya 1999) or, equivalently, by the
 //! execution that must exist (Crooks, Pu, Alvisi and Clement, "Seeing is Believing", PODC 2017).
 //! These histories have no predicate reads, so repeatable read (PL-2.99) is equivalent to
-//! serializability, and the levels are totally ordered. Snapshots may be stale, as in generalized
-//! snapshot isolation, which includes serializability as a special case.
+//! serializability. Snapshots may be stale, as in generalized snapshot isolation, which includes
+//! serializability as a special case.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::reason::Reasons;
 
-/// A transaction isolation level. Stronger levels compare greater, and each level implies all
-/// weaker ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// A transaction isolation level.
+///
+/// A level compares greater than every other level that it implies, but the converse does not hold:
+/// serializability is greater than strong snapshot isolation, and does not imply it. Use
+/// [`Level::implies`] to compare guarantees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Level {
@@ -39,10 +51,78 @@ pub enum Level {
     /// Strong session serializable, in an order in which a transaction that completed before
     /// another was invoked comes first.
     StrictSerializable,
+    /// Read committed, and a transaction that observes a write of another observes all of its
+    /// writes or later ones (no fractured read). Repeated reads return the same value.
+    ReadAtomic,
+    /// Read uncommitted, with the writes of each process in its order (no G0-process).
+    StrongSessionReadUncommitted,
+    /// Strong session read uncommitted, with writes in real-time order (no G0-realtime).
+    StrongReadUncommitted,
+    /// Read committed, in an order that preserves the order of each process (no G1c-process). Reads
+    /// may be stale.
+    StrongSessionReadCommitted,
+    /// Strong session read committed, in an order that preserves real-time order (no
+    /// G1c-realtime). Reads may be stale.
+    StrongReadCommitted,
+    /// Snapshot isolation in which a snapshot contains the earlier transactions of its process.
+    StrongSessionSnapshotIsolation,
+    /// Strong session snapshot isolation in which a snapshot contains every transaction that
+    /// completed before its transaction was invoked.
+    StrongSnapshotIsolation,
+}
+
+/// The order of transactions that a level preserves. Each includes the previous one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Precedence {
+    None,
+    Process,
+    RealTime,
+}
+
+/// The part of a level that does not depend on processes or time. Each implies the previous one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Base {
+    ReadUncommitted,
+    ReadCommitted,
+    ReadAtomic,
+    SnapshotIsolation,
+    RepeatableRead,
+    Serializable,
 }
 
 impl Level {
-    /// All levels with their command-line names, weakest first.
+    /// All levels with their command-line names. Each comes after the levels that it implies.
+    pub const NAMED: &'static [(&'static str, Level)] = &[
+        ("read-uncommitted", Level::ReadUncommitted),
+        (
+            "strong-session-read-uncommitted",
+            Level::StrongSessionReadUncommitted,
+        ),
+        ("strong-read-uncommitted", Level::StrongReadUncommitted),
+        ("read-committed", Level::ReadCommitted),
+        (
+            "strong-session-read-committed",
+            Level::StrongSessionReadCommitted,
+        ),
+        ("strong-read-committed", Level::StrongReadCommitted),
+        ("read-atomic", Level::ReadAtomic),
+        ("snapshot-isolation", Level::SnapshotIsolation),
+        (
+            "strong-session-snapshot-isolation",
+            Level::StrongSessionSnapshotIsolation,
+        ),
+        ("strong-snapshot-isolation", Level::StrongSnapshotIsolation),
+        ("repeatable-read", Level::RepeatableRead),
+        ("serializable", Level::Serializable),
+        (
+            "strong-session-serializable",
+            Level::StrongSessionSerializable,
+        ),
+        ("strict-serializable", Level::StrictSerializable),
+    ];
+
+    /// Seven levels with their command-line names, each of which implies the previous one.
+    /// [`Level::NAMED`] lists all levels.
     pub const ALL: [(&'static str, Level); 7] = [
         ("read-uncommitted", Level::ReadUncommitted),
         ("read-committed", Level::ReadCommitted),
@@ -55,6 +135,39 @@ impl Level {
         ),
         ("strict-serializable", Level::StrictSerializable),
     ];
+
+    /// Returns true if every history that satisfies this level satisfies `other`.
+    pub fn implies(self, other: Level) -> bool {
+        self.base() >= other.base() && self.precedence() >= other.precedence()
+    }
+
+    pub(crate) const fn base(self) -> Base {
+        self.parts().0
+    }
+
+    pub(crate) const fn precedence(self) -> Precedence {
+        self.parts().1
+    }
+
+    const fn parts(self) -> (Base, Precedence) {
+        use Precedence::{None, Process, RealTime};
+        match self {
+            Level::ReadUncommitted => (Base::ReadUncommitted, None),
+            Level::StrongSessionReadUncommitted => (Base::ReadUncommitted, Process),
+            Level::StrongReadUncommitted => (Base::ReadUncommitted, RealTime),
+            Level::ReadCommitted => (Base::ReadCommitted, None),
+            Level::StrongSessionReadCommitted => (Base::ReadCommitted, Process),
+            Level::StrongReadCommitted => (Base::ReadCommitted, RealTime),
+            Level::ReadAtomic => (Base::ReadAtomic, None),
+            Level::SnapshotIsolation => (Base::SnapshotIsolation, None),
+            Level::StrongSessionSnapshotIsolation => (Base::SnapshotIsolation, Process),
+            Level::StrongSnapshotIsolation => (Base::SnapshotIsolation, RealTime),
+            Level::RepeatableRead => (Base::RepeatableRead, None),
+            Level::Serializable => (Base::Serializable, None),
+            Level::StrongSessionSerializable => (Base::Serializable, Process),
+            Level::StrictSerializable => (Base::Serializable, RealTime),
+        }
+    }
 
     /// Returns the weakest level that an anomaly of this `kind` violates.
     pub fn ruled_out_by(kind: &str) -> Level {
@@ -85,6 +198,18 @@ impl Level {
     }
 }
 
+impl Ord for Level {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.parts().cmp(&other.parts())
+    }
+}
+
+impl PartialOrd for Level {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
 impl fmt::Display for Level {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
@@ -95,6 +220,13 @@ impl fmt::Display for Level {
             Level::Serializable => "serializability",
             Level::StrongSessionSerializable => "strong session serializability",
             Level::StrictSerializable => "strict serializability",
+            Level::ReadAtomic => "read atomic",
+            Level::StrongSessionReadUncommitted => "strong session read uncommitted",
+            Level::StrongReadUncommitted => "strong read uncommitted",
+            Level::StrongSessionReadCommitted => "strong session read committed",
+            Level::StrongReadCommitted => "strong read committed",
+            Level::StrongSessionSnapshotIsolation => "strong session snapshot isolation",
+            Level::StrongSnapshotIsolation => "strong snapshot isolation",
         })
     }
 }

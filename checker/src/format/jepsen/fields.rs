@@ -20,7 +20,7 @@ pub(in crate::format) struct Fields {
     pub(super) term: Option<u64>,
     pub(super) log_index: Option<u64>,
     pub(super) error: Option<EventError>,
-    pub(super) phase: Option<String>,
+    pub(in crate::format) phase: Option<String>,
     pub(super) index: Option<u64>,
     /// In an export, false if a compare-and-set is marked `:fail` because its comparison failed.
     pub(super) swapped: Option<bool>,
@@ -32,6 +32,9 @@ pub(in crate::format) struct Fields {
     pub(in crate::format) unknown: Vec<(String, Value)>,
     pub(in crate::format) skips_unknown: bool,
 }
+
+/// The phase of an operation that has `:final? true` and names no phase.
+const FINAL: &str = "final";
 
 /// A parsed field, the invalid value that was found instead, or `None` if the field is missing.
 pub(super) type Parsed<T> = Option<Result<T, Value>>;
@@ -61,6 +64,7 @@ pub(in crate::format) enum Field {
     LogIndex,
     Error,
     Phase,
+    Final,
     Index,
     Swapped,
     Empty,
@@ -81,6 +85,7 @@ impl Field {
             b"log-index" => Field::LogIndex,
             b"error" => Field::Error,
             b"phase" => Field::Phase,
+            b"final?" => Field::Final,
             b"index" => Field::Index,
             b"swapped" => Field::Swapped,
             b"empty" => Field::Empty,
@@ -116,7 +121,9 @@ impl Fields {
             Field::Term => self.term = value.as_u64(),
             Field::LogIndex => self.log_index = value.as_u64(),
             Field::Error => self.error = error_of(value),
-            Field::Phase => self.phase = into_string(value),
+            Field::Phase => self.phase = into_string(value).or(self.phase.take()),
+            Field::Final if value == true => _ = self.phase.get_or_insert_with(|| FINAL.into()),
+            Field::Final => {}
             Field::Index => self.index = parse_u64(&value),
             Field::Swapped => self.swapped = value.as_bool(),
             Field::Empty => self.empty = value.as_bool(),
