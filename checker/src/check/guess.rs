@@ -12,11 +12,8 @@ use crate::format::steps::{is_keyed_steps, is_steps};
 use crate::history::{Event, EventKind};
 
 /// The function names of all models.
-const KNOWN: [&str; 20] = [
-    "acquire", "add", "append", "cas", "contains", "dequeue", "drain", "enqueue", "generate",
-    "get", "pop", "push", "put", "read", "read-set", "release", "remove", "transfer", "txn",
-    "write",
-];
+const KNOWN: &str = "acquire add append broadcast cas contains dequeue drain enqueue generate get \
+    pop push put read read-set release remove transfer txn write";
 
 /// Groups of models that share function names.
 const SIMILAR: [&[ModelName]; 6] = [
@@ -107,6 +104,7 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
         {
             ModelName::Set
         }
+        () if only(&["broadcast", "read"]) && has("broadcast") => ModelName::Set,
         () if only(&["add", "read"]) && has("add") && reads_list => ModelName::Set,
         () if only(&["add", "read"]) && has("add") && reads_integer => ModelName::Counter,
         () if only(&["get", "put", "append"]) && !names.is_empty() => ModelName::Kv,
@@ -142,7 +140,7 @@ fn is_versioned(value: &Value) -> bool {
 /// Returns a message that explains why [`guess`] found no model for the function names `names`.
 pub(super) fn failure_reason(names: &BTreeSet<&str>) -> String {
     let mut unknown = Vec::from_iter(names.iter().copied());
-    unknown.retain(|name| !KNOWN.contains(name));
+    unknown.retain(|name| !KNOWN.split(' ').any(|known| known == *name));
     let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
     match unknown.as_slice() {
         _ if names.is_empty() => "the history has no operations".to_owned(),
