@@ -56,7 +56,7 @@ const OBJECT: [(&str, Level); 8] = [
     ("eventual", Level::Eventual),
 ];
 
-const ISOLATION: &[(&str, transaction::Level)] = &transaction::Level::ALL;
+const ISOLATION: &[(&str, transaction::Level)] = transaction::Level::NAMED;
 
 impl Level {
     /// All levels with their command-line names: first those for objects, then the isolation
@@ -91,7 +91,7 @@ impl Level {
     /// This is a partial order. Levels for objects and isolation levels do not imply each other.
     pub fn implies(self, other: Level) -> bool {
         match (self, other) {
-            (Level::Isolation(level), Level::Isolation(other)) => level >= other,
+            (Level::Isolation(level), Level::Isolation(other)) => level.implies(other),
             (Level::Isolation(_), _) | (_, Level::Isolation(_)) => false,
             (Level::Linearizable, _) => true,
             (Level::Sequential, _) => other == self || Level::Causal.implies(other),
