@@ -56,6 +56,25 @@ pub(crate) enum Overload {
     CpuWait { ran_ms: u64, waited_ms: u64 },
 }
 
+/// The outcome of waiting for all nodes to return the same data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Convergence {
+    /// The time from the end of the main phase to the end of the wait.
+    pub(crate) elapsed_ms: u64,
+    /// The number of reads on which the nodes still differed, or that a node did not answer.
+    pub(crate) differing_reads: usize,
+}
+
+/// The violations that a loss window permits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct PermittedLosses {
+    pub(crate) window_ms: u64,
+    /// The number of acknowledged writes that the final reads lack.
+    pub(crate) lost: u64,
+    /// The number of consistency anomalies that a rollback explains.
+    pub(crate) anomalies: u64,
+}
+
 /// The faults that the fault backends report as active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

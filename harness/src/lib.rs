@@ -21,7 +21,9 @@ mod facts;
 mod failure;
 #[cfg(test)]
 mod fuzz;
+mod guarantees;
 mod latencies;
+mod level;
 mod names;
 mod plan;
 mod printable;

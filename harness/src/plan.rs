@@ -17,6 +17,7 @@ mod disk;
 mod draft;
 mod error;
 mod generation;
+mod guarantees;
 mod header;
 mod layer;
 mod library;
@@ -34,6 +35,7 @@ mod workload;
 pub(crate) use disk::DiskSetting;
 pub(crate) use draft::{Draft, read};
 pub(crate) use error::PlanError;
+pub(crate) use guarantees::components;
 pub(crate) use layer::over;
 #[cfg(test)]
 use library::SCENARIOS;
@@ -46,6 +48,8 @@ pub(crate) use worker::Worker;
 use self::schedule::ExcludedFaults;
 use self::timing::FaultTiming;
 use crate::capacity::Capacity;
+use crate::guarantees::Guarantees;
+use crate::level::RequestedLevels;
 use crate::span::Span;
 use crate::target::parts::Parts;
 use crate::target::system::Description;
@@ -77,6 +81,10 @@ pub(crate) struct Plan {
     pub(crate) target: String,
     /// The name of the workload that clients run.
     pub(crate) workload: WorkloadName,
+    /// The levels that the user requested. `guarantees` already reflects them.
+    pub(crate) level: Option<RequestedLevels>,
+    /// The loss window that the user requested. `guarantees` already reflects it.
+    pub(crate) loss_window: Option<Span>,
     /// The nemeses, which determine the kinds of faults in a generated schedule.
     pub(crate) nemesis: Nemeses,
     /// The number of nodes in the initial cluster.
@@ -157,6 +165,9 @@ pub(crate) struct Plan {
     pub(crate) scenario: Option<Scenario>,
     /// The workloads and weights of the `mixed` workload, or `None` for the default mix.
     pub(crate) mix: Option<Mix>,
+    /// The guarantees that the run is checked for.
+    #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
+    pub(crate) guarantees: Guarantees,
     /// The target options that the user set.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) options: BTreeMap<String, String>,

@@ -10,7 +10,10 @@ mod progress;
 mod tests;
 mod trace;
 
-use crate::facts::{CacheLoss, FailedFsyncs, FailedStep, FaultRef, FinalReads, Overload, Unhealed};
+use crate::facts::{
+    CacheLoss, Convergence, FailedFsyncs, FailedStep, FaultRef, FinalReads, Overload,
+    PermittedLosses, Unhealed,
+};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
 use std::fmt::{self, Display};
@@ -51,6 +54,35 @@ fn timestamp(time: Time) -> String {
 impl Display for FaultRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "fault {} ({})", self.id, self.fault)
+    }
+}
+
+impl Display for Convergence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let elapsed = duration(self.elapsed_ms);
+        match self.differing_reads {
+            0 => write!(
+                f,
+                "all nodes agreed within {elapsed} of the end of the main phase"
+            ),
+            reads => write!(
+                f,
+                "no: {elapsed} after the main phase, the nodes still differed on {}; if they \
+                 need longer, raise --recovery-bound",
+                counted(reads, "read")
+            ),
+        }
+    }
+}
+
+impl Display for PermittedLosses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (window, lost) = (duration(self.window_ms), counted(self.lost, "lost write"));
+        write!(f, "the loss window of {window} permits {lost}")?;
+        match self.anomalies {
+            0 => Ok(()),
+            count => write!(f, " and {}", counted(count, "consistency violation")),
+        }
     }
 }
 

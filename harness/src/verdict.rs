@@ -3,7 +3,8 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets that give evidence from inside their nodes, assertions and trace.
 
-use crate::facts::LostFiles;
+use crate::facts::{Convergence, LostFiles};
+use crate::guarantees::Guarantees;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::internal::FaultKind;
@@ -30,6 +31,12 @@ pub(crate) struct Verdict {
     /// The seeded defects that were enabled in the target. If there are any, a violation is
     /// expected.
     pub(crate) defects: Vec<String>,
+    /// The guarantees that the run was checked for.
+    #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
+    pub(crate) guarantees: Guarantees,
+    /// The outcome of waiting for the nodes to agree before the final reads, if the run did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) convergence: Option<Convergence>,
     /// Whether the client history satisfies the workload's consistency model.
     pub(crate) consistency: AxisVerdict,
     /// Whether every acknowledged write survived.
@@ -357,6 +364,8 @@ mod tests {
             workload: String::new(),
             nemesis: String::new(),
             defects: Vec::new(),
+            guarantees: Guarantees::default(),
+            convergence: None,
             consistency,
             durability,
             progress,

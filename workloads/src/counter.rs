@@ -1,11 +1,11 @@
 //! The `counter` workload: additions to counters, checked for linearizability and lost additions.
 
 use crate::adapter::normalized;
-use crate::check::{Axis, HistoryCheck};
+use crate::check::{Axis, Checker, HistoryCheck};
 use crate::durability::sums::SumDurability;
 use crate::facts::{Object, SumName};
 use crate::form::RequestForm;
-use crate::model_check::model_checker;
+use crate::model_check::model_checker_at;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
@@ -13,7 +13,7 @@ use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{RESERVED_KEYS, Windows};
 use crate::workload::{Generator, Workload};
-use ordeal_checker::check::ModelName;
+use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::history::{Event, EventKind};
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -46,13 +46,16 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         invalid: || sample(5),
     },
     checks: &[
-        (Axis::Consistency, || {
-            normalized(model_checker(ModelName::Counter, None), normalize)
-        }),
+        (Axis::Consistency, || consistency(None)),
         (Axis::Durability, || SUMS.checker()),
     ],
     build: |windows| Box::new(Counter(windows)),
 };
+
+/// Creates the consistency checker for `level`, or else for linearizability.
+pub(crate) fn consistency(level: Option<Level>) -> Box<dyn Checker> {
+    normalized(model_checker_at(ModelName::Counter, None, level), normalize)
+}
 
 /// Returns a history that adds 5 and 2, then reads `sum`.
 fn sample(sum: i64) -> Vec<SampleOperation<'static>> {

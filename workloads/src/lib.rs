@@ -44,6 +44,7 @@ mod facts;
 mod finding;
 mod form;
 pub mod large_value;
+mod level;
 pub mod manual;
 pub mod mix;
 mod model_check;
@@ -74,6 +75,7 @@ pub use request::Request;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::declined::{DECLINED, is_declined};
+    pub use crate::level::{Levels, closest_level, levels_of, needs_sessions, respects_real_time};
     pub use crate::mixed::{is_on_lists, mix_of_all};
     pub use crate::placeholder::{Placeholders, placeholder_note};
     pub use crate::window::PROBE_KEY;

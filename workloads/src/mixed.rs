@@ -4,6 +4,7 @@
 use crate::catalogue::WorkloadName;
 use crate::check::{CheckResult, Checker, HistoryCheck, HistoryError, Monitor};
 use crate::facts::Inconclusive;
+use crate::level::Levels;
 use crate::mix::Mix;
 use crate::operation::{InvalidEvent, Key, Problem};
 use crate::pairing::Pending;
@@ -290,17 +291,26 @@ impl Workload for MixedWorkload {
     }
 
     fn monitor(&self) -> Option<Box<dyn Monitor>> {
-        let mut workloads = self.workloads.iter().enumerate();
-        let (index, monitor) =
-            workloads.find_map(|(index, workload)| Some((index, workload.monitor()?)))?;
-        let filter = self.filter(index);
-        Some(Box::new(PartMonitor { filter, monitor }))
+        self.monitor_at(&Levels::new())
+    }
+
+    fn monitor_at(&self, levels: &Levels) -> Option<Box<dyn Monitor>> {
+        let workloads = self.workloads.iter().enumerate();
+        let monitors = workloads.filter_map(|(index, workload)| {
+            Some((self.filter(index), workload.monitor_at(levels)?))
+        });
+        let monitors: Vec<_> = monitors.collect();
+        (!monitors.is_empty()).then(|| Box::new(MixedMonitor(monitors)) as Box<dyn Monitor>)
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
+        self.checks_at(&Levels::new())
+    }
+
+    fn checks_at(&self, levels: &Levels) -> Vec<HistoryCheck> {
         let workloads = self.workloads.iter().enumerate();
         let checks = workloads.flat_map(|(index, workload)| {
-            let checks = workload.checks().into_iter();
+            let checks = workload.checks_at(levels).into_iter();
             checks.map(move |check| part_check(self.filter(index), check))
         });
         checks.collect()
@@ -463,17 +473,18 @@ impl Checker for PartChecker {
     }
 }
 
-struct PartMonitor {
-    filter: PartFilter,
-    monitor: Box<dyn Monitor>,
-}
+/// The monitors of the components that have one.
+struct MixedMonitor(Vec<(PartFilter, Box<dyn Monitor>)>);
 
-impl Monitor for PartMonitor {
+impl Monitor for MixedMonitor {
     fn observe(&mut self, event: &Event) -> Result<Option<Finding>, HistoryError> {
-        if !self.filter.admits(event)? {
-            return Ok(None);
+        let mut found = None;
+        for (filter, monitor) in &mut self.0 {
+            if filter.admits(event)? {
+                found = monitor.observe(event)?;
+            }
         }
-        self.monitor.observe(event)
+        Ok(found)
     }
 }
 

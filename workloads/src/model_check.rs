@@ -3,19 +3,29 @@
 use crate::check::{CheckResult, Checker, HistoryError};
 use crate::placeholder;
 use ordeal_checker::budget::Budget;
-use ordeal_checker::check::{self, CheckOptions, ModelName};
+use ordeal_checker::check::{self, CheckOptions, Level, ModelName};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
 
 /// Creates a checker for `model` at its strictest level. `initial` overrides the model's initial
 /// value, in the syntax of the `--initial` flag.
 pub(crate) fn model_checker(model: ModelName, initial: Option<&str>) -> Box<dyn Checker> {
+    model_checker_at(model, initial, None)
+}
+
+/// Creates a checker like [`model_checker`], for a `level` that fits `model`.
+pub(crate) fn model_checker_at(
+    model: ModelName,
+    initial: Option<&str>,
+    level: Option<Level>,
+) -> Box<dyn Checker> {
     let mut options = CheckOptions::default();
+    options.level = level;
     if let Some(initial) = initial {
         options.initial = initial.parse().expect("built-in initial values are valid");
     }
     let inner = check::Checker::with_key_format(model, &options, |key| Some(format!("k{key}")));
-    let inner = inner.expect("every model supports its default options");
+    let inner = inner.expect("the model supports these options");
     let checker = Box::new(ModelChecker {
         inner: inner.without_initial_hint(),
         model,

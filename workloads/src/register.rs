@@ -15,6 +15,8 @@
 mod linearizable;
 mod monitor;
 
+pub(crate) use linearizable::consistency;
+
 use crate::check::{Axis, HistoryCheck, Monitor};
 use crate::durability::registers::register_durability;
 use crate::form::RequestForm;

@@ -2,6 +2,7 @@
 
 use crate::check::{HistoryCheck, Monitor};
 
+use crate::level::{self, Levels};
 use crate::observable_write::ObservableWrite;
 use crate::operation::{Key, Kind};
 use crate::request::Request;
@@ -74,6 +75,19 @@ pub trait Workload: Send + Sync {
 
     /// Returns the checks to run on the complete history.
     fn checks(&self) -> Vec<HistoryCheck>;
+
+    /// Returns the checks for a system that guarantees only `levels`.
+    #[doc(hidden)]
+    fn checks_at(&self, levels: &Levels) -> Vec<HistoryCheck> {
+        let checks = self.checks().into_iter();
+        checks.map(|check| level::check_at(check, levels)).collect()
+    }
+
+    /// Returns the monitor for a system that guarantees only `levels`.
+    #[doc(hidden)]
+    fn monitor_at(&self, levels: &Levels) -> Option<Box<dyn Monitor>> {
+        level::monitor_at(self.monitor(), self.checks_at(levels), levels)
+    }
 }
 
 /// The request stream of one worker.

@@ -1,12 +1,10 @@
 //! Command-line options of `ordeal check`.
 
-mod level;
-
 use super::{NameParser, workload};
+use crate::level::{LevelParser, RequestedLevels};
 use crate::span::Span;
 use clap::Args;
-use level::LevelParser;
-use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName};
+use ordeal_checker::check::{CheckOptions, Initial, ModelName};
 use ordeal_checker::format::Format;
 use ordeal_workloads::WorkloadName;
 use std::path::PathBuf;
@@ -44,10 +42,16 @@ pub(crate) struct CheckArgs {
     /// the history]
     #[arg(long, value_name = "NAME", value_parser = workload, conflicts_with = "format")]
     pub(crate) workload: Option<WorkloadName>,
-    /// Consistency model: an isolation level for transactions, otherwise linearizable or sequential
-    /// [default: the strictest level]
-    #[arg(long, value_parser = LevelParser, conflicts_with = "workload")]
-    pub(crate) level: Option<Level>,
+    /// Consistency model or isolation level. For a run, also a list such as
+    /// sequential,append=read-committed [default: the levels in a run's plan; otherwise the
+    /// strictest]
+    #[arg(long, value_parser = LevelParser)]
+    pub(crate) level: Option<RequestedLevels>,
+    /// For a run directory: permit the loss of writes that were acknowledged within this time of a
+    /// fault or a change of leader; 0s permits none [default: the window in the run's plan]
+    #[arg(long, value_name = "DURATION")]
+    #[arg(conflicts_with_all = ["model", "initial", "workload", "format"])]
+    pub(crate) loss_window: Option<Span>,
     /// File format; see `ordeal list` [default: detected from the start of the file]
     #[arg(long, value_parser = NameParser("format", &Format::ALL))]
     pub(crate) format: Option<Format>,
@@ -105,7 +109,7 @@ impl FromStr for Limit {
 impl CheckArgs {
     /// Returns true if an option selects a model check instead of the checks of a run's workload.
     pub(crate) fn selects_model(&self) -> bool {
-        self.model.is_some() || self.initial.is_some() || self.level.is_some()
+        self.model.is_some() || self.initial.is_some()
     }
 
     /// Returns the options for the file checker.
@@ -113,7 +117,7 @@ impl CheckArgs {
         let mut options = CheckOptions::default();
         options.format = self.format;
         options.model = self.model;
-        options.level = self.level;
+        options.level = self.level.as_ref().and_then(RequestedLevels::single);
         options.initial = self.initial.clone().unwrap_or_default();
         for limit in &self.limits {
             match *limit {

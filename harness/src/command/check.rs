@@ -10,7 +10,8 @@ use super::source::{foreign_format, history_in, incomplete_run_warning, unknown_
 use crate::args::{CheckArgs, Limit};
 use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
-use crate::plan::Plan;
+use crate::guarantees::Guarantees;
+use crate::plan::{Plan, components};
 use crate::run::attach_operations;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
@@ -154,9 +155,32 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     if let Some(run) = run::finished_run(path, args) {
         return run::check(&run, args);
     }
+    if args.loss_window.is_some() {
+        let message = "--loss-window needs the faults of a finished run; pass its directory";
+        return Err(Failure::in_file(path, message));
+    }
     let path = history_in(path)?;
-    if let Some(workload) = RunWorkload::of(&path, args)? {
-        return check_run_history(&path, &workload, args);
+    let is_for_file = args.level.as_ref().is_none_or(|it| it.single().is_some());
+    if let Some(mut workload) = RunWorkload::of(&path, args)? {
+        let RunWorkload {
+            guarantees,
+            components,
+            ..
+        } = &mut workload;
+        match args
+            .level
+            .as_ref()
+            .map(|it| guarantees.request(it, components))
+        {
+            None | Some(Ok(())) => return check_run_history(&path, &workload, args),
+            // A workload without levels may still have a data type with them, such as a lock.
+            Some(Err(_)) if is_for_file && args.workload.is_none() && components.len() == 1 => {}
+            Some(Err(reason)) => return Err(invalid_level(&path, &reason)),
+        }
+    }
+    if !is_for_file {
+        let reason = "only a run has workloads; give one level, such as --level serializable";
+        return Err(invalid_level(&path, reason));
     }
     let result = check_file(&path, &args.options())?;
     let guesses = [
@@ -180,6 +204,10 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         workload: None,
         axes: Vec::new(),
     })
+}
+
+fn invalid_level(path: &Path, reason: &str) -> Failure {
+    Failure::in_file(path, format!("invalid level: {reason}"))
 }
 
 /// Returns true if `path` is the history of a run, whose first event always has a `phase`.
@@ -210,6 +238,8 @@ const INFERENCE_EVENTS: usize = 1_000;
 struct RunWorkload {
     name: WorkloadName,
     load: Box<dyn Workload>,
+    components: Vec<WorkloadName>,
+    guarantees: Guarantees,
     is_guessed: bool,
     /// A note that explains why the `plan.toml` next to the history could not be used.
     unreadable_plan: Option<String>,
@@ -240,6 +270,8 @@ impl RunWorkload {
             return Ok(Some(RunWorkload {
                 name: plan.workload,
                 load: plan.load(),
+                components: plan.components(),
+                guarantees: plan.guarantees.clone(),
                 is_guessed: false,
                 unreadable_plan: None,
             }));
@@ -257,6 +289,8 @@ impl RunWorkload {
         Ok(name.map(|name| RunWorkload {
             name,
             load: name.build(WORKERS),
+            components: components(name, None),
+            guarantees: Guarantees::default(),
             is_guessed: args.workload.is_none(),
             unreadable_plan,
         }))
@@ -341,7 +375,11 @@ fn check_run_history(
     workload: &RunWorkload,
     args: &CheckArgs,
 ) -> Result<CheckedFile, Failure> {
-    let (budget, checks) = (budget(args), workload.load.checks());
+    let guarantees = &workload.guarantees;
+    let (budget, checks) = (budget(args), workload.load.checks_at(&guarantees.levels));
+    let ignored_window = guarantees.loss_window.map(|window| {
+        format!("the plan's loss window of {window} applies only if the run directory is checked")
+    });
     let (mut results, mut events, mut torn_line) = (Vec::new(), 0, None);
     for group in checks.chunks(checks_per_pass(checks.len(), estimate_events(path))) {
         // Return the memory of the previous checks to the OS, which matters for long histories.
@@ -362,7 +400,7 @@ fn check_run_history(
     }
     Ok(CheckedFile {
         note: incomplete_run_warning(path),
-        notes: Vec::from_iter(workload.unreadable_plan.clone()),
+        notes: Vec::from_iter(workload.unreadable_plan.clone().or(ignored_window)),
         guessed: Vec::from_iter(workload.is_guessed.then_some("workload")),
         torn_line,
         explanation,

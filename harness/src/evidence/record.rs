@@ -1,7 +1,7 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::facts::{ActiveFaults, LostFiles, MemberDoubt, StalledGroup, Unhealed};
+use crate::facts::{ActiveFaults, Convergence, LostFiles, MemberDoubt, StalledGroup, Unhealed};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
@@ -92,6 +92,12 @@ pub(crate) struct RunRecord {
     /// record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) responders_known: Option<bool>,
+    /// Whether each process used one client throughout.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_sessions: bool,
+    /// The outcome of waiting for the nodes to agree, if the run did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) convergence: Option<Convergence>,
 }
 
 /// The times at which the phases of a run started and ended.

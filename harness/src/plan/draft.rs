@@ -6,6 +6,8 @@ use super::schedule::ExcludedFaults;
 use super::timing::SpanRange;
 use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::capacity::Capacity;
+use crate::guarantees::Guarantees;
+use crate::level::{LevelParser, RequestedLevels};
 use crate::span::Span;
 use crate::target::system::Description;
 use clap::Args;
@@ -48,6 +50,15 @@ pub(crate) struct Draft {
     /// a mix of all that the target supports; register with --node-binary]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) workload: Option<String>,
+    /// Consistency model or isolation level to check for. It applies to each workload that has
+    /// levels of its kind; a list such as sequential,append=read-committed sets several [default:
+    /// what the target declares; otherwise the strictest]
+    #[arg(long, value_parser = LevelParser)]
+    pub(crate) level: Option<RequestedLevels>,
+    /// Permit the loss of writes that were acknowledged within this time of a fault or a change of
+    /// leader; 0s permits none [default: what the target declares; otherwise 0s]
+    #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
+    pub(crate) loss_window: Option<Span>,
     /// Kinds of faults to inject: a nemesis from `ordeal list`, or several, such as kill,partition
     /// [default: mixed]
     #[arg(long, value_name = "NAME")]
@@ -182,6 +193,8 @@ pub(crate) struct Draft {
     #[arg(skip)]
     pub(crate) mix: Option<Mix>,
     #[arg(skip)]
+    pub(crate) guarantees: Option<Guarantees>,
+    #[arg(skip)]
     pub(crate) options: Option<BTreeMap<String, String>>,
     #[arg(skip)]
     pub(crate) system: Option<Description>,
@@ -193,6 +206,11 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(skip)]
     pub(crate) has_released_defaults: bool,
+    /// Whether flags changed the target, the options or the workload for which a stored plan
+    /// recorded its guarantees.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(crate) has_outdated_guarantees: bool,
 }
 
 impl Serialize for Draft {

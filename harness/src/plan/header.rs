@@ -42,6 +42,8 @@ impl Plan {
             ("flags", list(&self.node_flags, " ")),
             ("DEFECTS", defects),
             ("workload", Some(self.describe_workload())),
+            ("levels", self.guarantees.describe_levels()),
+            ("losses", self.guarantees.describe_loss_window()),
             ("clients", Some(self.describe_workers())),
             ("rate", Some(format!("{} operations/s", grouped(self.rate)))),
             ("timeout", Some(format!("{} per request", self.op_timeout))),
@@ -97,6 +99,8 @@ impl Plan {
             None if workload == WorkloadName::REGISTER && !self.has_cas() => {
                 format!("{workload}: {REGISTER_WITHOUT_CAS}")
             }
+            // The summary names the strictest level.
+            None if self.guarantees.describe_levels().is_some() => workload.to_string(),
             None => format!("{workload}: {}", workload.summary()),
         }
     }

@@ -159,6 +159,10 @@ impl Draft {
         if self.workload.is_some() {
             other.mix = None;
         }
+        // A stored plan recorded its guarantees for one system and workload.
+        let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();
+        let is_outdated = is_changed && other.format.is_some();
+        let has_outdated_guarantees = other.guarantees.take_if(|_| is_outdated).is_some();
         // An explicit `concurrency` also discards the additional workers of `other`.
         if self.concurrency.is_some() {
             (other.long_timeout_clients, other.readers) = (None, None);
@@ -188,6 +192,7 @@ impl Draft {
             system,
             spellings,
             has_released_defaults: self.has_released_defaults,
+            has_outdated_guarantees,
             ..merged.expect("the keys of two drafts form a valid draft")
         }
     }

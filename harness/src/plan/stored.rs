@@ -79,6 +79,9 @@ impl Plan {
         {
             return invalid(error.to_string());
         }
+        if let Err(error) = plan.guarantees.check() {
+            return invalid(error);
+        }
         if let Err(error) = Nemeses::parse(&plan.nemesis.to_string(), &plan.model()) {
             return invalid(error.to_string());
         }

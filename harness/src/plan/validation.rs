@@ -10,7 +10,6 @@ use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
 use super::worker::default_rate;
-use super::workload::check_stop_on_violation;
 use super::{FORMAT, Plan, recipe};
 use crate::names;
 use crate::span::Span;
@@ -83,7 +82,6 @@ impl Draft {
         let workers = self.workers(workload, &*load, model.topology.serving_count().into())?;
         let [concurrency, long_timeout_clients, readers] = workers;
         let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
-        let stops = self.stop_on_violation.unwrap_or(false);
         // Hand-written faults or steps, and a custom node binary, get no random variation.
         let is_random = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
         let random_flags = schedule::random_flags(target, seed, is_random);
@@ -92,6 +90,9 @@ impl Draft {
             format: FORMAT,
             target: target.name().to_owned(),
             workload,
+            guarantees: self.resolve_guarantees(workload)?,
+            level: self.level.clone(),
+            loss_window: self.loss_window,
             nemesis: self.nemesis(&model)?,
             nodes,
             network: network.transpose()?.unwrap_or_default(),
@@ -109,7 +110,7 @@ impl Draft {
             full_read_timeout: full_read,
             recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
             seed,
-            stop_on_violation: check_stop_on_violation(stops, workload, &*load)?,
+            stop_on_violation: self.stop_on_violation.unwrap_or(false),
             defects,
             directories: self.directories.unwrap_or_else(directories),
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
@@ -126,6 +127,7 @@ impl Draft {
             system: self.system,
             has_released_defaults: self.has_released_defaults,
         };
+        plan.check_stop_on_violation(&*load)?;
         if let Some(scenario) = self.scenario {
             plan.scenario = Some(scenario.check(&plan, self.fault.iter().flatten().count())?);
         } else {

@@ -114,19 +114,3 @@ fn join_names(served: &[WorkloadName]) -> String {
         names => names.join(", "),
     }
 }
-
-/// Returns `is_requested`, or an error if it is true and the workload cannot be checked during the
-/// run.
-pub(super) fn check_stop_on_violation(
-    is_requested: bool,
-    workload: WorkloadName,
-    load: &dyn Workload,
-) -> Result<bool, PlanError> {
-    match load.monitor() {
-        None if is_requested => Err(PlanError::Invalid(format!(
-            "stop_on_violation is not supported for workload {workload}, which is checked only \
-             after the run; remove it"
-        ))),
-        _ => Ok(is_requested),
-    }
-}

@@ -189,6 +189,8 @@ impl Sample {
                 workload: "register".into(),
                 nemesis: "mixed".into(),
                 defects: Vec::new(),
+                guarantees: crate::guarantees::Guarantees::default(),
+                convergence: None,
                 consistency: axis(consistency("register", "linearizability", operations)),
                 durability: axis(durability),
                 progress: axis(valid("recovery", "all 3 nodes recovered within 800 ms")),

@@ -117,6 +117,14 @@ impl Summary {
             .chain(&verdict.progress.findings);
         let hint = findings.find(|found| is_hint(found));
         notes.extend(hint.map(|hint| ("hint", hint.details.to_string())));
+        let has_failed = consistency.validity.max(durability.validity) == Validity::Invalid;
+        let documented = verdict.guarantees.documented_loss.clone();
+        notes.extend(
+            documented
+                .filter(|_| has_failed)
+                .map(|text| ("documented", text)),
+        );
+        notes.extend(verdict.convergence.map(|it| ("converged", it.to_string())));
         notes.extend(lost_files(verdict).map(|text| ("lost files", text)));
         let missing = verdict.not_exercised.as_ref().and_then(not_exercised);
         notes.extend(missing.map(|text| ("not tested", text)));
@@ -240,7 +248,7 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
             })
     };
     let row = |finding: &Finding| {
-        let counts = element_counts(&finding.counts);
+        let counts = level_detail(finding).or_else(|| element_counts(&finding.counts));
         // The property and the counts fully describe a valid workload. A file or an older verdict
         // needs its summary, which may also state an assumption.
         let needs_summary = finding.validity != Validity::Valid
@@ -268,6 +276,24 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
     };
     let checks = consistency.findings.iter().filter(|found| !is_hint(found));
     checks.map(row).collect()
+}
+
+/// Describes how far a valid `finding` is from the strictest level, unless it satisfies that:
+/// `strongest level that holds: snapshot-isolation; permitted: 3 G2-item`.
+fn level_detail(finding: &Finding) -> Option<String> {
+    let statistic = |name: &str| finding.statistics.get(name);
+    let level = |name: &str| statistic(name)?.as_str();
+    let is_strictest = |level: &&str| matches!(*level, "linearizable" | "strict-serializable");
+    let strongest = level("level").filter(|it| !is_strictest(it));
+    let strongest = strongest.and(level("strongest_level"));
+    let strongest = strongest.map(|level| format!("strongest level that holds: {level}"));
+    let kinds = statistic("permitted").and_then(|counts| counts.as_object());
+    let kinds = kinds.into_iter().flatten();
+    let counts = kinds.filter_map(|(kind, n)| Some(format!("{} {kind}", grouped(n.as_u64()?))));
+    let permitted = counts.reduce(|all, next| format!("{all}, {next}"));
+    let permitted = permitted.map(|counts| format!("permitted: {counts}"));
+    let parts = strongest.into_iter().chain(permitted);
+    parts.reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// Formats the counts of a queue or a set: `0 lost, 0 unexpected, 2 duplicated`.

@@ -12,6 +12,7 @@
 mod assertions;
 mod durability;
 mod exercised;
+mod history;
 mod progress;
 mod witness;
 
@@ -29,8 +30,7 @@ use exercised::Exercised;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::check::{HistoryError, check_all};
+use ordeal_workloads::check::HistoryError;
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, Request};
@@ -97,18 +97,8 @@ pub(crate) fn check_run(
     let (outcomes, coverage, progress) = observe(evidence, workload, &probe, &mut exercised)?;
     let mut findings: BTreeMap<Axis, Vec<Finding>> = BTreeMap::new();
     let mut explanations = Vec::new();
-    let (history, checks) = (&evidence.history, workload.checks());
-    let events = || {
-        // Return the memory of the previous checks to the OS, which matters for long histories.
-        release_free_memory();
-        Ok::<_, Failure>(history.events()?.map(|event| Ok(event?)))
-    };
-    let results = check_all(&checks, budget, history.len(), events)?;
-    for (check, result) in checks.iter().zip(results) {
-        findings
-            .entry(check.axis())
-            .or_default()
-            .push(result.finding);
+    for (axis, result) in history::check_history(evidence, workload, budget)? {
+        findings.entry(axis).or_default().push(result.finding);
         explanations.extend(result.explanation);
     }
     let mut found = |axis: Axis| findings.remove(&axis).unwrap_or_default();
@@ -123,6 +113,8 @@ pub(crate) fn check_run(
         workload: plan.workload.to_string(),
         nemesis: plan.nemesis_name(),
         defects: plan.defects.clone(),
+        guarantees: plan.guarantees.clone(),
+        convergence: record.convergence,
         consistency: workload_axis(Axis::Consistency, found(Axis::Consistency), evidence)?,
         durability: durability::axis(found(Axis::Durability), evidence, &outcomes)?,
         progress,

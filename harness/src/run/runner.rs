@@ -1,9 +1,10 @@
 //! The state of a run from the start of its first process to the exit of its last.
 //!
 //! This file starts and stops the cluster. The phases in between are in `roles.rs`,
-//! `first_write.rs`, `main_phase.rs` (including the warm-up) and `after_heal.rs`.
+//! `first_write.rs`, `main_phase.rs` (including the warm-up), `after_heal.rs` and `convergence.rs`.
 
 mod after_heal;
+mod convergence;
 mod first_write;
 mod main_phase;
 mod roles;
@@ -97,12 +98,13 @@ impl<'a> Runner<'a> {
             facts: deployment.facts(&plan, setting),
             rerun: setting.rerun.clone(),
             declared_workloads: setting.parts.target.serves_with(&plan.node_flags),
+            has_sessions: plan.guarantees.needs_sessions(),
             ..RunRecord::new()
         };
         let observers =
             ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings, &stream)?;
         if plan.stop_on_violation
-            && let Some(watched) = setting.workload.monitor()
+            && let Some(watched) = plan.monitor(&*setting.workload)
         {
             let events = watch(watched, live.clone(), setting.violation.clone());
             history.watch = Some(events.map_err(RunError::Watch)?);
@@ -221,6 +223,7 @@ fn context(
             default: plan.op_timeout.0,
             full_read: plan.full_read_timeout.0,
         },
+        has_sessions: plan.guarantees.needs_sessions(),
         stride: plan.process_stride(),
     }
 }

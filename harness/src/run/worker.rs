@@ -20,7 +20,7 @@ use crate::target::parts::Driver;
 use crate::target::{Client, ClientError, Reply, RequestContext};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
 use ordeal_nemesis::Node;
-use ordeal_workloads::internal::is_on_lists;
+use ordeal_workloads::internal::{DECLINED, is_on_lists};
 use ordeal_workloads::workload::{Generator, Workload};
 use ordeal_workloads::{Key, Request};
 use serde_json::{Value, json};
@@ -47,6 +47,8 @@ pub(crate) struct WorkerContext {
     /// The increment from the id of a process with an indeterminate operation to the id of its
     /// successor.
     pub(crate) stride: u64,
+    /// Whether a process is a session, which ends when its client is replaced.
+    pub(crate) has_sessions: bool,
     /// Set once an operation has succeeded without its client naming the node that answered.
     pub(crate) has_unknown_responder: Arc<AtomicBool>,
 }
@@ -139,12 +141,46 @@ impl ClientSession {
     /// Takes the cached client if its timeout is `deadline`, and otherwise creates a new one.
     async fn client(&mut self, deadline: Duration) -> Result<Box<dyn Client>, ClientError> {
         match self.client.take() {
-            Some((client_deadline, client)) if client_deadline == deadline => Ok(client),
-            _ => {
-                let node = self.context.nodes[self.node];
-                self.context.driver.client(node, deadline).await
-            }
+            Some((client_deadline, client)) if client_deadline == deadline => return Ok(client),
+            Some(_) => self.end_session(),
+            None => {}
         }
+        let node = self.context.nodes[self.node];
+        self.context.driver.client(node, deadline).await
+    }
+
+    /// Continues as a new process if processes are sessions. Call this after dropping the client.
+    fn end_session(&mut self) {
+        if self.context.has_sessions {
+            self.process.0 += self.context.stride;
+        }
+    }
+
+    /// Takes a client that is prepared for `request`.
+    async fn client_for(&mut self, request: &Request) -> Result<Box<dyn Client>, ClientError> {
+        let mut client = self.client(self.context.deadlines.of(request)).await?;
+        let (workload, is_mix) = &self.context.workload;
+        client.set_context(RequestContext {
+            process: self.process.0,
+            is_on_lists: is_on_lists(&**workload, *is_mix, request),
+        });
+        Ok(client)
+    }
+
+    /// Performs `read` without recording it, and returns its result if it succeeds.
+    ///
+    /// # Errors
+    /// If a client cannot be created.
+    pub(super) async fn peek(&mut self, read: &Request) -> Result<Option<Value>, ClientError> {
+        let deadline = self.context.deadlines.of(read);
+        let mut client = self.client_for(read).await?;
+        let reply = timeout(deadline, client.invoke_request(read)).await;
+        if let Ok(Outcome::Ok(result)) = reply.map(|reply| reply.outcome) {
+            self.client = Some((deadline, client));
+            return Ok(Some(result));
+        }
+        self.end_session();
+        Ok(None)
     }
 
     /// Performs one operation, records it in the history, and returns its outcome.
@@ -158,12 +194,7 @@ impl ClientSession {
         phase: RunPhase,
     ) -> Result<Outcome<Value>, ClientError> {
         let (clock, deadline) = (self.context.clock, self.context.deadlines.of(request));
-        let mut client = self.client(deadline).await?;
-        let (workload, is_mix) = &self.context.workload;
-        client.set_context(RequestContext {
-            process: self.process.0,
-            is_on_lists: is_on_lists(&**workload, *is_mix, request),
-        });
+        let mut client = self.client_for(request).await?;
         self.record(request, clock.now(), phase, self.node, None);
         let reply = timeout(deadline, client.invoke_request(request)).await;
         let at = clock.now();
@@ -186,8 +217,11 @@ impl ClientSession {
         }
         match &reply.outcome {
             Outcome::Ok(_) => self.client = Some((deadline, client)),
+            Outcome::Fail(_) if self.context.has_sessions && reply.code == DECLINED => {
+                self.client = Some((deadline, client));
+            }
             // Drop the client after a failure, because a response may still be in flight.
-            Outcome::Fail(_) => {}
+            Outcome::Fail(_) => self.end_session(),
             Outcome::Info(_) => self.process.0 += self.context.stride,
         }
         Ok(reply.outcome)
@@ -369,6 +403,7 @@ mod tests {
                 default: Duration::from_secs(60),
                 full_read: Duration::from_secs(600),
             },
+            has_sessions: false,
             stride: 1,
             has_unknown_responder: Arc::default(),
         };

@@ -2,20 +2,28 @@
 
 use crate::adapter::adapted;
 use crate::check::Checker;
-use crate::model_check::model_checker;
+use crate::model_check::model_checker_at;
 use crate::validation::register_op;
-use ordeal_checker::check::ModelName;
+use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::history::EventKind;
 use std::borrow::Cow;
 
 /// Creates a checker for the linearizability of each register. It rejects other operations.
 pub(crate) fn linearizable() -> Box<dyn Checker> {
-    adapted(model_checker(ModelName::Register, None), |event| {
-        if event.kind == EventKind::Invoke {
-            register_op(event)?;
-        }
-        Ok(Cow::Borrowed(event))
-    })
+    consistency(None)
+}
+
+/// Creates a checker like [`linearizable`], for any level.
+pub(crate) fn consistency(level: Option<Level>) -> Box<dyn Checker> {
+    adapted(
+        model_checker_at(ModelName::Register, None, level),
+        |event| {
+            if event.kind == EventKind::Invoke {
+                register_op(event)?;
+            }
+            Ok(Cow::Borrowed(event))
+        },
+    )
 }
 
 #[cfg(test)]

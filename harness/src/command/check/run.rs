@@ -1,12 +1,15 @@
 //! Checks a run directory again, on every axis.
 
 use super::super::run_report::with_report;
-use super::CheckedFile;
+use super::{CheckedFile, invalid_level};
 use crate::args::CheckArgs;
 use crate::evidence::{Evidence, is_finished, resolve_run};
 use crate::failure::Failure;
+use crate::plan::Plan;
 use crate::report;
 use crate::run;
+use crate::verdict::AxisVerdict;
+use ordeal_checker::check::check_file;
 use std::path::{Path, PathBuf};
 
 /// Returns the directory of the finished run at `path`, or `None` if there is none or `args` select
@@ -17,23 +20,45 @@ pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
     run.and_then(resolve_run).filter(|run| is_finished(run))
 }
 
+/// Replaces the guarantees in `plan` with those that `args` request.
+fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
+    if let Some(window) = args.loss_window {
+        plan.guarantees.set_loss_window(window);
+    }
+    let workloads = plan.components();
+    let requested = args.level.as_ref();
+    requested.map_or(Ok(()), |levels| plan.guarantees.request(levels, &workloads))
+}
+
 /// Computes the verdict of `run` again from its stored evidence.
 pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
-    let opened = Evidence::open(run)?;
+    let mut opened = Evidence::open(run)?;
+    let is_applied = apply_flags(&mut opened.evidence.plan, args);
     let (dir, evidence) = (&opened.directory, &opened.evidence);
     let plan = &evidence.plan;
     let workload = plan.load();
     let checked = run::check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
-    let (verdict, note) = match opened.verdict {
+    let (mut verdict, note) = match opened.verdict {
         Some(stored) if !opened.is_complete => {
             (checked.verdict.merge_stored(stored), Some(LEGACY_NOTE))
         }
         _ => (checked.verdict, None),
     };
+    let path = run.join("history.jsonl");
+    // A workload without levels may still have a data type with them, such as a lock.
+    if let Err(reason) = is_applied {
+        let checked = args
+            .options()
+            .level
+            .map(|_| check_file(&path, &args.options()));
+        let checked = checked.and_then(Result::ok);
+        let mut findings = verdict.consistency.findings;
+        findings.push(checked.ok_or_else(|| invalid_level(run, &reason))?.finding);
+        verdict.consistency = AxisVerdict::of(findings);
+    }
     let text = with_report(dir, evidence, &verdict, report::text)?;
     let findings = [&verdict.consistency, &verdict.durability].map(|axis| &axis.findings[..]);
     let events = usize::try_from(evidence.history.len()).unwrap_or(usize::MAX);
-    let path = run.join("history.jsonl");
     let file = CheckedFile::of_run(path, &verdict.workload, events, findings.concat());
     Ok(CheckedFile {
         note,

@@ -100,9 +100,13 @@ impl Runner<'_> {
     /// Sends the workload's final reads to every node, then the cleanup requests that the workers
     /// left, such as lock releases.
     pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
-        sleep(self.setting.parts.target.times().settle).await;
-        self.live.phase("final reads");
+        let settled = sleep(self.setting.parts.target.times().settle);
         let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
+        if self.plan.guarantees.needs_convergence() {
+            self.converge(&reads).await?;
+        }
+        settled.await;
+        self.live.phase("final reads");
         // The nodes share one cleanup queue, so that an unreachable node does not block it.
         let cleanup = Arc::new(Mutex::new(std::mem::take(&mut self.cleanup)));
         // An unavailable cluster must not delay the verdict indefinitely.

@@ -17,6 +17,7 @@ mod validation;
 use super::SystemError;
 use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::capacity::Capacity;
+use crate::guarantees::Guarantees;
 use crate::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use files::build_command;
@@ -64,6 +65,9 @@ pub(crate) struct Description {
     pub(crate) version: Vec<String>,
     /// The workloads that the client implements.
     pub(crate) workloads: Vec<WorkloadName>,
+    /// What the system guarantees, unless an option says otherwise.
+    #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
+    guarantees: Guarantees,
     /// The TCP port on which each node serves clients.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) port: u16,
@@ -316,6 +320,19 @@ impl Description {
             option.min_nodes(value.unwrap_or(option.default_value()))
         });
         needed.fold(self.nodes.max(self.min_role_nodes()), u32::max)
+    }
+
+    /// Returns what the system guarantees with `options`.
+    pub(crate) fn guarantees_with(&self, options: &BTreeMap<String, String>) -> Guarantees {
+        let selected = self.options.iter().filter_map(|(name, option)| {
+            let value = options.get(name).map(String::as_str);
+            option
+                .guarantees
+                .get(value.unwrap_or(option.default_value()))
+        });
+        self.guarantees
+            .clone()
+            .replaced_by(&Vec::from_iter(selected))
     }
 
     /// Returns the cluster size for `ordeal target check`: the smallest on which everything that

@@ -1,6 +1,7 @@
 //! Target options, which `--option NAME=VALUE` sets for one run.
 
 use super::SystemError;
+use crate::guarantees::Guarantees;
 use ordeal_nemesis::network::NODES_MAX;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -32,6 +33,9 @@ pub(crate) struct TargetOption {
     /// value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) needs: BTreeMap<String, String>,
+    /// The guarantees that replace the target's, by value.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) guarantees: BTreeMap<String, Guarantees>,
 }
 
 /// Deserializes a list, and rejects an empty one.

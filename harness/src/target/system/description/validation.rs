@@ -84,6 +84,7 @@ impl Description {
         self.check_roles(None)?;
         self.check_operations()?;
         self.check_lists_and_options()?;
+        self.check_guarantees()?;
         let ports = || self.roles.values().flat_map(|role| role.ports.keys());
         let defined = self.lists.keys().chain(self.options.keys()).chain(ports());
         let known = defined
@@ -148,6 +149,29 @@ impl Description {
             if !(1..=max).contains(&value) {
                 return Err(format!("{key} must be between 1 and {max}, got {value}"));
             }
+        }
+        Ok(())
+    }
+
+    /// Validates the guarantees of the target and of each option value.
+    fn check_guarantees(&self) -> Result<(), SystemError> {
+        let mut tables = vec![("guarantees".to_owned(), &self.guarantees)];
+        for (name, option) in &self.options {
+            for (value, guarantees) in &option.guarantees {
+                let key = format!("options.{name}.guarantees.{value}");
+                let known = option.check_value(name, value);
+                known.map_err(|error| SystemError::at(&key, error))?;
+                tables.push((key, guarantees));
+            }
+        }
+        for (key, guarantees) in tables {
+            let mut named = guarantees.levels.keys();
+            if let Some(name) = named.find(|name| !self.workloads.contains(name)) {
+                let problem = format!("{name} is not in `workloads`; add it there, or remove it");
+                return Err(SystemError::at(key, problem));
+            }
+            let checked = guarantees.check();
+            checked.map_err(|error| SystemError::at(key, error))?;
         }
         Ok(())
     }

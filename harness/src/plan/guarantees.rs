@@ -1,0 +1,152 @@
+//! Determines the guarantees that a run is checked for.
+
+use super::{Draft, Plan, PlanError};
+use crate::guarantees::Guarantees;
+use ordeal_workloads::check::{HistoryCheck, Monitor};
+use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Mix, WorkloadName};
+
+/// Returns the components of `workload`, or the workload itself if it is not a mix.
+pub(crate) fn components(workload: WorkloadName, mix: Option<&Mix>) -> Vec<WorkloadName> {
+    match mix {
+        Some(mix) => mix.parts().into_iter().collect(),
+        None if workload.is_mix() => {
+            let all = Vec::from_iter(WorkloadName::all());
+            Mix::of_served(&all).parts().into_iter().collect()
+        }
+        None => vec![workload],
+    }
+}
+
+impl Draft {
+    /// Returns the plan's own guarantees, or else the target's, with the flags applied.
+    ///
+    /// A stored plan without guarantees was written before targets could declare any. It gets none,
+    /// and so keeps the strictest levels and its text.
+    pub(super) fn resolve_guarantees(
+        &self,
+        workload: WorkloadName,
+    ) -> Result<Guarantees, PlanError> {
+        let workloads = components(workload, self.mix.as_ref());
+        let is_stored = self.format.is_some() && !self.has_outdated_guarantees;
+        let mut guarantees = self.guarantees.clone().unwrap_or_default();
+        let invalid = |key: &str, reason| PlanError::Invalid(format!("invalid {key}: {reason}"));
+        let checked = guarantees.check();
+        checked.map_err(|reason| invalid("[guarantees]", reason))?;
+        if !is_stored && !self.has_released_defaults {
+            let options = self.options.clone().unwrap_or_default();
+            let declared = self.system.as_ref().map(|it| it.guarantees_with(&options));
+            guarantees = declared.unwrap_or_default().replaced_by(&[&guarantees]);
+            guarantees.select(&workloads);
+        }
+        if let Some(requested) = &self.level {
+            let applied = guarantees.request(requested, &workloads);
+            applied.map_err(|reason| invalid("level", reason))?;
+        }
+        if let Some(window) = self.loss_window {
+            guarantees.set_loss_window(window);
+        }
+        guarantees.loss_window.take_if(|window| window.0.is_zero());
+        Ok(guarantees)
+    }
+}
+
+impl Plan {
+    /// Returns the workloads that the plan's clients run.
+    pub(crate) fn components(&self) -> Vec<WorkloadName> {
+        components(self.workload, self.mix.as_ref())
+    }
+
+    /// Returns the checks of `workload` at the plan's levels.
+    pub(crate) fn checks(&self, workload: &dyn Workload) -> Vec<HistoryCheck> {
+        workload.checks_at(&self.guarantees.levels)
+    }
+
+    /// Returns the monitor of `workload` at the plan's levels. A plan with a loss window has none,
+    /// because only a later fault can show that a loss is permitted.
+    pub(crate) fn monitor(&self, workload: &dyn Workload) -> Option<Box<dyn Monitor>> {
+        let monitor = workload.monitor_at(&self.guarantees.levels);
+        monitor.filter(|_| self.guarantees.loss_window.is_none())
+    }
+
+    /// Returns an error if the plan should stop at a violation that it cannot detect in time.
+    pub(super) fn check_stop_on_violation(&self, workload: &dyn Workload) -> Result<(), PlanError> {
+        if !self.stop_on_violation || self.monitor(workload).is_some() {
+            return Ok(());
+        }
+        let subject = match (
+            self.guarantees.loss_window,
+            self.guarantees.describe_levels(),
+        ) {
+            (Some(window), _) => format!("a loss window ({window})"),
+            (None, Some(levels)) => format!("the level {levels}"),
+            (None, None) => format!("workload {}", self.workload),
+        };
+        Err(PlanError::Invalid(format!(
+            "stop_on_violation is not supported for {subject}, which is checked only after the \
+             run; remove it"
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{draft::parse, over};
+    use super::*;
+    use crate::target::Targets;
+
+    const RUN: &str = "target = 'postgres'\nworkload = 'append'\nnemesis = 'none'\n";
+
+    fn plan(flags: &str, file: &str) -> Result<Plan, PlanError> {
+        let [flags, file] = [flags, file].map(|text| parse(text, "plan.toml".as_ref()).unwrap());
+        over(flags, file, &Targets::default(), || 1).map(|(plan, _)| plan)
+    }
+
+    fn level(flags: &str, file: &str) -> Option<String> {
+        let levels = plan(flags, file).unwrap().guarantees.levels;
+        levels.values().next().map(ToString::to_string)
+    }
+
+    #[test]
+    fn options_replace_the_declared_level_and_flags_override_both() {
+        let option = "options = { isolation = 'repeatable-read' }";
+        assert_eq!(level("", RUN).unwrap(), "serializable");
+        assert_eq!(level(option, RUN).unwrap(), "snapshot-isolation");
+        let both = format!("level = 'strict-serializable'\n{option}");
+        assert_eq!(level(&both, RUN).unwrap(), "strict-serializable");
+    }
+
+    #[test]
+    fn stored_plan_keeps_its_levels_until_a_flag_changes_the_system() {
+        let stored = plan("", RUN).unwrap().to_toml();
+        assert_eq!(plan("", &stored).unwrap().to_toml(), stored);
+        let edited = stored.replacen(
+            "\n[guarantees]\nappend = \"serializable\"",
+            "\n[guarantees]\nappend = \"read-atomic\"",
+            1,
+        );
+        assert_eq!(level("", &edited).unwrap(), "read-atomic");
+        let option = "options = { isolation = 'read-committed' }";
+        assert_eq!(level(option, &edited).unwrap(), "read-committed");
+        let requested = plan("level = 'read-atomic'", RUN).unwrap().to_toml();
+        assert_eq!(level(option, &requested).unwrap(), "read-atomic");
+    }
+
+    #[test]
+    fn stored_plan_without_levels_keeps_the_strictest() {
+        let stored = format!("format = 1\n{RUN}[options]\nisolation = 'read-committed'");
+        assert_eq!(level("", &stored), None);
+        assert_eq!(level("options = { commit = 'on' }", &stored), None);
+    }
+
+    #[test]
+    fn run_cannot_stop_at_a_violation_that_only_its_end_shows() {
+        let errors = [
+            "workload = 'register'\nlevel = 'eventual'",
+            "loss_window = '1s'",
+        ];
+        let errors = errors.map(|flags| plan(&format!("stop_on_violation = true\n{flags}"), RUN));
+        insta::assert_snapshot!(errors.map(|it| it.unwrap_err().to_string()).join("\n"));
+        assert!(plan("stop_on_violation = true", RUN).is_ok());
+    }
+}

@@ -1,0 +1,98 @@
+//! Waits until all nodes return the same data, for systems whose reads may be stale.
+//!
+//! These reads are not part of the history. They only decide when the final reads can start, so
+//! that a replica that lags is not mistaken for one that lost a write.
+
+use super::Runner;
+use crate::clock::millis;
+use crate::facts::Convergence;
+use crate::run::error::RunError;
+use crate::run::worker::ClientSession;
+use crate::target::ClientError;
+use ordeal_workloads::Request;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The delay between two rounds of reads.
+const ROUND_DELAY: Duration = Duration::from_millis(100);
+
+/// The results of one node in one round, or `None` if the node is not asked. They end at the first
+/// read that failed.
+type Results = Option<Vec<Value>>;
+
+impl Runner<'_> {
+    /// Repeats each read in `requests` on every serving node until all agree on its result. Gives
+    /// up if no further read has converged within the recovery bound.
+    pub(super) async fn converge(&mut self, requests: &[Request]) -> Result<(), RunError> {
+        self.live.phase("convergence");
+        let reads = requests.iter().filter(|request| request.is_read());
+        let mut pending = Arc::new(Vec::from_iter(reads.cloned()));
+        let serving = Vec::from_iter(self.record.served.iter().map(Option::is_some));
+        if !serving.contains(&true) {
+            return Ok(());
+        }
+        let mut progress = Instant::now();
+        let end = progress + self.plan.recovery_bound.0 + self.plan.time.0;
+        loop {
+            let results = self.on_every_node(|mut session, has_died| {
+                let (reads, index) = (pending.clone(), usize::from(session.node().0) - 1);
+                let is_asked = serving.get(index) == Some(&true) && !has_died();
+                async move {
+                    let results = match is_asked {
+                        true => read_until_failure(&mut session, &reads, end)
+                            .await
+                            .map(Some),
+                        false => Ok(None),
+                    };
+                    (session, results)
+                }
+            });
+            let results = results.await?;
+            let differing = (0..pending.len()).filter(|index| !agree(&results, *index));
+            let differing = Vec::from_iter(differing.map(|index| pending[index].clone()));
+            if differing.len() < pending.len() {
+                progress = Instant::now();
+            }
+            pending = Arc::new(differing);
+            let is_stuck = progress.elapsed() >= self.plan.recovery_bound.0;
+            if pending.is_empty() || is_stuck || Instant::now() >= end {
+                break;
+            }
+            sleep(ROUND_DELAY).await;
+        }
+        let elapsed = self.setting.clock.now().0 - self.record.phases.healed.0;
+        self.record.convergence = Some(Convergence {
+            elapsed_ms: millis(Duration::from_nanos(elapsed)),
+            differing_reads: pending.len(),
+        });
+        Ok(())
+    }
+}
+
+async fn read_until_failure(
+    session: &mut ClientSession,
+    reads: &[Request],
+    end: Instant,
+) -> Result<Vec<Value>, ClientError> {
+    let mut results = Vec::new();
+    for read in reads.iter().take_while(|_| Instant::now() < end) {
+        let Some(mut result) = session.peek(read).await? else {
+            break;
+        };
+        // The elements of a set have no order.
+        if let Some(elements) = result.as_array_mut().filter(|_| read.f == "read-set") {
+            elements.sort_by_key(Value::as_i64);
+        }
+        results.push(result);
+    }
+    Ok(results)
+}
+
+/// Returns true if every node that was asked gave the same result for the read number `index`.
+fn agree(results: &[Results], index: usize) -> bool {
+    let mut each = results.iter().flatten().map(|results| results.get(index));
+    each.next()
+        .is_none_or(|first| first.is_some() && each.all(|other| other == first))
+}
