@@ -7,6 +7,7 @@ mod checks;
 mod explanation;
 mod file;
 mod linearizability;
+mod log;
 mod lost_write;
 mod model;
 mod transaction;

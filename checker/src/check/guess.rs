@@ -6,14 +6,16 @@ use rustc_hash::FxHashSet;
 use serde_json::Value;
 
 use super::keys::{KeyDetection, under_key};
+use super::log::is_log_steps;
 use super::model_name::ModelName;
 use super::reading::token_of;
 use crate::format::steps::{is_keyed_steps, is_steps};
 use crate::history::{Event, EventKind};
 
 /// The function names of all models.
-const KNOWN: &str = "acquire add append broadcast cas contains dequeue drain enqueue generate get \
-    pop push put read read-set release remove transfer txn write";
+const KNOWN: &str = "acquire add append assign broadcast cas commit committed contains crash \
+    debug-topic-partitions dequeue drain enqueue generate get poll pop push put read read-log \
+    read-set release remove send subscribe transfer txn write";
 
 /// Groups of models that share function names.
 const SIMILAR: [&[ModelName]; 6] = [
@@ -58,6 +60,9 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
     let (mut reads, mut keys) = (Vec::new(), KeyDetection::default());
     let (mut steps, mut acquired, mut has_versions) = (BTreeSet::new(), Vec::new(), false);
     for event in events {
+        if is_on_log(event) {
+            return Some(ModelName::Log);
+        }
         let is_under_key = is_keyed_steps(&event.value);
         if event.f == "txn" || is_under_key || is_steps(&event.value) {
             let all = if is_under_key {
@@ -120,6 +125,15 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
         () if only(&["read", "write", "cas"]) && !names.is_empty() => ModelName::Register,
         () => return None,
     })
+}
+
+/// Returns true if only the `log` model has the operation of `event`.
+fn is_on_log(event: &Event) -> bool {
+    match event.f.as_str() {
+        "send" | "poll" | "read-log" | "committed" => true,
+        "txn" => is_log_steps(&event.value),
+        _ => false,
+    }
 }
 
 /// Returns true if `value` maps accounts to balances, like `{1 10, 2 0}`.

@@ -107,6 +107,8 @@ models! {
     OwnerAwareMutex "owner-aware-mutex" Search Typed Keys
     /// accounts with a constant total that may be overdrawn: transfer, read
     OverdraftBank "overdraft-bank" Check Typed Parts
+    /// append-only logs with offsets, as in Kafka: send, poll, commit
+    Log "log" Check Typed Keys
 }
 
 impl ModelName {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::feed::StampedEvent;
 use super::keys::ObjectKeys;
+use super::log::restore_pair;
 use super::model_name::ModelName;
 use crate::finding::{Anomaly, Names, Operation};
 use crate::history::{Event, EventKind, Process};
@@ -122,6 +123,9 @@ impl OperationCollector {
         let mut event = Cow::Borrowed(event);
         self.keys.lift(self.model, &mut event);
         self.keys.track(&event);
+        if self.model == ModelName::Log {
+            restore_pair(&mut event);
+        }
         event
     }
 }

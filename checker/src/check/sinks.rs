@@ -4,11 +4,13 @@ use super::checks::{Bank, CheckSink, LongFork, TotalQueue, UniqueIds};
 use super::file_state::FileState;
 use super::initial::Initial;
 use super::level::Level;
+use super::log::LogSink;
 use super::model_name::ModelName;
 use super::object::ObjectSink;
 use super::reading::InputError;
 use super::transactions::Transactions;
 use super::{CheckResult, EventError, UnsupportedOptions};
+use crate::anomaly::Scope;
 use crate::budget::Budget;
 use crate::history::Event;
 use crate::model::{
@@ -70,5 +72,6 @@ pub(super) fn sink_for(
         ModelName::LongFork => CheckSink::boxed(|| Box::new(LongFork::default())),
         ModelName::TotalQueue => CheckSink::boxed(|| Box::new(TotalQueue::default())),
         ModelName::UniqueIds => CheckSink::boxed(|| Box::new(UniqueIds::default())),
+        ModelName::Log => LogSink::boxed(Scope::All),
     })
 }
