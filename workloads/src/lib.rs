@@ -31,6 +31,7 @@ workloads! {
     mod session;
     mod watch;
     mod long_fork;
+    mod log;
     mod mixed;
 }
 

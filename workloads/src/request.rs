@@ -165,6 +165,7 @@ fn describe(f: &str, key: Option<Key>, value: &Value) -> String {
         Value::Null if f == "read-set" => "read the set".to_owned(),
         Value::Null => format!("{f}{key}"),
         Value::Number(value) if f == "write" => format!("write{key} = {value}"),
+        Value::Number(offset) if f == "poll" => format!("poll{key} from {offset}"),
         Value::Array(pair) if f == "cas" && pair.len() == 2 => match &pair[0] {
             Value::Null => format!("cas{key} nil → {}", pair[1]),
             expect => format!("cas{key} {expect} → {}", pair[1]),

@@ -45,7 +45,8 @@ fn generated_documentation_is_current() {
 fn clean_campaign_includes_every_workload() {
     let campaign: toml::Table = toml::from_str(include_str!("../../results/clean.toml")).unwrap();
     let listed = campaign["workloads"].as_array().unwrap();
-    for name in WorkloadName::all().filter(|name| !name.is_mix()) {
+    // The campaign runs on the bundled node, which has no logs.
+    for name in WorkloadName::all().filter(|name| !name.is_mix() && name.as_str() != "log") {
         let is_listed = listed.iter().any(|one| one.as_str() == Some(name.as_str()));
         assert!(is_listed, "add {name} to results/clean.toml");
     }
@@ -82,20 +83,24 @@ fn example_histories_have_the_documented_validity() {
     }
 }
 
+fn is_expected(result: &Value, expected: &Value) -> bool {
+    match (result, expected) {
+        // A reused cluster may also contain elements from earlier requests.
+        (Value::Array(all), Value::Array(expected)) => {
+            let is_present = |one| all.iter().any(|element| is_expected(element, one));
+            expected.iter().all(is_present)
+        }
+        _ => expected == "*" || expected == result,
+    }
+}
+
 #[test]
 fn examples_and_probes_agree_with_the_reference_model() {
     for name in WorkloadName::all() {
         let (workload, mut state) = (name.build(5), Value::Null);
         for (request, expected) in workload.examples() {
             let result = workload.apply(&mut state, &request).unwrap();
-            let matches = match (&expected, &result) {
-                // A reused cluster may also contain elements from earlier requests.
-                (Value::Array(expected), Value::Array(all)) => {
-                    expected.iter().all(|one| all.contains(one))
-                }
-                _ => expected == "*" || expected == result,
-            };
-            assert!(matches, "{request}: {result}");
+            assert!(is_expected(&result, &expected), "{request}: {result}");
             assert_eq!(request.validate_result(&result), Ok(()), "{request}");
         }
         for request in workload.probes(3) {

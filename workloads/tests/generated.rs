@@ -71,6 +71,8 @@ fn mix_of_all() -> Mix {
             mix = more;
         }
     }
+    // The largest component is undecided, instead of excused, if it gets too few requests.
+    mix["shares"]["register"] = json!(2);
     serde_json::from_value(mix).unwrap()
 }
 
@@ -134,7 +136,8 @@ fn correct_system_is_never_flagged() {
                     let events = json_lines(&run.events);
                     failures.push(format!("{label}, seed {seed}: {results:?}\n{events}"));
                 }
-                worst => decided += u64::from(worst == Some(Validity::Valid)),
+                Some(Validity::Valid) => decided += 1,
+                _ => println!("{label}, seed {seed} is undecided: {results:?}"),
             }
         }
         let all = seeds().count() as u64;

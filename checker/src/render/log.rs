@@ -72,9 +72,9 @@ impl Display for Entry {
     }
 }
 
-/// Formats `preposition` and `key`, such as ` in key 3`, or nothing if there is no key.
+/// Formats `preposition` and `key`, such as ` in log 3`, or nothing if there is no key.
 fn located(preposition: &str, key: Option<&String>) -> String {
-    key.map_or(String::new(), |key| format!(" {preposition} key {key}"))
+    key.map_or(String::new(), |key| format!(" {preposition} log {key}"))
 }
 
 impl Display for LogAnomaly {

@@ -6,6 +6,8 @@ All is in one stream. An element of the set is a message, and an id the number o
 a lock is what the last message about it says; who changes one that it has looked at names that
 message, and the stream takes nothing else in between. Who takes an element of the queue deletes it.
 
+A log is a subject of the stream, and its offsets are the stream's sequence numbers.
+
 A leader that is cut off answers reads for some seconds more, and does not know what has changed. So
 who looks at a register or a lock says the same again in a message that must follow the one that it
 has seen; with --reads=leader it believes the first answer.
@@ -26,12 +28,16 @@ import select
 import socket
 import sys
 import time
+from collections.abc import Iterator
+from itertools import islice
 
 STREAM, SUBJECT = "ORDEAL", "ordeal"
 # err_code of server/errors.json
 NO_MESSAGE, NO_SEQUENCE, NO_STREAM = 10037, 10043, 10059
 NOT_THE_LAST = (10071, 10164)
 AT_ONCE = 500  # messages that are asked for before the first answer is waited for
+
+POLL_MAX = 20  # the maximum number of messages that a poll returns
 
 
 class Refused(Exception):
@@ -234,6 +240,10 @@ class JetStream:
     def do_write(self, key, value):
         self.put(f"{SUBJECT}.r.{key}", value)
 
+    def do_delete(self, key: int, _: None) -> None:
+        """Writes a tombstone, as JetStream's key-value store does."""
+        self.put(f"{SUBJECT}.r.{key}", "")
+
     def do_cas(self, key, value):
         subject, (old, new) = f"{SUBJECT}.r.{key}", value
         while True:
@@ -299,7 +309,13 @@ class JetStream:
         return taken
 
     def do_add(self, _, value):
-        self.put(SUBJECT, value)
+        self.put(f"{SUBJECT}.s.{value}", value)
+
+    def do_remove(self, _: None, value: int) -> None:
+        request = json.dumps({"filter": f"{SUBJECT}.s.{value}"})
+        [answer] = self.nats.ask(f"$JS.API.STREAM.PURGE.{STREAM}", request)
+        if not answer.get("success"):
+            raise ValueError(answer)
 
     def do_read_set(self, _, __):
         """Every message, each from the stream's leader by its number."""
@@ -312,11 +328,35 @@ class JetStream:
             for answer in self.nats.ask(f"$JS.API.STREAM.MSG.GET.{STREAM}", *part):
                 if "message" in answer:
                     message = answer["message"]
-                    if message["subject"] == SUBJECT:
+                    if message["subject"].startswith(f"{SUBJECT}.s."):
                         elements.append(number(base64.b64decode(message.get("data", ""))))
                 elif code(answer) != NO_MESSAGE:
                     raise ValueError(answer)
         return elements
+
+    def do_send(self, key: int, message: int) -> int:
+        return self.put(f"{SUBJECT}.m.{key}", message)
+
+    def records(self, key: int, offset: int) -> Iterator[tuple[int, object]]:
+        """Yields the offsets and messages of a log, from `offset` on."""
+        while True:
+            offset, message = self.get(next_by_subj=f"{SUBJECT}.m.{key}", seq=max(offset, 1))
+            if not offset:
+                return
+            yield offset, message
+            offset += 1
+
+    def do_poll(self, key: int, offset: int) -> list[tuple[int, object]]:
+        return list(islice(self.records(key, offset), POLL_MAX))
+
+    def do_read_log(self, key: int, _: None) -> list[tuple[int, object]]:
+        return list(self.records(key, 0))
+
+    def do_commit(self, key: int, offset: int) -> None:
+        self.put(f"{SUBJECT}.c.{key}", offset)
+
+    def do_committed(self, key: int, _: None) -> object:
+        return self.look(f"{SUBJECT}.c.{key}")[1]
 
     def state(self):
         """The stream's state; None where it is gone.
