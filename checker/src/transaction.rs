@@ -44,10 +44,10 @@
 //! - No value is written to the same key twice. A key for which that may have happened is skipped,
 //!   and the result is then unknown unless there is a violation elsewhere.
 //!
-//! The memory and time limits of the [`Budget`] apply to the entire analysis. If one is reached,
-//! the result has the anomalies that were found until then. The state limit applies only to the
-//! search for an order, and to the search for short cycles, without which the reported cycles may
-//! be longer.
+//! The time limit of the [`Budget`] applies to the entire analysis. If it or the memory limit is
+//! reached, the result has the anomalies that were found until then. The state limit applies to
+//! each search for an order, and to the search for short cycles, without which the reported cycles
+//! may be longer. The requested level is decided before the others.
 //!
 //! # Anomalies
 //!
@@ -55,15 +55,18 @@
 //! |---|---|---|
 //! | G0 | only write dependencies (`ww`) | read uncommitted |
 //! | G1c | also read dependencies (`wr`) | read committed |
-//! | G-single | exactly one anti-dependency (`rw`): read skew | snapshot isolation |
+//! | G-single | one `wr` edge and one anti-dependency (`rw`): fractured read | read atomic |
+//! | G-single | any other cycle with exactly one `rw` edge: read skew | snapshot isolation |
 //! | G-nonadjacent | several `rw` edges, no two adjacent: long fork | snapshot isolation |
 //! | G2-item | several `rw` edges: write skew | repeatable read |
 //!
-//! An anomaly that violates a level also violates all stronger levels. The suffix `-process` marks
-//! a cycle that needs the order of the transactions within a process, and `-realtime` one that
-//! needs real-time order. Such cycles violate no level below strong session serializability and
-//! strict serializability, respectively. An acknowledged append that no read contains is ordered
-//! after the longest read, so a later read that misses it yields G-single-realtime.
+//! An anomaly that violates a level also violates all levels that [imply](Level::implies) it. The
+//! suffix `-process` marks a cycle that needs the order of the transactions within a process, and
+//! `-realtime` one that needs real-time order. Such cycles violate only the strong session variant
+//! and the strong variant of the level, respectively. An acknowledged append that no read contains
+//! is ordered after the longest read, so a later read that misses it yields G-single-realtime. Real
+//! time orders the writes of a register only if reads cannot be stale, so a cycle that needs this
+//! inference violates no level below strong snapshot isolation.
 //!
 //! These anomalies need no cycle:
 //!
@@ -73,15 +76,18 @@
 //! | dirty-update | a write on top of a failed transaction's write | read committed |
 //! | G1b | a read of a transaction's non-final write to a key | read committed |
 //! | lost-update | two transactions read one version, and both update it | snapshot isolation |
-//! | internal | a read contradicts the transaction's earlier read | snapshot isolation |
+//! | internal | a read contradicts the transaction's earlier read | read atomic |
+//! | fractured-read | a transaction observes only some writes of another | read atomic |
 //! | internal | a read contradicts the transaction's own writes | read uncommitted |
 //! | incompatible-order | one list is read in two orders | read uncommitted |
 //! | duplicate-elements | a list contains an element twice | read uncommitted |
 //! | garbage-read | a value is neither written nor a possible initial value | read uncommitted |
 //!
-//! All of these are counted, and the first 16 of each kind are reported. The most severe cycle of
-//! each strongly connected component is reported, for up to 16 components. A cycle between the two
-//! transactions of a reported lost update is omitted.
+//! A finding lists the anomalies that violate its level: the first 16 of each of these kinds, and
+//! the most severe cycle of each strongly connected component, for up to 16 components. It counts
+//! the other violations, and the anomalies that the level permits. A cycle between the two
+//! transactions of a lost update is omitted. The test of a level stops at its first violation, so
+//! `fractured-read` is reported at most once, and only if nothing else violates read atomic.
 //!
 //! # Example
 //!
@@ -113,6 +119,7 @@
 
 mod adjacency;
 mod analysis;
+mod components;
 mod cycle;
 mod describe;
 mod edge_visitor;
@@ -125,12 +132,14 @@ mod initial_contents;
 mod initial_value;
 mod isolation;
 mod level;
+mod levels;
 mod list;
 mod log;
 mod object;
 mod order;
 mod order_search;
 mod peel;
+mod points;
 mod reason;
 mod register;
 mod stages;
@@ -142,7 +151,7 @@ mod weak_levels;
 use crate::budget::Budget;
 use crate::finding::{Finding, Names};
 use crate::history::History;
-use stages::analyze_levels;
+use stages::{Goal, analyze_levels};
 
 #[allow(deprecated)]
 pub use crate::compat::transaction::{Isolation, Serializability, Violation, check, isolation};
@@ -150,6 +159,7 @@ pub use analysis::Analysis;
 pub use elements::Elements;
 pub(crate) use initial_contents::InitialContents;
 pub use level::Level;
+pub(crate) use level::Precedence;
 pub(crate) use log::{OutcomeKind, TransactionLog};
 pub use step::{Name, Step};
 pub(crate) use step::{is_bare_completion, mismatch, parse_event_steps, parse_steps};
@@ -178,7 +188,8 @@ pub fn check_strict(
 
 /// Checks `history` at every isolation level. All are unknown for an empty history.
 pub fn analyze(kind: Kind, history: &History<Vec<Step>, Vec<Step>>, budget: &Budget) -> Analysis {
-    analyze_log(&TransactionLog::of(kind, history), Names::default(), budget)
+    let log = TransactionLog::of(kind, history);
+    analyze_levels(&log, Names::default(), Goal::All, budget)
 }
 
 /// Finds the anomalies in `history`, and tries to prove only strict serializability.
@@ -188,10 +199,16 @@ pub(crate) fn analyze_strict(
     budget: &Budget,
 ) -> Analysis {
     let log = TransactionLog::of(kind, history);
-    analyze_levels(&log, Names::default(), &[Level::StrictSerializable], budget)
+    analyze_levels(&log, Names::default(), Goal::Strict, budget)
 }
 
-/// Checks `log` at every isolation level. `names` restores its interned values and client names.
-pub(crate) fn analyze_log(log: &TransactionLog, names: Names<'_>, budget: &Budget) -> Analysis {
-    analyze_levels(log, names, &Level::ALL.map(|(_, level)| level), budget)
+/// Checks `log` at `level`, and determines the strongest levels that hold. The result has only the
+/// violations of `level`. `names` restores the log's interned values and client names.
+pub(crate) fn analyze_log(
+    log: &TransactionLog,
+    names: Names<'_>,
+    level: Level,
+    budget: &Budget,
+) -> Analysis {
+    analyze_levels(log, names, Goal::Level(level), budget)
 }

@@ -12,7 +12,7 @@ use crate::budget::Budget;
 use crate::finding::Validity;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
-use crate::transaction::{self, Kind, Level, Name, OutcomeKind, Step, TransactionLog};
+use crate::transaction::{self, Kind, Level, Name, OutcomeKind, Precedence, Step, TransactionLog};
 
 /// The transactions that have been read from a file so far.
 pub(super) struct Transactions {
@@ -58,8 +58,9 @@ impl Transactions {
     /// Checks the log. Also returns whether there is a violation that does not depend on the
     /// real-time order of different clients.
     fn check(&self, file: &FileState, budget: &Budget) -> (CheckResult, bool) {
-        let mut analysis = transaction::analyze_log(&self.log, file.names(), budget);
-        let is_certain = analysis.validity(Level::StrongSessionSerializable) == Validity::Invalid;
+        let mut analysis = transaction::analyze_log(&self.log, file.names(), self.level, budget);
+        let without_time = Level::of(self.level.base(), Precedence::Process);
+        let is_certain = analysis.validity(without_time) == Validity::Invalid;
         let rank = |index: u64| {
             self.log
                 .rank(usize::try_from(index).expect("indices fit in u32"))
@@ -160,11 +161,12 @@ impl EventSink for Transactions {
         self.log.initial_contents.is_excerpt = file.names == [UNNAMED];
         self.log.has_clock = !file.source.is_clock_unusable;
         self.log.finish();
+        let uses_time = self.level.precedence() == Precedence::RealTime;
         match (file.order, file.clients.set_back()) {
             (EventOrder::Times, None) => self.check(file, budget).0,
             (EventOrder::Times, Some(_)) => {
                 let (check, is_certain) = self.check_by_position(file, false, budget);
-                if self.level < Level::StrictSerializable {
+                if !uses_time {
                     return check;
                 }
                 let is_in_order = file.clients.are_lines_in_order();
@@ -172,7 +174,7 @@ impl EventSink for Transactions {
                     is_certain.then(|| check.clone())
                 })
             }
-            (EventOrder::Disputed, None) if self.level == Level::StrictSerializable => {
+            (EventOrder::Disputed, None) if uses_time => {
                 let by_times = self.check_by_position(file, true, budget).0;
                 dispute::agreed(self.check_by_position(file, false, budget).0, by_times)
             }

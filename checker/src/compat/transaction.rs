@@ -51,7 +51,8 @@ pub struct Serializability {
 
 impl Serializability {
     fn new(kind: Kind, analysis: &Analysis) -> Self {
-        let violations = analysis.violations.iter().map(|violation| Violation {
+        let level = Level::StrictSerializable;
+        let violations = analysis.listed(level).map(|violation| Violation {
             kind: violation.kind.clone(),
             transactions: violation
                 .indices
@@ -64,8 +65,8 @@ impl Serializability {
         Serializability {
             kind,
             violations: violations.collect(),
-            counts: analysis.counts.clone(),
-            cycles_untold: analysis.unreported_cycles,
+            counts: analysis.violation_counts(level),
+            cycles_untold: analysis.unlisted_cycles(level),
             unwritten: analysis.inferred_initial_values,
             undecided: (!reasons.is_empty()).then(|| reasons.join("; ")),
             transactions: analysis.transactions,
@@ -94,6 +95,8 @@ impl Serializability {
             undecided: Vec::new(),
             inferred_initial_values: self.unwritten,
             strongest_level: None,
+            strongest_levels: Vec::new(),
+            permitted: BTreeMap::new(),
             weakest_undecided_level: Some(Level::ReadUncommitted),
         };
         let anomalies = self.violations.iter().map(|violation| Anomaly {
@@ -139,9 +142,10 @@ impl Isolation {
         &self.serializability
     }
 
-    /// Returns the strongest level that is known to hold, if there is one.
+    /// Returns the strongest level in [`Level::ALL`] that is known to hold, if there is one.
     pub fn strongest(&self) -> Option<Level> {
-        self.analysis.strongest()
+        let mut levels = Level::ALL.into_iter().map(|(_, level)| level);
+        levels.rfind(|level| self.validity(*level) == Validity::Valid)
     }
 
     /// Returns whether `level` holds.

@@ -69,6 +69,16 @@ impl Linearizability {
         explanation(&self.reports(&locate, &|_| false))
     }
 
+    /// Converts the result to a finding like [`Linearizability::to_finding`], calling `interval` as
+    /// [`Linearizability::explain_by`] does.
+    pub fn to_finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
+        let locate = |operation: &OperationSummary| Location {
+            label: Some(interval(operation)),
+            ..Location::in_memory(operation)
+        };
+        self.finding_with(&locate, &|_| false)
+    }
+
     /// Converts the result to a finding, calling `locate` and `is_read` as in [`KeyContext`].
     pub(crate) fn finding_with(
         &self,

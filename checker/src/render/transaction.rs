@@ -12,10 +12,10 @@ use serde_json::Value;
 
 use super::{counted, grouped};
 use crate::history::EventKind;
-use crate::transaction::Level;
 use crate::transaction::facts::{
     Contents, Dependency, Difference, Edge, Evidence, KeyAnomaly, StepFacts, Transaction, Violation,
 };
+use crate::transaction::{Level, Precedence};
 
 /// Formats a key without the quotes that JSON puts around a string.
 fn key_name(key: &Value) -> String {
@@ -46,6 +46,7 @@ fn title(kind: &str) -> String {
         "G2-item" => "Write skew",
         "dirty-update" => "Dirty update",
         "lost-update" => "Lost update",
+        "fractured-read" => "Fractured read",
         "internal" => "Internal inconsistency",
         "incompatible-order" => "Incompatible order",
         "duplicate-elements" => "Duplicate element",
@@ -115,9 +116,14 @@ fn headline(violation: &Violation) -> String {
             } else {
                 "overwrote"
             };
+            let order = match violation.rules_out.precedence() {
+                Precedence::None => "",
+                Precedence::Process => " or followed it in the same process",
+                Precedence::RealTime => " or began after it completed",
+            };
             format!(
-                "{transactions} form a cycle in which each {verb} a write of the previous one, \
-                 starting with a transaction of {t1}"
+                "{transactions} form a cycle in which each {verb} a write of the previous \
+                 one{order}, starting with a transaction of {t1}"
             )
         }
         Evidence::NoOrder => format!(
@@ -221,6 +227,15 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
         KeyAnomaly::ImpossibleRead { read } => {
             format!("{t1} read {read} from key {key}, which no order of the writes explains")
         }
+        KeyAnomaly::FracturedRead {
+            read,
+            missed,
+            observed_key,
+        } => format!(
+            "{t1} read {read} from key {key} and missed {t2}'s write of {missed}, but observed \
+             that transaction's write to key {}",
+            key_name(observed_key)
+        ),
         KeyAnomaly::LostUpdate { read } => format!(
             "{t1} and {t2} both read {read} from key {key} and then wrote to it, so neither saw \
              the other's write"

@@ -5,23 +5,21 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::facts::{Summary, Undecided, Violation};
-use super::isolation::LevelBounds;
 use super::level::Level;
+use super::levels::Levels;
+use super::violations::{Count, Counts};
 use crate::finding::{Anomaly, Finding, Validity};
 
 /// The result of checking a history of transactions at every isolation level.
 ///
-/// A level that holds implies all weaker levels. Two levels therefore determine the result: the
-/// strongest that is known to hold, and the weakest that is known to be violated. The levels
-/// between them are undecided.
+/// Each level is known to hold, known to be violated, or undecided.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Analysis {
-    pub(super) bounds: LevelBounds,
+    pub(super) holds: Levels,
+    pub(super) violated: Levels,
+    /// The anomalies that the findings of the requested levels list.
     pub(crate) violations: Vec<Violation>,
-    /// The number of violations of each kind, including those that are not in `violations`.
-    pub(crate) counts: BTreeMap<String, usize>,
-    /// The number of strongly connected components whose cycles were not classified or reported.
-    pub(crate) unreported_cycles: usize,
+    pub(super) counts: Counts,
     /// The number of keys whose initial value was inferred from reads.
     pub(crate) inferred_initial_values: usize,
     pub(crate) undecided: Vec<Undecided>,
@@ -33,27 +31,57 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// Returns the strongest level that is known to hold, if there is one.
+    /// Returns the strongest level that is known to hold, if there is one. If several hold and none
+    /// implies the others, returns the greatest.
     pub fn strongest(&self) -> Option<Level> {
-        self.bounds.holds
+        self.holds.iter().next_back()
     }
 
     /// Returns whether `level` holds.
     pub fn validity(&self, level: Level) -> Validity {
-        self.bounds.at(level)
+        if self.violated.contains(level) {
+            Validity::Invalid
+        } else if self.holds.contains(level) {
+            Validity::Valid
+        } else {
+            Validity::Unknown
+        }
     }
 
-    /// Returns the result at `level`, with the anomalies that violate that level.
+    /// Returns the violations that the finding at `level` lists.
+    pub(crate) fn listed(&self, level: Level) -> impl Iterator<Item = &Violation> {
+        let violations = self.violations.iter();
+        violations.filter(move |one| one.listed_at.contains(level))
+    }
+
+    /// Returns the number of violations of `level` by kind, excluding cycles that are not listed.
+    pub(crate) fn violation_counts(&self, level: Level) -> BTreeMap<String, usize> {
+        self.counts_by_kind(level, |count| count.violations)
+    }
+
+    /// Returns the number of cycles that violate `level` but are not listed.
+    pub(crate) fn unlisted_cycles(&self, level: Level) -> usize {
+        let counts = self.counts.values();
+        counts
+            .map(|counts| counts[level as usize].unlisted_cycles)
+            .sum()
+    }
+
+    fn counts_by_kind(&self, level: Level, select: fn(Count) -> usize) -> BTreeMap<String, usize> {
+        let counts = self.counts.iter();
+        let counts = counts.map(|(kind, counts)| (kind.clone(), select(counts[level as usize])));
+        counts.filter(|(_, count)| *count > 0).collect()
+    }
+
+    /// Returns the result at `level`, with the anomalies that violate that level. Those that it
+    /// permits are only counted, in the statistic `permitted`.
     ///
     /// The `events` of each anomaly are the [ids](crate::history::OperationId) of its transactions.
     pub fn finding(&self, level: Level) -> Finding {
         let validity = self.validity(level);
-        let violations = self.violations.iter();
-        let anomalies = violations
-            .filter(|one| level.implies(one.rules_out))
-            .map(|one| {
-                Anomaly::new(&one.kind, one).with_events(one.indices.iter().copied().map(u64::from))
-            });
+        let anomalies = self.listed(level).map(|one| {
+            Anomaly::new(&one.kind, one).with_events(one.indices.iter().copied().map(u64::from))
+        });
         let anomalies: Vec<Anomaly> = anomalies.collect();
         let summary = self.summary(level, validity, &anomalies);
         let mut finding = Finding::new("serializability", validity, &summary);
@@ -64,8 +92,9 @@ impl Analysis {
             ("transactions", json!(self.transactions)),
             ("dependencies", json!(self.dependencies)),
             ("states", json!(self.states)),
-            ("violations", json!(self.counts)),
-            ("cycles_untold", json!(self.unreported_cycles)),
+            ("violations", json!(self.violation_counts(level))),
+            ("permitted", json!(summary.permitted)),
+            ("cycles_untold", json!(self.unlisted_cycles(level))),
             ("level", json!(level)),
             ("strongest_level", json!(self.strongest())),
         ]
@@ -76,12 +105,8 @@ impl Analysis {
 
     fn summary(&self, level: Level, validity: Validity, anomalies: &[Anomaly]) -> Summary {
         let is_strict = level == Level::StrictSerializable;
-        // Unreported violations have no recorded level, but all of them violate the strongest one.
-        let violations = if is_strict {
-            self.counts.values().sum::<usize>() + self.unreported_cycles
-        } else {
-            anomalies.len()
-        };
+        let counted: usize = self.violation_counts(level).values().sum();
+        let violations = counted + self.unlisted_cycles(level);
         let undecided = match validity {
             Validity::Unknown if self.undecided.is_empty() => {
                 vec![Undecided::OrderSearchIncomplete]
@@ -100,39 +125,39 @@ impl Analysis {
             undecided,
             inferred_initial_values: self.inferred_initial_values,
             strongest_level: self.strongest(),
-            weakest_undecided_level: self.weakest_undecided(),
+            strongest_levels: self.holds.strongest().iter().rev().collect(),
+            weakest_undecided_level: self.undecided_levels().iter().next(),
+            permitted: self.counts_by_kind(level, |count| count.permitted),
         }
     }
 
-    fn weakest_undecided(&self) -> Option<Level> {
-        let mut levels = Level::ALL.into_iter().map(|(_, level)| level);
-        levels.find(|level| self.validity(*level) == Validity::Unknown)
+    pub(super) fn undecided_levels(&self) -> Levels {
+        Levels::ALL - self.holds - self.violated
     }
 
     /// Adds the levels that hold in `other`, an analysis of the same history under an assumption
     /// about which write each read observed. An order that explains `other` explains the history.
     pub(super) fn with_levels_of(mut self, other: Analysis) -> Analysis {
-        if other.strongest() <= self.strongest() {
+        if (other.holds - self.holds).is_empty() {
             return self;
         }
-        if other.validity(Level::StrictSerializable) == Validity::Valid {
+        if other.holds == Levels::ALL {
             return other;
         }
-        self.bounds.holds = other.bounds.holds;
+        self.holds |= other.holds;
         self.inferred_initial_values = other.inferred_initial_values;
         self
     }
 
     /// Adopts the violations of `other`, an analysis of the same history with some reads removed,
-    /// if they decide a level that is undecided. A violation in `other` is one in the history.
+    /// if they rule out more levels. A violation in `other` is one in the history.
     pub(super) fn with_violations_of(self, mut other: Analysis) -> Analysis {
-        let is_new = |level| self.validity(level) == Validity::Unknown;
-        if !other.bounds.violated.is_some_and(is_new) {
+        if other.violated == self.violated || !(self.violated - other.violated).is_empty() {
             return self;
         }
-        other.bounds.holds = self.bounds.holds;
+        other.holds = self.holds;
         other.inferred_initial_values = self.inferred_initial_values;
-        if other.weakest_undecided().is_some() {
+        if !other.undecided_levels().is_empty() {
             other.undecided = self.undecided;
         }
         other

@@ -8,10 +8,11 @@
 //!   + process, + time …
 //! ```
 //!
-//! Every cycle lies within a strongly connected component. The search goes from the most severe
-//! anomaly to the least (Adya 1999; Kingsbury and Alvaro 2020), by computing components for growing
-//! sets of edge types. It reports one short cycle for each component, unless it has already
-//! reported a smaller component within it.
+//! Every cycle that a level forbids lies within a strongly connected component of that level's
+//! graph. The search goes through the levels, from the most severe anomaly to the least (Adya 1999;
+//! Kingsbury and Alvaro 2020). It reports one short cycle for each component, unless the component
+//! contains a reported cycle that the level forbids. A cycle that a level permits therefore never
+//! hides one that it forbids.
 //!
 //! A breadth-first search finds the shortest cycle through one transaction. Repeating it from every
 //! transaction finds the shortest cycle overall, or the shortest so far if the budget runs out.
@@ -23,114 +24,63 @@ mod nonadjacent;
 use std::collections::VecDeque;
 
 use super::effort::{BudgetExhausted, Effort};
-use super::graph::{Graph, Subgraph};
-use super::level::Level;
+use super::graph::Graph;
+use super::level::{Base, Level};
+use super::levels::Levels;
 use super::log::OutcomeKind;
 use super::object::{NONE, ObjectHistories};
 use super::reason::Reasons;
 use super::violations::Violations;
-use describe::{anomaly_kind, evidence};
+use describe::{classify, evidence};
 
-/// The maximum number of components whose cycles are reported.
-const COMPONENTS_MAX: usize = 16;
 /// The maximum number of nodes that the search for a shorter cycle visits in one component.
 const VISITS_MAX: u64 = 1_000_000;
-
-/// The edge types to search with: data dependencies, then also process order, then also real time.
-const ORDERS: [Reasons; 3] = [
-    Level::Serializable.reasons(),
-    Level::StrongSessionSerializable.reasons(),
-    Level::StrictSerializable.reasons(),
-];
-/// The edge types to exclude when searching for G0 and for G1c. An `OVERWRITTEN` edge is inferred
-/// from a third transaction's read, so a cycle that includes that read is more informative.
-const EXCLUDED: [Reasons; 2] = [
-    Reasons::WR
-        .and(Reasons::ANTI_DEPENDENCY)
-        .and(Reasons::OVERWRITTEN),
-    Reasons::ANTI_DEPENDENCY.and(Reasons::OVERWRITTEN),
-];
+/// The same limit for each point of the component, if the cycle is only classified and counted.
+const VISITS_PER_POINT: u64 = 8;
 
 /// The transactions of a cycle, as nodes or log indices, each with the reason that it precedes the
 /// next. The last precedes the first.
 type Cycle = Vec<(u32, Reasons)>;
 
-/// Reports cycles to `violations`, and returns the number of components whose cycles were not
-/// reported. Returns `None` if the budget ran out before the components were known.
+/// Reports the cycles of `graph` to `violations`. Returns `None` if the budget ran out before any
+/// component was known.
 pub(super) fn find(
     graph: &Graph,
     objects: &ObjectHistories<'_>,
     effort: &Effort,
     violations: &mut Violations,
-) -> Option<usize> {
-    let nodes: Vec<u32> = (0..).take(graph.node_count()).collect();
-    let all = Subgraph {
-        graph,
-        nodes: &nodes,
-        allowed: Reasons::ANY,
-        component: &[],
-        effort,
-    };
-    let components = all.components()?;
-    if components.is_empty() {
-        return Some(0);
-    }
+) -> Option<()> {
+    let strict = Level::StrictSerializable;
+    let all = graph.components(strict, effort)?;
+    let bytes = graph.node_count() * (size_of::<SearchNode>() + 6);
+    effort.reserve(bytes);
     let mut search = CycleSearch::new(graph, objects, effort);
-    let inner = component_ids(&components, graph);
-    for allowed in ORDERS {
-        let nodes: Vec<u32> = components.iter().flatten().copied().collect();
-        let view = Subgraph {
-            nodes: &nodes,
-            allowed,
-            component: &inner,
-            ..all
-        };
-        let Some(parents) = view.components() else {
-            break;
-        };
-        let nodes: Vec<u32> = parents.iter().flatten().copied().collect();
-        let inner = component_ids(&parents, graph);
-        for excluded in EXCLUDED {
-            let view = Subgraph {
-                nodes: &nodes,
-                allowed: allowed.without(excluded),
-                component: &inner,
-                ..all
-            };
-            for component in view.components().into_iter().flatten() {
-                search.report(&component, view.allowed, violations);
-            }
-        }
-        for parent in &parents {
-            search.report(parent, allowed, violations);
+    // These levels forbid the same cycles as read committed and serializability.
+    let is_redundant = |level| matches!(level, Level::ReadAtomic | Level::RepeatableRead);
+    let levels = Levels::ALL.filter(|level| level != strict && !is_redundant(level));
+    let mut levels: Vec<Level> = levels.iter().collect();
+    // The cycles that a requested level forbids come first, in case the time runs out.
+    let is_permitted = |level: Level| (Levels::implying(level) & violations.requested).is_empty();
+    levels.sort_by_key(|level| (is_permitted(*level), level.precedence()));
+    for level in levels {
+        for component in graph.components(level, effort).into_iter().flatten() {
+            search.report(&component, level, violations);
         }
     }
     // A component has a cycle even if the budget ran out before it could be classified.
-    for parent in &components {
-        search.report(parent, Reasons::ANY, violations);
+    for component in &all {
+        search.report(component, strict, violations);
     }
-    Some(search.unreported)
-}
-
-/// Returns the index in `components` of each node's component, or [`NONE`] if it is in none.
-fn component_ids(components: &[Vec<u32>], graph: &Graph) -> Vec<u32> {
-    let mut component = vec![NONE; graph.node_count()];
-    for (number, nodes) in (0..).zip(components) {
-        for node in nodes {
-            component[*node as usize] = number;
-        }
-    }
-    component
+    effort.release(bytes);
+    Some(())
 }
 
 struct CycleSearch<'a, 'h> {
     graph: &'a Graph,
     objects: &'a ObjectHistories<'h>,
     effort: &'a Effort,
-    /// True for each node in a reported cycle, and for one node of each unreported component.
-    is_reported: Vec<bool>,
-    reported: usize,
-    unreported: usize,
+    /// For each node, the levels that forbid a cycle through it that has been found.
+    violated: Vec<Levels>,
     /// For each node, the number of the last searched component that contains it.
     component: Vec<u32>,
     /// The number of the component that is being searched.
@@ -152,7 +102,6 @@ struct SearchNode {
 impl<'a, 'h> CycleSearch<'a, 'h> {
     fn new(graph: &'a Graph, objects: &'a ObjectHistories<'h>, effort: &'a Effort) -> Self {
         let nodes = graph.node_count();
-        effort.reserve(nodes * (size_of::<SearchNode>() + 5));
         let reached = SearchNode {
             search: 0,
             from: NONE,
@@ -163,9 +112,7 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
             graph,
             objects,
             effort,
-            is_reported: vec![false; nodes],
-            reported: 0,
-            unreported: 0,
+            violated: vec![Levels::default(); nodes],
             component: vec![NONE; nodes],
             components: 0,
             reached: vec![reached; nodes],
@@ -173,155 +120,142 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         }
     }
 
-    /// Reports a cycle of `allowed` edges in `component`, unless it already contains a reported
-    /// one.
-    fn report(&mut self, component: &[u32], allowed: Reasons, violations: &mut Violations) {
-        if component
-            .iter()
-            .any(|node| self.is_reported[*node as usize])
-        {
-            return;
-        }
-        if self.reported == COMPONENTS_MAX {
-            self.unreported += 1;
-            self.is_reported[component[0] as usize] = true;
+    /// Reports a cycle in `component`, a set of points at `level`, unless it already contains one
+    /// that the level forbids.
+    fn report(&mut self, component: &[u32], level: Level, violations: &mut Violations) {
+        let points = self.graph.points(level);
+        let nodes = || component.iter().map(|point| points.node(*point) as usize);
+        let known = nodes().fold(Levels::default(), |known, node| known | self.violated[node]);
+        if known.contains(level) {
             return;
         }
         self.components += 1;
-        for node in component {
-            self.component[*node as usize] = self.components;
-        }
-        let cycle = self.shortest(component, allowed);
-        for (node, _) in &cycle {
-            self.is_reported[*node as usize] = true;
-        }
-        let steps = cycle.into_iter();
+        nodes().for_each(|node| self.component[node] = self.components);
+        let listed_at = violations.with_room_for_cycle(Levels::implying(level) - known);
+        let visits_max = if (listed_at & violations.requested).is_empty() {
+            VISITS_MAX.min(VISITS_PER_POINT * component.len() as u64)
+        } else {
+            VISITS_MAX
+        };
+        let nodes = self.shortest(component, level, self.effort.states() + visits_max);
+        let steps = nodes.iter();
         let cycle: Cycle = steps
-            .map(|(node, reasons)| (self.graph.index(node), reasons))
+            .map(|(node, reason)| (self.graph.index(*node), *reason))
             .collect();
         let indices: Vec<u32> = cycle.iter().map(|(index, _)| *index).collect();
-        // These two transactions have already been reported as a lost update.
-        if violations.is_lost_update(&indices) {
-            return;
-        }
-        self.reported += 1;
-        let kind = anomaly_kind(&cycle);
+        let (kind, mut weakest) = classify(&cycle);
         // Read uncommitted orders only the transactions that are known to have committed.
         let is_known = |index: &u32| self.objects.log.outcome(*index) == OutcomeKind::Ok;
-        let is_weak =
-            kind == "G0" && violations.has_intermediate_read() | !indices.iter().all(is_known);
-        let level = if is_weak {
-            Level::ReadCommitted
-        } else {
-            Level::ruled_out_by(&kind)
-        };
-        violations.push_at(&kind, level, |describer| {
-            (indices, evidence(self.objects, describer, &cycle))
-        });
-    }
-
-    /// Returns the shortest cycle of the most severe kind that can be found within the budget.
-    fn shortest(&mut self, component: &[u32], allowed: Reasons) -> Cycle {
-        let mut starts = if allowed.intersects(Reasons::ANTI_DEPENDENCY) {
-            self.readers(component)
-        } else {
-            Vec::new()
-        };
-        let first = if starts.is_empty() {
-            allowed
-        } else {
-            Reasons::ANTI_DEPENDENCY
-        };
-        // A component that was never classified by edge type may have no `rw` edge.
-        if starts.is_empty() {
-            let nodes = component.iter().copied();
-            starts = nodes
-                .filter(|node| self.graph.is_transaction(*node))
-                .collect();
-        }
-        let visits_max = self.effort.states() + VISITS_MAX;
-        let mut is_exhausted = false;
-        let mut kinds = vec![(first, allowed)];
-        if first == Reasons::ANTI_DEPENDENCY {
-            kinds.insert(0, (first, allowed.without(Reasons::ANTI_DEPENDENCY)));
-        }
-        for (first, later) in kinds {
-            if first == Reasons::ANTI_DEPENDENCY
-                && later == allowed
-                && let Some(nonadjacent) = self.nonadjacent(&starts, allowed)
-            {
-                return nonadjacent;
-            }
-            let mut best: Option<Cycle> = None;
-            for start in &starts {
-                // The verdict needs one cycle, so the first search ignores the budget.
-                let is_required = later == allowed && best.is_none();
-                if !is_required && (is_exhausted || self.effort.states() >= visits_max) {
-                    break;
-                }
-                let bound = best.as_ref().map_or(usize::MAX, Vec::len);
-                let found = self.cycle_through(*start, (first, later), bound, is_required);
-                is_exhausted = found.is_err();
-                best = found.ok().flatten().or(best);
-                if best.as_ref().is_some_and(|best| best.len() == 2) {
-                    break; // No cycle is shorter.
-                }
-            }
-            if let Some(best) = best {
-                return best;
-            }
-        }
-        unreachable!("every node of a strongly connected component is on a cycle")
-    }
-
-    /// Returns a cycle without two adjacent `rw` edges, if one is found within [`VISITS_MAX`].
-    fn nonadjacent(&self, starts: &[u32], allowed: Reasons) -> Option<Cycle> {
-        let visits_max = self.effort.states() + VISITS_MAX;
-        let is_in_component = |node: u32| self.component[node as usize] == self.components;
-        for start in starts {
-            let found = nonadjacent::cycle_through(
-                self.graph,
-                *start,
-                allowed,
-                &is_in_component,
-                self.effort,
+        if violations.has_intermediate_read() || !indices.iter().all(is_known) {
+            weakest = Level::of(
+                weakest.base().max(Base::ReadCommitted),
+                weakest.precedence(),
             );
-            match found {
-                Ok(Some(cycle)) => return Some(cycle),
-                Ok(None) if self.effort.states() < visits_max => {}
-                _ => return None,
+        }
+        let forbidding = Levels::implying(weakest);
+        for (node, _) in &nodes {
+            self.violated[*node as usize] |= forbidding;
+        }
+        let mut levels = forbidding - known;
+        if violations.is_lost_update(&indices) {
+            levels = levels - Levels::implying(Level::SnapshotIsolation);
+        }
+        if !levels.is_empty() {
+            violations.push_cycle(&kind, (weakest, levels), |describer| {
+                (indices, evidence(self.objects, describer, &cycle))
+            });
+        }
+    }
+
+    /// Returns the shortest cycle of the most severe kind that can be found before the number of
+    /// visited nodes reaches `visits_max`.
+    fn shortest(&mut self, component: &[u32], level: Level, visits_max: u64) -> Cycle {
+        let (points, allowed) = (self.graph.points(level), level.reasons());
+        let rest = allowed.without(Reasons::ANTI_DEPENDENCY);
+        let (mut starts, mut edges) = (
+            self.readers(component, level),
+            (allowed.without(rest), allowed),
+        );
+        if let Some(first) = starts.first().copied() {
+            if points.is_split() {
+                let single = self.shortest_from(&starts, (edges.0, rest), visits_max, false);
+                let is_in_component = |node: u32| self.component[node as usize] == self.components;
+                return single.unwrap_or_else(|| {
+                    nonadjacent::cycle_from(
+                        self.graph,
+                        first,
+                        allowed,
+                        &is_in_component,
+                        self.effort,
+                    )
+                });
+            }
+        } else {
+            let begins = component.iter().filter(|point| points.is_begin(**point));
+            starts = begins.map(|point| points.node(*point)).collect();
+            starts.retain(|node| self.graph.is_transaction(*node));
+            edges = (rest, rest);
+        }
+        let cycle = self.shortest_from(&starts, edges, visits_max, true);
+        cycle.expect("every edge within a strongly connected component is on a cycle")
+    }
+
+    /// Returns the shortest cycle that [`CycleSearch::cycle_through`] finds from any of `starts`.
+    /// If `is_required` is true, the budget applies only once there is a cycle.
+    fn shortest_from(
+        &mut self,
+        starts: &[u32],
+        edges: (Reasons, Reasons),
+        visits_max: u64,
+        is_required: bool,
+    ) -> Option<Cycle> {
+        let mut best: Option<Cycle> = None;
+        for start in starts {
+            let is_required = is_required && best.is_none();
+            let bound = best.as_ref().map_or(usize::MAX, Vec::len);
+            // No cycle has fewer than two transactions.
+            if bound == 2 || !is_required && self.effort.states() >= visits_max {
+                break;
+            }
+            match self.cycle_through(*start, edges, bound, is_required) {
+                Ok(found) => best = found.or(best),
+                Err(BudgetExhausted) => break,
             }
         }
-        None
+        best
     }
 
     /// Returns the transactions that have an `rw` edge within `component`. Those that missed the
     /// oldest write come first, because they are the most likely to be in a short cycle.
-    fn readers(&self, component: &[u32]) -> Vec<u32> {
+    fn readers(&self, component: &[u32], level: Level) -> Vec<u32> {
+        let (graph, points) = (self.graph, self.graph.points(level));
+        let missing = level
+            .reasons()
+            .without(Reasons::ANY.without(Reasons::ANTI_DEPENDENCY));
         let oldest_missed = |node: u32| {
-            let edges = self.graph.successors(node);
-            let component_ids = edges.filter(|(to, reasons)| {
-                reasons.intersects(Reasons::ANTI_DEPENDENCY)
-                    && self.component[*to as usize] == self.components
+            let missed = graph.successors(node).filter(|(to, reason)| {
+                reason.intersects(missing) && component.binary_search(&points.end(*to)).is_ok()
             });
             // The successors of a gate are sorted, so the first one is the oldest.
-            let oldest = component_ids.filter_map(|(to, _)| {
-                if self.graph.is_transaction(to) {
+            let oldest = missed.filter_map(|(to, _)| {
+                if graph.is_transaction(to) {
                     Some(to)
                 } else {
-                    self.graph.successors(to).next().map(|(first, _)| first)
+                    graph.successors(to).next().map(|(first, _)| first)
                 }
             });
             oldest.min()
         };
-        let nodes = component
-            .iter()
-            .filter(|node| self.graph.is_transaction(**node));
-        let mut readers: Vec<_> = nodes
-            .filter_map(|node| {
-                let missed = oldest_missed(*node)?;
-                let [missed, index] = [missed, *node].map(|node| i64::from(self.graph.index(node)));
-                Some((missed - index, *node))
+        let is_reader = |point: &&u32| points.is_transaction(**point) && points.is_begin(**point);
+        let mut readers: Vec<_> = (component.iter().filter(is_reader))
+            .filter_map(|point| {
+                let node = points.node(*point);
+                let missed = oldest_missed(node)?;
+                // A gate whose writers are on no cycle leads only to other gates.
+                let age = graph
+                    .is_transaction(missed)
+                    .then(|| i64::from(graph.index(missed)) - i64::from(graph.index(node)));
+                Some((age.unwrap_or(i64::MAX), node))
             })
             .collect();
         readers.sort_unstable();
@@ -349,11 +283,15 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                 return Err(BudgetExhausted);
             }
             let length = self.reached[node as usize].length;
-            let allowed = if node == start { first } else { later };
+            let allowed = match node {
+                _ if node == start => first,
+                _ if self.graph.is_transaction(node) => later,
+                _ => Reasons::ANY,
+            };
             for (to, reasons) in self.graph.successors(node) {
-                let Some(reasons) = reasons.best(allowed) else {
+                if !reasons.intersects(allowed) {
                     continue;
-                };
+                }
                 if to == start {
                     return Ok(Some(self.cycle(node, reasons)));
                 }

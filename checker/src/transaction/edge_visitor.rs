@@ -8,6 +8,8 @@
 //!   R2 ──rw──┤▶ gate ─┤              5 edges instead of 6, or 1,000 instead of 250,000
 //!   R3 ──rw──┘        └──▶ W2
 //! ```
+//!
+//! All edges into and out of a gate have the same reason.
 
 use super::reason::Reasons;
 
@@ -55,36 +57,32 @@ impl<'l> EdgeVisitor<'l> {
         }
     }
 
-    /// Adds an edge from each node in `before` to each node in `after`, except for self-loops.
+    /// Adds an `rw` edge from each of `readers` to each of `writers`, except for self-loops.
     ///
     /// Both slices must be sorted and free of duplicates.
-    pub(super) fn connect_all(&mut self, before: &[(u32, Reasons)], after: &[u32]) {
-        if before.len() <= 1 || after.len() <= 1 {
-            for (from, reasons) in before {
-                after
-                    .iter()
-                    .for_each(|to| self.connect(*from, *to, *reasons));
+    pub(super) fn connect_missed(&mut self, readers: &[u32], writers: &[u32]) {
+        if readers.len() <= 1 || writers.len() <= 1 {
+            for reader in readers {
+                self.connect_each(*reader, writers, Reasons::RW);
             }
             return;
         }
         // A node that is in both slices must not reach itself through the gate.
-        let is_both = |from: u32| after.binary_search(&from).is_ok();
-        let both: Vec<_> = before.iter().filter(|(from, _)| is_both(*from)).collect();
+        let is_both = |reader: &&u32| writers.binary_search(reader).is_ok();
         let gate = self.gate();
-        for (from, reasons) in before.iter().filter(|(from, _)| !is_both(*from)) {
-            self.connect(*from, gate, *reasons);
+        for reader in readers.iter().filter(|reader| !is_both(reader)) {
+            self.connect(*reader, gate, Reasons::RW);
         }
-        for to in after {
-            self.connect(gate, *to, Reasons::ANY);
-        }
+        self.connect_each(gate, writers, Reasons::RW);
         // Any two such nodes precede each other. One cycle through each of them is sufficient.
-        if let Some((first, reasons)) = both.first() {
-            after
-                .iter()
-                .for_each(|to| self.connect(*first, *to, *reasons));
+        let mut both = readers.iter().filter(is_both);
+        if let Some(first) = both.next() {
+            self.connect_each(*first, writers, Reasons::RW);
+            both.for_each(|other| self.connect(*other, *first, Reasons::RW));
         }
-        for (other, reasons) in both.iter().skip(1) {
-            self.connect(*other, both[0].0, *reasons);
-        }
+    }
+
+    pub(super) fn connect_each(&mut self, from: u32, to: &[u32], reasons: Reasons) {
+        to.iter().for_each(|to| self.connect(from, *to, reasons));
     }
 }

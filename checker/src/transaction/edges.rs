@@ -7,7 +7,9 @@
 
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
+use super::level::Level;
 use super::object::ObjectHistories;
+use super::points::Points;
 use super::reason::Reasons;
 use super::{Kind, list, order, register};
 
@@ -30,11 +32,27 @@ pub(super) fn visit_edges(
             Kind::RwRegister => register::edges(object, committed, effort, &mut edges),
         }
     }
-    if allowed.intersects(Reasons::PROCESS) {
-        order::processes(&mut edges, log);
-    }
-    if allowed.intersects(Reasons::TIME) {
-        order::time(&mut edges, log);
-    }
+    order::edges(&mut edges, log);
     edges.node_count()
+}
+
+/// Returns the number of [`Points`] at `level`, including gates.
+pub(super) fn count_points(objects: &ObjectHistories<'_>, level: Level, effort: &Effort) -> usize {
+    let nodes = visit_edges(objects, level.reasons(), effort, &mut |_, _, _| {});
+    Points::of(level, objects.log.indices().end).count(nodes)
+}
+
+/// Calls `visit` for each edge between the [`Points`] at `level`, until the budget runs out.
+pub(super) fn visit_point_edges(
+    objects: &ObjectHistories<'_>,
+    level: Level,
+    effort: &Effort,
+    mut visit: impl FnMut(u32, u32),
+) {
+    let points = Points::of(level, objects.log.indices().end);
+    visit_edges(objects, level.reasons(), effort, &mut |from, to, reason| {
+        let (from, to) = points.edge(from, to, reason);
+        visit(from, to);
+    });
+    points.inner_edges().for_each(|(from, to)| visit(from, to));
 }

@@ -17,12 +17,14 @@ const TICKS: u64 = 4096;
 pub(super) struct BudgetExhausted;
 
 /// The resources used so far, and their [`Budget`]. The counters are cells because callbacks update
-/// them through a shared reference while petgraph traverses the graph.
+/// them through a shared reference.
 pub(super) struct Effort {
     budget: Budget,
     started: Instant,
     ticks: Cell<u64>,
     states: Cell<u64>,
+    /// The value of `states` at which the current search must stop.
+    states_max: Cell<u64>,
     bytes: Cell<u64>,
     exhausted: Cell<Option<Resource>>,
 }
@@ -34,6 +36,7 @@ impl Effort {
             started: Instant::now(),
             ticks: Cell::new(0),
             states: Cell::new(0),
+            states_max: Cell::new(budget.states_max),
             bytes: Cell::new(0),
             exhausted: Cell::new(None),
         }
@@ -52,6 +55,22 @@ impl Effort {
         self.states.get()
     }
 
+    /// Runs `stage` with its own limit on states, which is at most `states_max`, and releases its
+    /// memory afterward. If it runs out of states or memory, later stages can still run.
+    pub(super) fn separately<T>(&self, states_max: u64, stage: impl FnOnce() -> T) -> T {
+        let (bytes, exhausted, states) = (self.bytes.get(), self.exhausted(), self.states());
+        let allowed = states_max.min(self.budget.states_max);
+        let outer = self.states_max.replace(states.saturating_add(allowed));
+        let result = stage();
+        self.states_max
+            .set(outer.saturating_add(self.states() - states));
+        self.bytes.set(bytes);
+        if self.exhausted() == Some(Resource::Memory) {
+            self.exhausted.set(exhausted);
+        }
+        result
+    }
+
     /// Counts one step of a linear stage. Returns false if memory or time has run out.
     pub(super) fn tick(&self) -> bool {
         self.ticks.set(self.ticks.get() + 1);
@@ -65,7 +84,7 @@ impl Effort {
     /// states does not stop the linear stages.
     pub(super) fn visit(&self) -> bool {
         self.states.set(self.states.get() + 1);
-        self.tick() && self.states.get() < self.budget.states_max
+        self.tick() && self.states.get() < self.states_max.get()
     }
 
     /// Accounts for an allocation of `bytes`. Returns false if memory or time has run out.

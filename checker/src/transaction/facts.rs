@@ -2,10 +2,13 @@
 //!
 //! Processes, keys and values are in the form that the history uses, never interned integers.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde_json::Value;
 
 use super::Level;
+use super::levels::Levels;
 use crate::anomaly::facts::Client;
 use crate::finding::Validity;
 use crate::history::{EventKind, Position, Time};
@@ -17,8 +20,7 @@ pub(crate) struct Summary {
     #[serde(skip)]
     pub(crate) validity: Validity,
     pub(crate) transactions: usize,
-    /// The number of violations of `level`. Below strict serializability, only those that the
-    /// finding lists are counted.
+    /// The number of violations of `level`.
     pub(crate) violations: usize,
     /// The number of `violations` that the finding does not list.
     pub(crate) omitted: usize,
@@ -28,10 +30,14 @@ pub(crate) struct Summary {
     /// The number of keys whose initial value was inferred from reads. A level holds only if those
     /// inferences are correct.
     pub(crate) inferred_initial_values: usize,
-    /// The strongest level that is known to hold.
+    /// The first of `strongest_levels`.
     pub(crate) strongest_level: Option<Level>,
+    /// The levels that are known to hold and that no other such level implies, greatest first.
+    pub(crate) strongest_levels: Vec<Level>,
     /// The weakest level that is neither known to hold nor known to be violated.
     pub(crate) weakest_undecided_level: Option<Level>,
+    /// The number of anomalies of each kind that `level` permits.
+    pub(crate) permitted: BTreeMap<String, usize>,
 }
 
 /// A reason that the checker could not decide whether a level holds.
@@ -91,6 +97,9 @@ pub(crate) struct Violation {
     pub(crate) indices: Vec<u32>,
     /// The weakest level that this anomaly violates.
     pub(crate) rules_out: Level,
+    /// The levels whose findings list this anomaly.
+    #[serde(skip)]
+    pub(crate) listed_at: Levels,
     /// The first few transactions of `indices`.
     pub(crate) transactions: Vec<Transaction>,
     #[serde(flatten)]
@@ -151,6 +160,7 @@ pub(crate) enum Evidence {
     /// `edges` has only the first few edges and the last one.
     Cycle { edges: Vec<Edge> },
     /// A cycle of `ww` edges, and of `wr` edges if `includes_reads`, whose keys were not recorded.
+    /// It may also have edges for the order that the violated level preserves.
     WriteCycle { includes_reads: bool },
     /// Every possible version order puts the transactions in a cycle.
     NoOrder,
@@ -214,6 +224,12 @@ pub(crate) enum KeyAnomaly {
     },
     /// T1's `read` is not a version of the key in any order of its writes.
     ImpossibleRead { read: Contents },
+    /// T1 observed T2's write to `observed_key`, but its `read` is older than T2's write `missed`.
+    FracturedRead {
+        read: Contents,
+        missed: Value,
+        observed_key: Value,
+    },
     /// T1 and T2 both read the version `read`, and then both wrote to the key.
     LostUpdate { read: Contents },
 }

@@ -8,7 +8,7 @@
 //!
 //! An ambiguous read must never be the reason for a violation. Most registers start at 0, so a read
 //! of a written 0 is also ambiguous if the initial value is unknown and some read of 0 began before
-//! any write was acknowledged. The first analysis skips such objects. Two more analyses then bound
+//! any write was acknowledged. The first analysis skips such objects. More analyses then bound
 //! the result from both sides:
 //!
 //! - [`disambiguate`] gives each write of an initial value a unique value, and assigns each read to
@@ -32,10 +32,16 @@ pub(super) enum Assumption {
     LastInvoked,
     /// The last write that completed before the read was invoked.
     LastCompleted,
+    /// The last write, even if it was invoked later. Only levels that ignore time allow that.
+    Last,
 }
 
 impl Assumption {
-    pub(super) const ALL: [Assumption; 2] = [Assumption::LastInvoked, Assumption::LastCompleted];
+    pub(super) const ALL: [Assumption; 3] = [
+        Assumption::LastInvoked,
+        Assumption::LastCompleted,
+        Assumption::Last,
+    ];
 }
 
 /// Marks the objects whose initial value may have been written again as ambiguous.
@@ -284,6 +290,7 @@ impl ObjectHistory<'_> {
                 Assumption::LastCompleted => log
                     .returned(writer)
                     .is_some_and(|at| at <= log.invoked(reader)),
+                Assumption::Last => true,
             };
             is_seen && writer != reader && !self.has_failed(**write)
         };

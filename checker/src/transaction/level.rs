@@ -141,6 +141,13 @@ impl Level {
         self.base() >= other.base() && self.precedence() >= other.precedence()
     }
 
+    /// Returns the weakest level that has at least `base` and `precedence`.
+    pub(crate) fn of(base: Base, precedence: Precedence) -> Level {
+        let mut levels = Level::NAMED.iter().map(|(_, level)| *level);
+        let level = levels.find(|level| level.base() >= base && level.precedence() >= precedence);
+        level.unwrap_or(Level::StrictSerializable)
+    }
+
     pub(crate) const fn base(self) -> Base {
         self.parts().0
     }
@@ -169,7 +176,7 @@ impl Level {
         }
     }
 
-    /// Returns the weakest level that an anomaly of this `kind` violates.
+    /// Returns the weakest level in [`Level::ALL`] that an anomaly of this `kind` violates.
     pub fn ruled_out_by(kind: &str) -> Level {
         if kind.ends_with("-realtime") {
             return Level::StrictSerializable;
@@ -179,21 +186,28 @@ impl Level {
         }
         match kind {
             "G2-item" => Level::RepeatableRead,
-            "G-single" | "G-nonadjacent" | "lost-update" => Level::SnapshotIsolation,
+            "G-single" | "G-nonadjacent" | "lost-update" | "fractured-read" => {
+                Level::SnapshotIsolation
+            }
             "G1a" | "G1b" | "G1c" | "dirty-update" => Level::ReadCommitted,
             // No level allows versions that are unordered or were never written.
             _ => Level::ReadUncommitted,
         }
     }
 
-    /// Returns the edge types that constrain this level, which must be snapshot isolation or
-    /// stronger.
-    pub(super) const fn reasons(self) -> Reasons {
-        let dependencies = Reasons::WW.and(Reasons::WR).and(Reasons::RW);
-        match self {
-            Level::StrictSerializable => Reasons::ANY,
-            Level::StrongSessionSerializable => dependencies.and(Reasons::PROCESS),
-            _ => dependencies,
+    /// Returns the edge types that constrain this level.
+    pub(super) fn reasons(self) -> Reasons {
+        let dependencies = match self.base() {
+            Base::ReadUncommitted => Reasons::WW,
+            Base::ReadCommitted | Base::ReadAtomic => Reasons::WW.and(Reasons::WR),
+            _ => Reasons::WW.and(Reasons::WR).and(Reasons::RW),
+        };
+        match self.precedence() {
+            Precedence::None => dependencies,
+            Precedence::Process => dependencies.and(Reasons::PROCESS),
+            Precedence::RealTime if self.base() >= Base::SnapshotIsolation => Reasons::ANY,
+            // Real time does not order the writes of a register if reads may be stale.
+            Precedence::RealTime => dependencies.and(Reasons::PROCESS).and(Reasons::TIME),
         }
     }
 }

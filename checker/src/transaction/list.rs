@@ -30,7 +30,6 @@ use super::object::{ExternalRead, NONE, ObjectHistory};
 use super::reason::Reasons;
 use super::versions::Version;
 use super::violations::Violations;
-use crate::indirect::SortIndirectly;
 use anomalies::ListAnomalies;
 pub(super) use anomalies::find_duplicate;
 pub(super) use explain_edge::explain_edge;
@@ -102,7 +101,7 @@ pub(super) fn edges(
     for (at, writer) in order.iter().enumerate().rev() {
         next[at] = writer.or(next[at + 1]);
     }
-    let mut at_end = Vec::from_iter(known.last().map(|last| (*last, Reasons::WW)));
+    let mut at_end = Vec::new();
     for read in object.ordered_reads() {
         effort.tick();
         let length = read.length as usize;
@@ -111,17 +110,16 @@ pub(super) fn edges(
         }
         match next[length] {
             Some(next) => edges.connect(read.reader, next, Reasons::RW),
-            None => at_end.push((read.reader, Reasons::RW)),
+            None => at_end.push(read.reader),
         }
     }
     let unread_writers = unread_writers(object, committed);
-    if !unread_writers.is_empty() {
-        // The writer of the last element may also have read it. Keep its `ww` edge, the stronger
-        // one.
-        at_end.sort_indirectly(|(index, reasons)| (*index, *reasons == Reasons::RW));
-        at_end.dedup_by_key(|(index, _)| *index);
-        edges.connect_all(&at_end, &unread_writers);
+    if let Some(last) = known.last() {
+        edges.connect_each(*last, &unread_writers, Reasons::WW);
+        // The writer of the last element may also have read it. Its `ww` edges are stronger.
+        at_end.retain(|reader| reader != last);
     }
+    edges.connect_missed(&at_end, &unread_writers);
 }
 
 /// Returns the committed transactions that appended an element that no read contains, sorted and
@@ -150,7 +148,7 @@ impl ObjectHistory<'_> {
     }
 
     /// Returns the position of each write in `order`, or [`NONE`] if it was never read.
-    fn positions(&self) -> Vec<u32> {
+    pub(super) fn positions(&self) -> Vec<u32> {
         let mut positions = vec![NONE; self.writes.len()];
         for (at, write) in (0..).zip(&self.order) {
             if *write != NONE {

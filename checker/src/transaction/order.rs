@@ -17,10 +17,20 @@ use super::log::{OutcomeKind, TransactionLog};
 use super::reason::Reasons;
 use crate::history::Process;
 
+/// Adds the process-order and real-time edges that `edges` accepts.
+pub(super) fn edges(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
+    if edges.wants(Reasons::PROCESS) {
+        processes(edges, log);
+    }
+    if edges.wants(Reasons::TIME) {
+        time(edges, log);
+    }
+}
+
 /// Adds the edges between consecutive transactions of each process. A client that continues under a
 /// new process number after an indeterminate transaction is ordered after its last acknowledged
 /// transaction, but not after the indeterminate one.
-pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
+fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     let mut last: FxHashMap<Process, LastOperation> = FxHashMap::default();
     for index in log
         .indices()
@@ -54,7 +64,7 @@ struct LastOperation {
 
 /// Orders each acknowledged transaction before all transactions that were invoked after it
 /// completed.
-pub(super) fn time(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
+fn time(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     let is_acknowledged = |index: &u32| log.returned(*index).is_some();
     let mut completions: Vec<u32> = log.indices().filter(is_acknowledged).collect();
     completions.sort_unstable_by_key(|index| (log.returned(*index), *index));

@@ -23,7 +23,6 @@
 //! search is therefore complete: unless the budget runs out, it finds an order if there is one.
 
 mod access;
-mod points;
 mod search;
 
 use super::effort::{BudgetExhausted, Effort};

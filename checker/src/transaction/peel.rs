@@ -1,61 +1,60 @@
-//! Removes the nodes that cannot be in a cycle, without building the full graph.
+//! Finds the points that are on a cycle, without building the graph of the reasons for each edge.
 //!
 //! ```text
 //!   T1 ─▶ T2 ─▶ T3 ⇄ T4 ─▶ T5 ─▶ T6
 //!   ╳     ╳                               no remaining predecessor
-//!                          ╳     ╳        no remaining successor
-//!               T3 ⇄ T4                   on a cycle, or on a path between two cycles
+//!                          ╳     ╳        in no strongly connected component
+//!               T3 ⇄ T4                   on a cycle
 //! ```
 //!
-//! This is Kahn's algorithm ("Topological Sorting of Large Networks", 1962), run in one direction
-//! and then in the other. It needs four bytes per edge and nine per node. If no node remains, there
-//! is no cycle, so a correct history never needs the full graph.
-
-use petgraph::Direction;
+//! The first step is Kahn's algorithm ("Topological Sorting of Large Networks", 1962). It needs
+//! four bytes per edge and nine per point. If no point remains, there is no cycle, so a correct
+//! history needs nothing else.
 
 use super::adjacency::Adjacency;
-use super::edges::visit_edges;
+use super::components::components;
+use super::edges::{count_points, visit_point_edges};
 use super::effort::Effort;
+use super::level::Level;
 use super::object::ObjectHistories;
-use super::reason::Reasons;
 
-/// Removes the nodes that cannot be in a cycle of `allowed` edges. Returns whether each node
-/// remains, and the total number of edges. Returns `None` if the budget runs out.
+/// Returns whether each point is on a cycle that `level` forbids, and the total number of edges.
+/// Returns `None` if the budget runs out.
 pub(super) fn peel(
     objects: &ObjectHistories<'_>,
-    allowed: Reasons,
+    level: Level,
     effort: &Effort,
 ) -> Option<(Vec<bool>, usize)> {
-    let mut edges = 0;
-    let nodes = visit_edges(objects, allowed, effort, &mut |_, _, _| edges += 1);
-    let mut remaining = vec![true; nodes];
-    for direction in [Direction::Outgoing, Direction::Incoming] {
-        let rows = Adjacency::gather(nodes, direction, effort, |rows| {
-            visit_edges(objects, allowed, effort, &mut |from, to, _| {
-                if remaining[from as usize] && remaining[to as usize] {
-                    rows.add(from, to);
-                }
-            });
+    let count = count_points(objects, level, effort);
+    let rows = Adjacency::gather(count, effort, |rows| {
+        visit_point_edges(objects, level, effort, |from, to| rows.add(from, to));
+    })?;
+    let mut remaining = without_sources(&rows);
+    if remaining.contains(&true) {
+        let cyclic = components(count, effort, |point, cursor| {
+            *cursor += 1;
+            rows.row(point).get(*cursor as usize - 1).copied()
         })?;
-        remove_sources(&rows, &mut remaining);
-        effort.release(rows.size());
-        if !remaining.contains(&true) {
-            break;
+        remaining.fill(false);
+        for point in cyclic.iter().flatten() {
+            remaining[*point as usize] = true;
         }
     }
-    effort.check_clock().then_some((remaining, edges))
+    effort.release(rows.size());
+    effort
+        .check_clock()
+        .then_some((remaining, rows.edge_count()))
 }
 
-/// Repeatedly removes the nodes that have no incoming edge from a `remaining` node.
-pub(super) fn remove_sources(rows: &Adjacency, remaining: &mut [bool]) {
+/// Repeatedly removes the nodes that have no incoming edge, and returns whether each node remains.
+pub(super) fn without_sources(rows: &Adjacency) -> Vec<bool> {
     let mut in_degrees = rows.in_degrees();
     let mut sources: Vec<u32> = (0..)
         .zip(&in_degrees)
-        .filter(|(node, in_degrees)| **in_degrees == 0 && remaining[*node as usize])
+        .filter(|(_, in_degree)| **in_degree == 0)
         .map(|(node, _)| node)
         .collect();
     while let Some(node) = sources.pop() {
-        remaining[node as usize] = false;
         for to in rows.row(node) {
             in_degrees[*to as usize] -= 1;
             if in_degrees[*to as usize] == 0 {
@@ -63,4 +62,5 @@ pub(super) fn remove_sources(rows: &Adjacency, remaining: &mut [bool]) {
             }
         }
     }
+    in_degrees.iter().map(|in_degree| *in_degree > 0).collect()
 }

@@ -169,13 +169,10 @@ fn origin_of(object: &ObjectHistory<'_>, seen: Option<i64>) -> ValueOrigin {
 
 fn lost_updates(object: &ObjectHistory<'_>, violations: &mut Violations) {
     for (seen, updaters) in updates(object) {
-        for pair in updaters.windows(2) {
-            violations.push("lost-update", |describer| {
+        for pair in updaters.array_windows() {
+            violations.push_lost_update(*pair, |describer| {
                 let read = describer.register(seen);
-                (
-                    pair.to_vec(),
-                    object.evidence(KeyAnomaly::LostUpdate { read }),
-                )
+                object.evidence(KeyAnomaly::LostUpdate { read })
             });
         }
     }
@@ -195,7 +192,7 @@ pub(super) fn edges(
         let (reader, seen) = (read.reader, read.value());
         match origin_of(object, seen) {
             ValueOrigin::Invalid => continue,
-            ValueOrigin::Initial => initial_readers.push((reader, Reasons::RW)),
+            ValueOrigin::Initial => initial_readers.push(reader),
             ValueOrigin::Writer(writer) => {
                 edges.connect(writer, reader, Reasons::WR);
                 if object.is_written_by(reader) {
@@ -214,7 +211,7 @@ pub(super) fn edges(
             }
         }
     }
-    edges.connect_all(&initial_readers, &writers(object, committed));
+    edges.connect_missed(&initial_readers, &writers(object, committed));
     if edges.wants(Reasons::OVERWRITTEN) {
         clock::edges(object, committed, edges);
     }

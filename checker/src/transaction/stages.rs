@@ -1,5 +1,5 @@
-//! Runs the stages of an analysis: internal consistency, the reads of each key, dependency cycles,
-//! and finally the isolation levels that no anomaly has ruled out.
+//! Runs the stages of an analysis: internal consistency, the reads of each key, the requested
+//! level, dependency cycles, and finally the other levels that no anomaly has ruled out.
 
 use super::analysis::Analysis;
 use super::describe::Describer;
@@ -7,32 +7,63 @@ use super::effort::Effort;
 use super::facts::{Progress, Undecided};
 use super::graph::Graph;
 use super::initial_value::{self, Assumption};
-use super::isolation::LevelBounds;
+use super::isolation::LevelTests;
+use super::levels::Levels;
 use super::log::TransactionLog;
 use super::object::{ObjectHistories, ObjectHistory};
-use super::reason::Reasons;
 use super::violations::Violations;
 use super::{Kind, Level, cycle, list, peel, register};
 use crate::budget::Budget;
 use crate::finding::{Names, Validity};
 
-/// Finds the anomalies in `log`, and tries to prove each of `levels` that they do not rule out.
-/// `levels` must be sorted, weakest first.
-pub(crate) fn analyze_levels(
+/// The levels that an analysis decides.
+#[derive(Clone, Copy)]
+pub(super) enum Goal {
+    /// All levels, each with its violations.
+    All,
+    /// One level with its violations, and then the strongest levels that hold.
+    Level(Level),
+    /// Only strict serializability.
+    Strict,
+}
+
+impl Goal {
+    /// Returns the levels whose violations are described.
+    fn requested(self) -> Levels {
+        match self {
+            Goal::All => Levels::ALL,
+            Goal::Level(level) => Levels::only(level),
+            Goal::Strict => Levels::only(Level::StrictSerializable),
+        }
+    }
+
+    fn tested(self) -> Levels {
+        match self {
+            Goal::All | Goal::Level(_) => Levels::ALL,
+            Goal::Strict => self.requested(),
+        }
+    }
+}
+
+/// Finds the anomalies in `log`, and tries to prove each level of `goal` that they do not rule out.
+pub(super) fn analyze_levels(
     log: &TransactionLog,
     names: Names<'_>,
-    levels: &[Level],
+    goal: Goal,
     budget: &Budget,
 ) -> Analysis {
     let effort = Effort::new(*budget);
-    let (mut analysis, objects) = analyze_once(Describer { log, names }, &effort, levels);
+    let (mut analysis, objects) = analyze_once(Describer { log, names }, &effort, goal);
     if !objects.all.iter().any(ObjectHistory::has_ambiguous_initial) {
         return analysis;
     }
-    let analyze = |log: &TransactionLog| analyze_once(Describer { log, names }, &effort, levels).0;
+    let analyze = |log: &TransactionLog| {
+        effort.separately(u64::MAX, || {
+            analyze_once(Describer { log, names }, &effort, goal).0
+        })
+    };
     let should_retry = |analysis: &Analysis| {
-        let is_unknown = |level: &Level| analysis.validity(*level) == Validity::Unknown;
-        levels.iter().any(is_unknown) && !effort.is_exhausted()
+        !(analysis.undecided_levels() & goal.tested()).is_empty() && !effort.is_exhausted()
     };
     for assumption in Assumption::ALL {
         if should_retry(&analysis)
@@ -53,10 +84,10 @@ pub(crate) fn analyze_levels(
 fn analyze_once<'h>(
     describer: Describer<'h>,
     effort: &Effort,
-    levels: &[Level],
+    goal: Goal,
 ) -> (Analysis, ObjectHistories<'h>) {
     let log = describer.log;
-    let mut violations = Violations::new(describer);
+    let mut violations = Violations::new(describer, goal.requested());
     let mut objects = ObjectHistories::gather(log, effort, &mut violations);
     let is_gathered = objects.committed.len() == log.len();
     if is_gathered && !log.is_disambiguated() {
@@ -66,17 +97,21 @@ fn analyze_once<'h>(
         transactions: log.len(),
         ..Analysis::default()
     };
-    let progress = find_anomalies(&mut analysis, &mut objects, effort, &mut violations);
+    let mut tests = LevelTests::default();
+    let progress =
+        compare_reads(&mut analysis, &mut objects, effort, &mut violations).or_else(|| {
+            // Every cycle violates strict serializability, so that test starts with their search.
+            if let Goal::Level(level) = goal
+                && level != Level::StrictSerializable
+            {
+                tests.test_first(&objects, level, effort, &violations);
+            }
+            find_cycles(&mut analysis, &objects, effort, &mut violations)
+        });
     analysis.undecided = undecided(&objects, describer, effort, progress);
-    let is_clean = analysis.undecided.is_empty() && violations.weakest().is_none();
-    // The version order of a list is known, so an acyclic graph proves strict serializability.
-    analysis.bounds = if is_clean && log.kind() == Kind::ListAppend {
-        LevelBounds::STRICT
-    } else {
-        LevelBounds::find(&objects, levels, effort, &mut violations)
-    };
-    if violations.reported.is_empty()
-        && analysis.validity(Level::StrictSerializable) == Validity::Unknown
+    analysis.holds = tests.finish(&objects, goal.tested(), effort, &mut violations);
+    analysis.violated = violations.violated;
+    if analysis.validity(Level::StrictSerializable) == Validity::Unknown
         && analysis.undecided.is_empty()
     {
         analysis.undecided.push(Undecided::OrderSearchIncomplete);
@@ -87,9 +122,8 @@ fn analyze_once<'h>(
     (analysis, objects)
 }
 
-/// Compares the reads of each object, and then searches for cycles. Returns the last stage that was
-/// reached, or `None` if the dependency graph was shown to be acyclic.
-fn find_anomalies(
+/// Compares the reads of each object. Returns the progress if the budget runs out.
+fn compare_reads(
     analysis: &mut Analysis,
     objects: &mut ObjectHistories<'_>,
     effort: &Effort,
@@ -114,21 +148,31 @@ fn find_anomalies(
         let is_inferred = compare_reads(object, &mut objects.committed, effort, violations);
         analysis.inferred_initial_values += usize::from(is_inferred);
     }
-    let interrupted = Some(Progress::Cycles { keys: total });
-    let Some((remaining, dependencies)) = peel::peel(objects, Reasons::ANY, effort) else {
-        return interrupted;
+    None
+}
+
+/// Searches for cycles. Returns the last stage that was reached, or `None` if the dependency graph
+/// was shown to be acyclic.
+fn find_cycles(
+    analysis: &mut Analysis,
+    objects: &ObjectHistories<'_>,
+    effort: &Effort,
+    violations: &mut Violations,
+) -> Option<Progress> {
+    let keys = objects.all.len();
+    let Some((remaining, edges)) = peel::peel(objects, Level::StrictSerializable, effort) else {
+        return Some(Progress::Cycles { keys });
     };
-    analysis.dependencies = dependencies;
+    analysis.dependencies = edges;
     if !remaining.contains(&true) {
         return None;
     }
-    let graph = Graph::of(objects, &remaining, effort);
-    let Some(unreported) = graph.and_then(|graph| cycle::find(&graph, objects, effort, violations))
-    else {
-        return interrupted;
-    };
-    analysis.unreported_cycles = unreported;
-    Some(Progress::ShortCycles)
+    let found = Graph::of(objects, &remaining, effort).and_then(|graph| {
+        let found = cycle::find(&graph, objects, effort, violations);
+        effort.release(graph.size());
+        found
+    });
+    Some(found.map_or(Progress::Cycles { keys }, |()| Progress::ShortCycles))
 }
 
 /// Returns the reasons that the absence of anomalies would not prove the history valid.

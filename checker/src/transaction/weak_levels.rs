@@ -1,4 +1,4 @@
-//! Decides read uncommitted and read committed, the levels at which reads need not be repeatable.
+//! Decides the levels below snapshot isolation.
 //!
 //! ```text
 //!                        read uncommitted            read committed
@@ -13,25 +13,26 @@
 //! prefix. For a register, a transaction that read a version and then overwrote it follows the
 //! writer of that version ("writes follow reads" in Elle).
 //!
-//! Both levels are decided in linear time, because any topological order of the edges satisfies
-//! them.
+//! The strong session variants add the order of each process to the edges, and the strong variants
+//! also add real-time order. All are decided in linear time, because any topological order of the
+//! edges satisfies them. Read atomic adds a check to read committed ([`atomic`]).
 
+mod atomic;
 mod list;
 mod register;
 
 use std::collections::BTreeMap;
 
-use petgraph::Direction;
-
-use super::Kind;
-use super::adjacency::{Adjacency, RowWriter};
+use super::adjacency::Adjacency;
 use super::describe::Describer;
+use super::edge_visitor::EdgeVisitor;
 use super::effort::{BudgetExhausted, Effort};
 use super::facts::{Evidence, KeyAnomaly};
-use super::level::Level;
+use super::level::{Base, Level, Precedence};
 use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
 use super::object::{ObjectHistories, ObjectHistory};
-use super::peel::remove_sources;
+use super::peel::without_sources;
+use super::{Kind, order};
 
 /// A violation of a level: the kind of anomaly, the indices of its transactions, and the evidence.
 pub(super) type LevelViolation = (&'static str, Vec<u32>, Box<Evidence>);
@@ -51,9 +52,14 @@ pub(super) fn find_violation(
     if effort.is_exhausted() {
         return Err(BudgetExhausted);
     }
-    match checked {
-        Err(violation) => Ok(Some(violation)),
-        Ok(()) => check.find_cycle(effort),
+    if let Err(violation) = checked {
+        return Ok(Some(violation));
+    }
+    check.connect_in_order();
+    match check.find_cycle(effort)? {
+        Some(cycle) => Ok(Some(check.cycle_violation(cycle))),
+        None if level == Level::ReadAtomic => atomic::find_violation(objects, check, effort),
+        None => Ok(None),
     }
 }
 
@@ -90,7 +96,7 @@ fn dirty_read(
     (kind, indices, Box::new(evidence))
 }
 
-/// The dependency graph for read uncommitted or read committed.
+/// The dependency graph for a level below snapshot isolation.
 struct WeakLevelCheck<'h> {
     log: &'h TransactionLog,
     describer: Describer<'h>,
@@ -98,6 +104,8 @@ struct WeakLevelCheck<'h> {
     /// True for each transaction that was acknowledged, or observed by one that was.
     committed: Vec<bool>,
     edges: Vec<(u32, u32)>,
+    /// The number of transactions and gates.
+    nodes: usize,
 }
 
 /// A callback that takes a transaction's index, an object's number, and the transaction's
@@ -117,12 +125,13 @@ impl<'h> WeakLevelCheck<'h> {
                 .map(|index| log.outcome(index) == OutcomeKind::Ok)
                 .collect(),
             edges: Vec::new(),
+            nodes: log.len(),
         }
     }
 
     /// Returns true if the level allows only reads of committed writes.
     fn is_read_committed(&self) -> bool {
-        self.level >= Level::ReadCommitted
+        self.level.base() >= Base::ReadCommitted
     }
 
     /// Returns true if the level requires the transaction at `index` to be ordered.
@@ -138,6 +147,15 @@ impl<'h> WeakLevelCheck<'h> {
         if from != to {
             self.edges.push((from, to));
         }
+    }
+
+    /// Adds the edges for the process order and real-time order that the level preserves.
+    fn connect_in_order(&mut self) {
+        let mut connect = |from, to, _| self.edges.push((from, to));
+        let mut edges =
+            EdgeVisitor::new(self.log.indices().end, self.level.reasons(), &mut connect);
+        order::edges(&mut edges, self.log);
+        self.nodes = edges.node_count();
     }
 
     /// Calls `visit` once for each object that each acknowledged transaction accesses.
@@ -165,25 +183,21 @@ impl<'h> WeakLevelCheck<'h> {
         Ok(())
     }
 
-    /// Returns a violation if the edges form a cycle.
-    fn find_cycle(self, effort: &Effort) -> Result<Option<LevelViolation>, BudgetExhausted> {
-        let nodes = self.log.len();
-        let edges = |rows: &mut RowWriter| {
-            for (from, to) in &self.edges {
-                rows.add(*from, *to);
-            }
-        };
-        let gather = |direction| Adjacency::gather(nodes, direction, effort, edges);
-        let mut remaining = vec![true; nodes];
-        remove_sources(
-            &gather(Direction::Outgoing).ok_or(BudgetExhausted)?,
-            &mut remaining,
-        );
+    /// Returns the transactions of a cycle, if the edges form one.
+    fn find_cycle(&self, effort: &Effort) -> Result<Option<Vec<u32>>, BudgetExhausted> {
+        let after = Adjacency::gather(self.nodes, effort, |rows| {
+            self.edges
+                .iter()
+                .for_each(|(from, to)| rows.add(*from, *to));
+        });
+        let after = after.ok_or(BudgetExhausted)?;
+        let remaining = without_sources(&after);
         if !remaining.contains(&true) {
+            effort.release(after.size());
             return Ok(None);
         }
         // Every remaining node has a remaining predecessor, so walking backward finds a cycle.
-        let before = gather(Direction::Incoming).ok_or(BudgetExhausted)?;
+        let before = after.reversed(effort).ok_or(BudgetExhausted)?;
         let is_remaining = |index: &u32| remaining[*index as usize];
         let mut path: Vec<u32> = self.log.indices().find(is_remaining).into_iter().collect();
         let mut visited: BTreeMap<u32, usize> = BTreeMap::new();
@@ -195,12 +209,20 @@ impl<'h> WeakLevelCheck<'h> {
             path.extend(before.row(last).iter().copied().find(is_remaining));
         }
         path.reverse();
-        Ok(Some(self.cycle_violation(path)))
+        path.retain(|node| self.log.indices().contains(node));
+        Ok(Some(path))
     }
 
     fn cycle_violation(&self, indices: Vec<u32>) -> LevelViolation {
         let includes_reads = self.is_read_committed();
-        let kind = if includes_reads { "G1c" } else { "G0" };
+        let kind = match (includes_reads, self.level.precedence()) {
+            (false, Precedence::None) => "G0",
+            (false, Precedence::Process) => "G0-process",
+            (false, Precedence::RealTime) => "G0-realtime",
+            (true, Precedence::None) => "G1c",
+            (true, Precedence::Process) => "G1c-process",
+            (true, Precedence::RealTime) => "G1c-realtime",
+        };
         (
             kind,
             indices,

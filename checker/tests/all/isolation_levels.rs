@@ -1,14 +1,14 @@
 //! Compares the transaction checker with an exhaustive search, on small random histories and at
-//! every isolation level.
+//! every isolation level. Also checks larger histories that satisfy a level by construction.
 
 use std::collections::BTreeMap;
 
 use crate::support::levels::{satisfies, satisfies_from};
 use crate::support::serial::{Transactions, invocation_of};
-use crate::support::{Random, seeds};
+use crate::support::{Random, isolated, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{self, CheckOptions, Checker, ModelName};
-use ordeal_checker::finding::Validity;
+use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::transaction::{Elements, Kind, Level, Name, Step, analyze};
 use serde_json::{Value, json};
@@ -155,7 +155,7 @@ fn compare(kind: Kind) {
     for seed in seeds(0..3_000) {
         let history = history(kind, seed);
         let analysis = analyze(kind, &history, &Budget::default());
-        for (_, level) in Level::ALL {
+        for &(_, level) in Level::NAMED {
             let counts = counts.entry(level).or_default();
             let validity = analysis.validity(level);
             let finding = analysis.finding(level);
@@ -165,6 +165,10 @@ fn compare(kind: Kind) {
                 !finding.anomalies.is_empty(),
                 "seed {seed}, {level}: only an invalid finding has anomalies: {finding:#?}"
             );
+            for anomaly in &finding.anomalies {
+                let weakest = serde_json::from_value(anomaly.details["rules_out"].clone()).unwrap();
+                assert!(level.implies(weakest), "seed {seed}, {level}: {anomaly:#?}");
+            }
             if validity == Validity::Unknown {
                 let reasons = finding.details["undecided"].as_array().unwrap();
                 let is_expected = reasons.iter().any(|reason| {
@@ -239,13 +243,25 @@ fn events(kind: Kind, history: &Transactions) -> Vec<Event> {
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-/// Compares the results when an initial state is declared. The declaration is wrong for some
-/// histories.
-fn compare_from(kind: Kind) {
+/// Checks `events` as a file or a run does, which decides `level` before the others.
+fn check_events(kind: Kind, level: Level, initial: &str, events: &[Event]) -> Finding {
     let model = match kind {
         Kind::ListAppend => ModelName::ListAppend,
         Kind::RwRegister => ModelName::RwRegister,
     };
+    let mut options = CheckOptions::default();
+    options.level = Some(check::Level::Isolation(level));
+    options.initial = initial.parse().unwrap();
+    let mut checker = Checker::new(model, &options).unwrap();
+    for event in events {
+        checker.record(1, event).unwrap();
+    }
+    checker.finish(&Budget::default()).finding
+}
+
+/// Compares the results when an initial state is declared. The declaration is wrong for some
+/// histories.
+fn compare_from(kind: Kind) {
     let (mut valid, mut invalid) = (0, 0);
     for seed in seeds(0..2_000) {
         let history = history(kind, seed);
@@ -255,27 +271,27 @@ fn compare_from(kind: Kind) {
             (_, Kind::RwRegister) => (initial_state(), "{0 -1, 1 nil, 2 nil}"),
         };
         let events = events(kind, &history);
-        for (_, level) in Level::ALL {
-            let mut options = CheckOptions::default();
-            options.level = Some(check::Level::Isolation(level));
-            options.initial = initial.parse().unwrap();
-            let mut checker = Checker::new(model, &options).unwrap();
-            events
-                .iter()
-                .for_each(|event| checker.record(1, event).unwrap());
-            let finding = checker.finish(&Budget::default()).finding;
+        for &(_, level) in Level::NAMED {
+            let finding = check_events(kind, level, initial, &events);
             let satisfies = match finding.validity {
                 Validity::Unknown => continue,
                 validity => validity == Validity::Valid,
             };
             let context =
-                format!("seed {seed}, {level}, from {initial}: {finding:#?}, {events:#?}");
+                || format!("seed {seed}, {level}, from {initial}: {finding:#?}, {events:#?}");
+            assert_eq!(satisfies, finding.anomalies.is_empty(), "{}", context());
             assert_eq!(
                 satisfies,
                 satisfies_from(start.clone(), kind, &history, level),
-                "{context}"
+                "{}",
+                context()
             );
-            assert_eq!(finding.details["inferred_initial_values"], 0, "{context}");
+            assert_eq!(
+                finding.details["inferred_initial_values"],
+                0,
+                "{}",
+                context()
+            );
             valid += u32::from(satisfies);
             invalid += u32::from(!satisfies);
         }
@@ -294,4 +310,64 @@ fn initial_state() -> State {
 fn levels_with_initial_values_match_exhaustive_search() {
     compare_from(Kind::ListAppend);
     compare_from(Kind::RwRegister);
+}
+
+/// Checks `count` histories for each level and data type. Each must be valid at its level, and some
+/// must violate each of `others` that it does not imply.
+fn check_correct_histories(count: u64, others: &[(&str, Level)]) {
+    for kind in [Kind::ListAppend, Kind::RwRegister] {
+        for &(_, level) in Level::NAMED {
+            let mut unviolated = Vec::from_iter(others.iter().map(|(_, level)| *level));
+            for seed in 0..count {
+                let history = isolated::history(kind, level, 20, seed);
+                let analysis = analyze(kind, &history, &Budget::default());
+                let validity = analysis.validity(level);
+                assert_eq!(validity, Validity::Valid, "{kind:?}, {level}, seed {seed}");
+                unviolated.retain(|other| analysis.validity(*other) != Validity::Invalid);
+            }
+            // Repeatable read is equivalent to serializability.
+            unviolated.retain(|other| !level.implies(*other) && *other != Level::Serializable);
+            assert_eq!(unviolated, [], "{kind:?}, {level}");
+        }
+    }
+}
+
+#[test]
+fn correct_histories_are_valid_at_their_level() {
+    check_correct_histories(20, &Level::ALL);
+}
+
+#[test]
+#[ignore = "checks 280,000 histories"]
+fn ten_thousand_correct_histories_are_valid_at_each_level() {
+    check_correct_histories(10_000, Level::NAMED);
+}
+
+#[test]
+fn long_correct_histories_are_decided() {
+    for kind in [Kind::ListAppend, Kind::RwRegister] {
+        for &(_, level) in Level::NAMED {
+            let events = events(kind, &isolated::history(kind, level, 500, 1));
+            let finding = check_events(kind, level, "nil", &events);
+            assert_eq!(
+                finding.validity,
+                Validity::Valid,
+                "{kind:?}: {}",
+                finding.details
+            );
+        }
+    }
+}
+
+#[test]
+fn levels_are_named_in_ascending_order() {
+    for (at, (name, level)) in Level::NAMED.iter().enumerate() {
+        assert_eq!(json!(level), *name);
+        for (_, later) in &Level::NAMED[at + 1..] {
+            assert!(level < later && !level.implies(*later), "{level}, {later}");
+        }
+    }
+    for [(_, weaker), (_, stronger)] in Level::ALL.array_windows() {
+        assert!(stronger.implies(*weaker), "{stronger}");
+    }
 }

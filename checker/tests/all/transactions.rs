@@ -81,6 +81,79 @@ fn reports_first_garbage_reads_and_counts_all() {
     );
 }
 
+/// Returns `count` pairs of concurrent transactions that each form a G2-item cycle.
+fn write_skews(count: i64) -> Vec<(u64, u64, Vec<Step>)> {
+    let skew = |x, y| (1, 9, vec![read(x, &[]), append(y, 1)]);
+    (0..count)
+        .flat_map(|pair| [skew(2 * pair, 2 * pair + 1), skew(2 * pair + 1, 2 * pair)])
+        .collect()
+}
+
+fn at_level(level: Level, transactions: &[(u64, u64, Vec<Step>)]) -> Finding {
+    analyze(Kind::ListAppend, &history(transactions), &Budget::default()).finding(level)
+}
+
+#[test]
+fn permitted_anomalies_are_counted_but_not_listed() {
+    let finding = at_level(Level::SnapshotIsolation, &write_skews(40));
+    assert_eq!(
+        (finding.validity, finding.anomalies.len()),
+        (Validity::Valid, 0)
+    );
+    assert_eq!(finding.statistics["permitted"], json!({"G2-item": 40}));
+    assert_eq!(finding.statistics["violations"], json!({}));
+    assert_eq!(
+        finding.statistics["strongest_level"],
+        "strong-snapshot-isolation"
+    );
+}
+
+#[test]
+fn permitted_cycles_hide_no_forbidden_cycle() {
+    // The stale read is in the same component as the last write skew.
+    let mut all = write_skews(40);
+    all.push((10, 11, vec![read(79, &[])]));
+    let finding = at_level(Level::StrongSnapshotIsolation, &all);
+    let [anomaly] = &finding.anomalies[..] else {
+        panic!("{}", finding.details);
+    };
+    assert_eq!(anomaly.kind, "G-single-realtime");
+    assert_eq!(anomaly.details["type"], "cycle");
+    assert_eq!(finding.statistics["permitted"], json!({"G2-item": 40}));
+    assert_eq!(
+        finding.details["strongest_levels"],
+        json!(["strong-session-snapshot-isolation", "strong-read-committed"])
+    );
+}
+
+#[test]
+fn permitted_anomalies_hide_no_forbidden_one_of_their_kind() {
+    let mut all = vec![(1, 9, vec![append(1, 1)])];
+    all.extend((0..20).map(|_| (1, 9, vec![read(1, &[]), read(1, &[1])])));
+    all.push((1, 9, vec![append(2, 1), read(2, &[])]));
+    let finding = at_level(Level::ReadCommitted, &all);
+    assert_eq!(finding.anomalies[0].events, [21]);
+    assert_eq!(finding.statistics["violations"], json!({"internal": 1}));
+    assert_eq!(finding.statistics["permitted"], json!({"internal": 20}));
+}
+
+#[test]
+fn fractured_read_names_both_keys() {
+    // The reader's rw edge leads to the first transaction, so the cycle has three edges.
+    let all = [
+        (1, 9, vec![append(1, 1)]),
+        (1, 9, vec![append(1, 2), append(2, 3)]),
+        (1, 9, vec![read(1, &[]), read(2, &[3])]),
+        (1, 9, vec![read(1, &[1, 2])]),
+    ];
+    let anomaly = &at_level(Level::ReadAtomic, &all).anomalies[0];
+    assert_eq!(
+        (anomaly.kind.as_str(), &anomaly.events[..]),
+        ("fractured-read", &[2, 1][..])
+    );
+    insta::assert_snapshot!(anomaly.details);
+}
+
 #[test]
 fn exhausted_budget_reports_progress() {
     let history = large(20_000, Fault::Nothing);

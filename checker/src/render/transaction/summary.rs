@@ -33,16 +33,7 @@ impl Display for Summary {
         for reason in &self.undecided {
             write!(f, "; {reason}")?;
         }
-        match (self.strongest_level, self.weakest_undecided_level) {
-            (Some(Level::StrictSerializable), _) | (None, Some(_)) => {}
-            (Some(strongest), None) => {
-                write!(f, "; the strongest level that holds is {strongest}")?;
-            }
-            (Some(strongest), Some(undecided)) => {
-                write!(f, "; {strongest} holds, and {undecided} is undecided")?;
-            }
-            (None, None) => f.write_str("; no isolation level holds")?,
-        }
+        self.write_strongest(f)?;
         let some_level_holds = self.validity == Validity::Valid || self.strongest_level.is_some();
         if some_level_holds && self.inferred_initial_values > 0 {
             let keys = counted(self.inferred_initial_values, "key");
@@ -51,7 +42,34 @@ impl Display for Summary {
                 ", assuming the initial values inferred from reads of {keys}"
             )?;
         }
-        Ok(())
+        let permitted = self.permitted.iter();
+        let permitted = permitted.map(|(kind, count)| format!("{} {kind}", grouped(count)));
+        match Vec::from_iter(permitted).join(", ").as_str() {
+            "" => Ok(()),
+            permitted => write!(f, "; permitted anomalies: {permitted}"),
+        }
+    }
+}
+
+impl Summary {
+    /// Writes the clause about the strongest levels that hold, unless it adds nothing.
+    fn write_strongest(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(self.strongest_levels.iter().map(Level::to_string));
+        let (subject, verb, names) = match &names[..] {
+            [others @ .., last] if !others.is_empty() => {
+                let names = format!("{} and {last}", others.join(", "));
+                ("the strongest levels that hold are", "hold", names)
+            }
+            _ => ("the strongest level that holds is", "holds", names.concat()),
+        };
+        match (self.strongest_level, self.weakest_undecided_level) {
+            (Some(Level::StrictSerializable), _) | (None, Some(_)) => Ok(()),
+            (Some(_), None) => write!(f, "; {subject} {names}"),
+            (Some(_), Some(undecided)) => {
+                write!(f, "; {names} {verb}, and {undecided} is undecided")
+            }
+            (None, None) => f.write_str("; no isolation level holds"),
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::super::describe::{Describer, TRANSACTIONS_MAX};
 use super::super::facts::{Dependency, Edge, EdgeReason, Evidence};
+use super::super::level::{Base, Level, Precedence};
 use super::super::object::ObjectHistories;
 use super::super::reason::Reasons;
 use super::super::{Kind, list, register};
@@ -9,8 +10,8 @@ use super::Cycle;
 use serde_json::Value;
 
 /// Returns the kind of anomaly that the edges of `cycle` imply, such as `G-single` or
-/// `G2-item-realtime`.
-pub(super) fn anomaly_kind(cycle: &Cycle) -> String {
+/// `G2-item-realtime`, and the weakest level that it violates.
+pub(super) fn classify(cycle: &Cycle) -> (String, Level) {
     let count = |wanted: Reasons| {
         cycle
             .iter()
@@ -20,19 +21,23 @@ pub(super) fn anomaly_kind(cycle: &Cycle) -> String {
     let is_rw = |edge: &Reasons| edge.intersects(Reasons::ANTI_DEPENDENCY);
     let mut pairs = cycle.iter().zip(cycle.iter().cycle().skip(1));
     let has_adjacent_rw = pairs.any(|((_, edge), (_, next))| is_rw(edge) && is_rw(next));
-    let kind = match (count(Reasons::ANTI_DEPENDENCY), count(Reasons::WR)) {
-        (0, 0) => "G0",
-        (0, _) => "G1c",
-        (1, _) => "G-single",
-        _ if has_adjacent_rw => "G2-item",
-        _ => "G-nonadjacent",
+    let (kind, mut base) = match (count(Reasons::ANTI_DEPENDENCY), count(Reasons::WR)) {
+        (0, 0) => ("G0", Base::ReadUncommitted),
+        (0, _) => ("G1c", Base::ReadCommitted),
+        (1, 1) if cycle.len() == 2 => ("G-single", Base::ReadAtomic),
+        (1, _) => ("G-single", Base::SnapshotIsolation),
+        _ if has_adjacent_rw => ("G2-item", Base::RepeatableRead),
+        _ => ("G-nonadjacent", Base::SnapshotIsolation),
     };
-    let order = match (count(Reasons::REAL_TIME), count(Reasons::PROCESS)) {
-        (0, 0) => "",
-        (0, _) => "-process",
-        _ => "-realtime",
+    if count(Reasons::OVERWRITTEN) > 0 {
+        base = base.max(Base::SnapshotIsolation);
+    }
+    let (order, precedence) = match (count(Reasons::REAL_TIME), count(Reasons::PROCESS)) {
+        (0, 0) => ("", Precedence::None),
+        (0, _) => ("-process", Precedence::Process),
+        _ => ("-realtime", Precedence::RealTime),
     };
-    format!("{kind}{order}")
+    (format!("{kind}{order}"), Level::of(base, precedence))
 }
 
 /// Returns the edges of `cycle`. Of a long cycle, returns the first few and the one that closes it.

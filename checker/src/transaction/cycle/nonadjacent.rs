@@ -13,53 +13,47 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashMap;
 
 use super::Cycle;
-use crate::transaction::effort::{BudgetExhausted, Effort};
+use crate::transaction::effort::Effort;
 use crate::transaction::graph::Graph;
 use crate::transaction::reason::Reasons;
 
 /// A node, and whether it was reached through an `rw` edge.
 type Arrival = (u32, bool);
 
-/// Returns the shortest cycle without adjacent `rw` edges that starts with an `rw` edge from
-/// `start` and visits only nodes that satisfy `is_in_component`. Fails if the budget runs out.
-pub(super) fn cycle_through(
+/// Returns a short cycle without adjacent `rw` edges, whose nodes satisfy `is_in_component`. There
+/// must be a closed walk of that form that starts with an `rw` edge from `start`.
+pub(super) fn cycle_from(
     graph: &Graph,
     start: u32,
     allowed: Reasons,
     is_in_component: &dyn Fn(u32) -> bool,
     effort: &Effort,
-) -> Result<Option<Cycle>, BudgetExhausted> {
+) -> Cycle {
     let mut from: FxHashMap<Arrival, (Arrival, Reasons)> = FxHashMap::default();
     let begin = (start, false);
+    let rest = allowed.without(Reasons::ANTI_DEPENDENCY);
     let mut queue = VecDeque::from([begin]);
-    while let Some(at) = queue.pop_front() {
-        if !effort.visit() {
-            return Err(BudgetExhausted);
-        }
-        let (node, by_rw) = at;
-        for (to, reasons) in graph
-            .successors(node)
-            .filter(|(to, _)| is_in_component(*to))
-        {
-            let rest = allowed.without(Reasons::ANTI_DEPENDENCY);
-            let reasons = match (at == begin, by_rw) {
-                _ if !graph.is_transaction(node) => Some(reasons),
-                (true, _) => reasons.best(allowed.without(rest)),
-                (_, true) => reasons.best(rest),
-                _ => reasons.best(allowed),
-            };
-            let Some(reasons) = reasons else { continue };
-            // An edge out of a gate has the type of the edge into it.
-            let is_rw = if graph.is_transaction(node) {
-                reasons.intersects(Reasons::ANTI_DEPENDENCY)
-            } else {
-                by_rw
-            };
-            if to == start {
-                if is_rw {
-                    continue;
-                }
-                return Ok(Some(cycle(graph, &from, at, reasons)));
+    while let Some(at @ (node, by_rw)) = queue.pop_front() {
+        // The verdict needs this cycle, so the search ignores the budget.
+        effort.visit();
+        let allowed = if at == begin {
+            allowed.without(rest)
+        } else if by_rw && graph.is_transaction(node) {
+            rest
+        } else {
+            allowed
+        };
+        for (to, reason) in graph.successors(node) {
+            let is_rw = reason.intersects(Reasons::ANTI_DEPENDENCY);
+            // A node that was reached through another edge can be left through every edge.
+            if !reason.intersects(allowed)
+                || !is_in_component(to)
+                || from.contains_key(&(to, false))
+            {
+                continue;
+            }
+            if (to, is_rw) == begin {
+                return innermost(walk(graph, &from, at, reason));
             }
             from.entry((to, is_rw)).or_insert_with(|| {
                 if graph.is_transaction(to) {
@@ -67,15 +61,33 @@ pub(super) fn cycle_through(
                 } else {
                     queue.push_front((to, is_rw));
                 }
-                (at, reasons)
+                (at, reason)
             });
         }
     }
-    Ok(None)
+    unreachable!("every edge within a strongly connected component is on a cycle")
 }
 
-/// Returns the cycle that consists of the path to `last` and an edge back to the start.
-fn cycle(
+/// Returns the first part of `walk` that is a cycle. A walk may enter a transaction through an `rw`
+/// edge and later through another edge. The part in between also has no adjacent `rw` edges.
+fn innermost(walk: Cycle) -> Cycle {
+    let mut positions: FxHashMap<u32, usize> = FxHashMap::default();
+    // The walk ends at its first transaction, so that one is visited last.
+    for (at, (node, _)) in walk
+        .iter()
+        .enumerate()
+        .chain([(walk.len(), &walk[0])])
+        .skip(1)
+    {
+        if let Some(first) = positions.insert(*node, at) {
+            return walk[first..at].to_vec();
+        }
+    }
+    walk
+}
+
+/// Returns the closed walk that consists of the path to `last` and an edge back to the start.
+fn walk(
     graph: &Graph,
     from: &FxHashMap<Arrival, (Arrival, Reasons)>,
     last: Arrival,

@@ -278,12 +278,12 @@ impl<'h> ListAnomalies<'_, 'h> {
         let mut updates: Vec<_> = updates.map(|read| (read.length, read.reader)).collect();
         updates.sort_unstable();
         for pair in updates.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-            violations.push("lost-update", |describer| {
-                let indices = vec![pair[0].1, pair[1].1];
+            let indices = [pair[0].1, pair[1].1];
+            violations.push_lost_update(indices, |describer| {
                 let read = object.read_of(indices[0]).expect("every update has a read");
                 let external = object.seen(read).iter().take(pair[0].0 as usize).collect();
                 let read = describer.list(&external);
-                (indices, object.evidence(KeyAnomaly::LostUpdate { read }))
+                object.evidence(KeyAnomaly::LostUpdate { read })
             });
         }
     }

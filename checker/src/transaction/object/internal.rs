@@ -121,13 +121,13 @@ impl ObjectHistory<'_> {
         if base.chain(written.iter().copied()).eq(seen.iter()) {
             return Ok(());
         }
-        // Below snapshot isolation, a transaction may see concurrent appends next to its own.
+        // Below read atomic, a transaction may see concurrent appends next to its own.
         let sees_own_appends = written.iter().all(|own| seen.iter().any(|one| one == *own));
         Err(Contradiction {
             earlier_read: earlier_read.map(ObservedValue::List),
             written: written.to_vec(),
             level: if sees_own_appends {
-                Level::SnapshotIsolation
+                Level::ReadAtomic
             } else {
                 Level::ReadUncommitted
             },
@@ -156,7 +156,7 @@ impl ObjectHistory<'_> {
                 Err(Contradiction {
                     earlier_read,
                     written: Vec::new(),
-                    level: Level::SnapshotIsolation,
+                    level: Level::ReadAtomic,
                 })
             }
             (None, _) => {

@@ -5,15 +5,13 @@ mod choice;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use petgraph::Direction;
-
-use super::super::adjacency::{Adjacency, RowWriter};
-use super::super::edges::visit_edges;
+use super::super::adjacency::Adjacency;
+use super::super::edges::{count_points, visit_point_edges};
 use super::super::effort::{BudgetExhausted, Effort};
 use super::super::level::Level;
 use super::super::object::{NONE, ObjectHistories};
+use super::super::points::Points;
 use super::access::{VersionAccess, VersionAccesses};
-use super::points::Points;
 use crate::history::Time;
 use choice::WaitChoice;
 
@@ -53,7 +51,7 @@ pub(super) struct OrderSearch<'a, 'h> {
     ready: BTreeSet<(Time, u32)>,
     /// For each object, the points that wait for its readers or its writer.
     waiting: BTreeMap<u32, Vec<u32>>,
-    /// The scheduling priority of each node. Earlier times are tried first.
+    /// The scheduling priority of each transaction. Earlier times are tried first.
     priorities: Vec<Time>,
     /// For each point, the number of the last backward traversal that visited it.
     visited_in: Vec<u32>,
@@ -67,19 +65,15 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         level: Level,
         effort: &'a Effort,
     ) -> Option<Self> {
-        let points = Points::of(level, objects);
+        let points = Points::of(level, objects.log.indices().end);
+        let count = count_points(objects, level, effort);
         // The edges that hold under every choice.
-        let forced = |rows: &mut RowWriter| {
-            let mut connect = |from, to, reasons| points.connect(from, to, reasons, rows);
-            visit_edges(objects, level.reasons(), effort, &mut connect);
-            points.connect_ends(rows);
-        };
-        let nodes = visit_edges(objects, level.reasons(), effort, &mut |_, _, _| {});
-        let count = nodes * points.width as usize;
-        let after = Adjacency::gather(count, Direction::Outgoing, effort, forced)?;
-        let before = Adjacency::gather(count, Direction::Incoming, effort, forced)?;
+        let after = Adjacency::gather(count, effort, |rows| {
+            visit_point_edges(objects, level, effort, |from, to| rows.add(from, to));
+        })?;
+        let before = after.reversed(effort)?;
         let accesses = VersionAccesses::of(objects, points.is_split());
-        let bytes = accesses.size() + count * 24 + objects.all.len() * 28;
+        let bytes = accesses.size() + count * 12 + objects.log.len() * 12 + objects.all.len() * 28;
         if !effort.reserve(bytes) || !effort.check_clock() {
             return None;
         }
@@ -107,7 +101,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             visited_in: vec![0; count],
             traversals: 0,
         };
-        search.priorities = search.priorities(nodes);
+        search.priorities = search.priorities();
         let begin = (0..)
             .zip(&search.in_degrees)
             .filter(|(_, in_degrees)| **in_degrees == 0);
@@ -153,11 +147,11 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         all.into_iter().collect()
     }
 
-    /// Returns the priority of each node. That of a writer is the earliest completion of the writer
-    /// or one of its readers. Other nodes are scheduled as early as possible.
-    fn priorities(&self, nodes: usize) -> Vec<Time> {
+    /// Returns the priority of each transaction. That of a writer is the earliest completion of the
+    /// writer or one of its readers. Others are scheduled as early as possible.
+    fn priorities(&self) -> Vec<Time> {
         let log = self.objects.log;
-        let mut priorities = vec![Time(0); nodes];
+        let mut priorities = vec![Time(0); log.len()];
         for index in log.indices() {
             if self.accesses.by(index).iter().any(|access| access.is_write) {
                 let never = Time(u64::MAX);
@@ -176,8 +170,12 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
 
     /// Adds `point` to the candidates for scheduling.
     fn offer(&mut self, point: u32) {
-        let priority = self.priorities[self.points.node(point) as usize];
-        self.ready.insert((priority, point));
+        self.ready.insert((self.priority(point), point));
+    }
+
+    fn priority(&self, point: u32) -> Time {
+        let priority = self.priorities.get(self.points.node(point) as usize);
+        priority.copied().unwrap_or_default()
     }
 
     fn is_next(&self, point: u32) -> bool {

@@ -7,7 +7,7 @@
 //!   T4                  ├ write x 3 ┤                         written before T4 began
 //! ```
 //!
-//! Both edges are sound for any order that respects real time (Herlihy and Wing 1990). T2 precedes
+//! Both edges are sound for strict serializability and strong snapshot isolation. T2 precedes
 //! T3 in real time, and no write of x lies between T1 and T3, so T2 precedes T1. T4 follows T1 in
 //! real time, so it also follows T3. Elle infers the first edge with its option
 //! `linearizable-keys?` (Kingsbury and Alvaro 2020, section 4). To keep the number of edges linear,
@@ -79,7 +79,7 @@ impl CompletedWriters {
             let gate = edges.gate();
             edges.connect(*writer, gate, Reasons::OVERWRITTEN);
             if let Some(last) = gates.last() {
-                edges.connect(*last, gate, Reasons::ANY);
+                edges.connect(*last, gate, Reasons::OVERWRITTEN);
             }
             gates.push(gate);
         }
@@ -105,7 +105,7 @@ impl CompletedWriters {
             .rposition(|index| *index == writer);
         let chained = own.unwrap_or(end);
         if let Some(last) = chained.checked_sub(1) {
-            edges.connect(self.gates[last], writer, Reasons::ANY);
+            edges.connect(self.gates[last], writer, Reasons::OVERWRITTEN);
         }
         let unchained = own.map_or(end, |own| own + 1);
         for other in self.by_completion[unchained..end]
@@ -129,10 +129,10 @@ impl LaterWriters {
     fn chain(by_invocation: Vec<u32>, edges: &mut EdgeVisitor<'_>) -> Self {
         let gates: Vec<u32> = by_invocation.iter().map(|_| edges.gate()).collect();
         for (gate, writer) in gates.iter().zip(&by_invocation) {
-            edges.connect(*gate, *writer, Reasons::ANY);
+            edges.connect(*gate, *writer, Reasons::MISSED);
         }
         for pair in gates.windows(2) {
-            edges.connect(pair[0], pair[1], Reasons::ANY);
+            edges.connect(pair[0], pair[1], Reasons::MISSED);
         }
         LaterWriters {
             by_invocation,

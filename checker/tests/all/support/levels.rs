@@ -9,11 +9,16 @@
 //! |---|---|
 //! | serializable | the immediately preceding state |
 //! | snapshot isolation | one earlier state, after which no other transaction wrote the same keys |
+//! | read atomic | versions that are at least as recent as the writes of each observed writer |
 //! | read committed | any earlier state, chosen separately for each read |
 //! | read uncommitted | any write |
 //!
 //! The paper does not cover lists. Here, an append extends the list in the state that immediately
 //! precedes its transaction. Read uncommitted orders only writes; see [`Uncommitted`].
+//!
+//! In the strong session variant of a level, the execution and each snapshot have the earlier
+//! transactions of the same process first. In the strong variant, they also have every transaction
+//! first that completed earlier.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +31,44 @@ use super::starts::starts;
 pub(crate) type Transaction = Operation<Vec<Step>, Vec<Step>>;
 /// The contents of each list or register. A register has zero or one values.
 pub(crate) type State = BTreeMap<Name, Vec<i64>>;
+
+/// The commit test of a level.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    Uncommitted,
+    Committed,
+    Atomic,
+    Snapshot,
+    Serializable,
+}
+
+/// The order that an execution must preserve.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    Any,
+    Process,
+    RealTime,
+}
+
+/// Returns the definition of `level`.
+pub(crate) fn parts(level: Level) -> (Isolation, Order) {
+    match level {
+        Level::ReadUncommitted => (Isolation::Uncommitted, Order::Any),
+        Level::StrongSessionReadUncommitted => (Isolation::Uncommitted, Order::Process),
+        Level::StrongReadUncommitted => (Isolation::Uncommitted, Order::RealTime),
+        Level::ReadCommitted => (Isolation::Committed, Order::Any),
+        Level::StrongSessionReadCommitted => (Isolation::Committed, Order::Process),
+        Level::StrongReadCommitted => (Isolation::Committed, Order::RealTime),
+        Level::ReadAtomic => (Isolation::Atomic, Order::Any),
+        Level::SnapshotIsolation => (Isolation::Snapshot, Order::Any),
+        Level::StrongSessionSnapshotIsolation => (Isolation::Snapshot, Order::Process),
+        Level::StrongSnapshotIsolation => (Isolation::Snapshot, Order::RealTime),
+        Level::RepeatableRead | Level::Serializable => (Isolation::Serializable, Order::Any),
+        Level::StrongSessionSerializable => (Isolation::Serializable, Order::Process),
+        Level::StrictSerializable => (Isolation::Serializable, Order::RealTime),
+        _ => panic!("{level} has no definition"),
+    }
+}
 
 /// Returns true if `history` satisfies `level`, starting from some plausible initial state.
 pub(crate) fn satisfies(kind: Kind, history: &Transactions, level: Level) -> bool {
@@ -41,8 +84,8 @@ pub(crate) fn satisfies_from(
     level: Level,
 ) -> bool {
     let all = history.operations();
-    let uncommitted = match level {
-        Level::ReadUncommitted => match Uncommitted::of(kind, all, &start) {
+    let uncommitted = match parts(level).0 {
+        Isolation::Uncommitted => match Uncommitted::of(kind, all, &start) {
             Some(uncommitted) => Some(uncommitted),
             None => return false,
         },
@@ -115,18 +158,8 @@ impl Execution<'_> {
         }
         left.iter().any(|at| {
             let next = &self.all[*at];
-            let before = |other: &&usize| {
-                let other = &self.all[**other];
-                let is_acknowledged = other.outcome().ok().is_some();
-                let is_same = other.process() == next.process() && other.id() < next.id();
-                match self.level {
-                    Level::StrictSerializable => other.precedes(next) || is_acknowledged && is_same,
-                    Level::StrongSessionSerializable => is_acknowledged && is_same,
-                    _ => false,
-                }
-            };
             let is_blocked = matches!(next.outcome(), Outcome::Fail(_))
-                || left.iter().any(|other| before(&other));
+                || left.iter().any(|other| self.must_precede(*other, *at));
             if is_blocked || !self.commits(*at) {
                 return false;
             }
@@ -143,6 +176,18 @@ impl Execution<'_> {
         })
     }
 
+    /// Returns true if the level orders the transaction at `earlier` before the one at `later`.
+    fn must_precede(&self, earlier: usize, later: usize) -> bool {
+        let (earlier, later) = (&self.all[earlier], &self.all[later]);
+        let is_same = earlier.process() == later.process() && earlier.id() < later.id();
+        let is_in_session = is_same && earlier.outcome().ok().is_some();
+        match parts(self.level).1 {
+            Order::Any => false,
+            Order::Process => is_in_session,
+            Order::RealTime => is_in_session || earlier.precedes(later),
+        }
+    }
+
     /// Returns true if the transaction at `at` passes the commit test as the next in the execution.
     fn commits(&self, at: usize) -> bool {
         let steps = self.all[at].outcome().ok().map_or(&[][..], Vec::as_slice);
@@ -150,27 +195,63 @@ impl Execution<'_> {
             .states
             .last()
             .expect("the initial state is always present");
-        match self.level {
-            Level::ReadUncommitted => {
+        match parts(self.level).0 {
+            Isolation::Uncommitted => {
                 let uncommitted = self
                     .uncommitted
                     .as_ref()
                     .expect("`satisfies_from` sets this for the level");
                 uncommitted.commits(self.all, &self.order, at)
             }
-            Level::ReadCommitted => self.reads_committed(steps, parent),
-            Level::SnapshotIsolation => {
+            Isolation::Committed => self.reads_committed(steps, parent),
+            Isolation::Atomic => {
+                self.reads_committed(steps, parent) && self.reads_atomic(steps, &mut Vec::new())
+            }
+            Isolation::Snapshot => {
                 let written: BTreeSet<&Name> = writes(steps_of(&self.all[at])).collect();
                 let is_free = |since: usize| {
-                    let others = self.order[since..].iter();
-                    let mut others = others.flat_map(|other| writes(steps_of(&self.all[*other])));
-                    !others.any(|name| written.contains(name))
+                    self.order[since..].iter().all(|other| {
+                        let mut names = writes(steps_of(&self.all[*other]));
+                        !self.must_precede(*other, at) && !names.any(|name| written.contains(name))
+                    })
                 };
                 let mut states = self.states.iter().enumerate();
                 states.any(|(since, state)| is_free(since) && reads_match(state, steps))
             }
-            _ => reads_match(parent, steps),
+            Isolation::Serializable => reads_match(parent, steps),
         }
+    }
+
+    /// Returns true if `chosen` can be extended to one version for each key that `steps` read, such
+    /// that no writer of one of them wrote a later version of another. A version is identified by
+    /// the first state that has it.
+    fn reads_atomic<'s>(&self, steps: &'s [Step], chosen: &mut Vec<(&'s Name, usize)>) -> bool {
+        let is_version = |name: &Name, state: usize| {
+            state == 0 || writes(steps_of(&self.all[self.order[state - 1]])).any(|one| one == name)
+        };
+        let reads = steps.iter().filter(|step| matches!(step, Step::Read(..)));
+        let mut open = reads
+            .map(name)
+            .filter(|name| chosen.iter().all(|(other, _)| other != name));
+        let Some(name) = open.next() else {
+            let versions = chosen.iter();
+            let state =
+                versions.map(|(name, at)| ((*name).clone(), contents(&self.states[*at], name)));
+            let is_current = |(name, at): &(&Name, usize)| {
+                chosen
+                    .iter()
+                    .all(|(_, other)| other <= at || !is_version(name, *other))
+            };
+            return reads_match(&state.collect(), steps) && chosen.iter().all(is_current);
+        };
+        (0..self.states.len())
+            .filter(|at| is_version(name, *at))
+            .any(|at| {
+                chosen.push((name, at));
+                let is_found = self.reads_atomic(steps, chosen);
+                chosen.pop();
+                is_found
+            })
     }
 
     /// Returns true if each read observes some earlier state, or the transaction's own writes.

@@ -2,6 +2,7 @@
 
 pub(crate) mod files;
 pub(crate) mod generator;
+pub(crate) mod isolated;
 pub(crate) mod levels;
 mod random;
 pub(crate) mod serial;

@@ -45,7 +45,7 @@ impl OrderSearch<'_, '_> {
             .values()
             .flatten()
             .filter(|point| self.is_next(**point))
-            .map(|point| (self.priorities[self.points.node(*point) as usize], *point))
+            .map(|point| (self.priority(*point), *point))
             .collect();
         // For each blocked point, its wait and the blocked point that it ultimately waits for.
         let mut roots: BTreeMap<u32, (WaitsFor, u32)> = BTreeMap::new();
