@@ -58,6 +58,7 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
+use ordeal_workloads::mix::{KeyLifetimes, RequestSettings};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Serialize};
@@ -117,6 +118,9 @@ pub(crate) struct Plan {
     /// The number of additional workers that only read and have a short timeout.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) readers: u32,
+    /// The rule for when workers stop writing a key and create a new one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) key_lifetimes: KeyLifetimes,
     /// The request timeout of a standard worker.
     pub(crate) op_timeout: Span,
     /// The timeout of requests that read all data and so take longer as it grows: the set
@@ -185,10 +189,19 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl Plan {
     /// Creates the workload that the plan's clients run.
     pub(crate) fn load(&self) -> Box<dyn Workload> {
+        let settings = self.request_settings();
         match &self.mix {
-            Some(mix) => mix.build(self.concurrency),
-            None => self.workload.build(self.concurrency),
+            Some(mix) => mix.build_with(self.concurrency, settings),
+            None => self.workload.build_with(self.concurrency, settings),
         }
+    }
+
+    /// Returns the settings that select the requests of the workload.
+    pub(crate) fn request_settings(&self) -> RequestSettings {
+        let system = self.system.as_ref();
+        RequestSettings::default()
+            .with_key_lifetimes(self.key_lifetimes)
+            .with_deletes(system.is_some_and(|system| system.client.deletes))
     }
 
     /// Returns the target under test.

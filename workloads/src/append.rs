@@ -57,7 +57,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     ],
     build: |windows| {
         Box::new(TransactionWorkload {
-            windows,
+            keys: windows.with_lifetimes(steps::WRITES_MAX),
             write: "append",
             probe_key: Key(RESERVED_KEYS + 10),
             shows: |list, element| match list {

@@ -11,7 +11,7 @@ use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{RESERVED_KEYS, Windows};
+use crate::window::{Keys, RESERVED_KEYS};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::history::{Event, EventKind};
@@ -49,7 +49,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Consistency, || consistency(None)),
         (Axis::Durability, || SUMS.checker()),
     ],
-    build: |windows| Box::new(Counter(windows)),
+    build: |windows| Box::new(Counter(windows.with_lifetimes(ADDITIONS_MAX))),
 };
 
 /// Creates the consistency checker for `level`, or else for linearizability.
@@ -67,7 +67,10 @@ fn sample(sum: i64) -> Vec<SampleOperation<'static>> {
 /// The largest addend. The range is wide so that a sum usually identifies the additions in it.
 const DELTA_MAX: i64 = 1_000_000;
 
-struct Counter(Windows);
+/// The maximum number of additions to a counter with a random lifetime.
+const ADDITIONS_MAX: u32 = 128;
+
+struct Counter(Keys);
 
 impl Workload for Counter {
     /// Generates two additions for each read, on average.
@@ -78,6 +81,7 @@ impl Workload for Counter {
             if window.rng.random_ratio(1, 3) {
                 read(key)
             } else {
+                window.count_write(key);
                 Request::of("add", key, window.rng.random_range(1..=DELTA_MAX))
             }
         })

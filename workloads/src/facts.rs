@@ -74,6 +74,13 @@ pub(crate) enum Summary {
         denied: usize,
         other: usize,
     },
+    /// `present` removed elements of a set are in later reads. The check found `other` further
+    /// anomalies.
+    Removals {
+        is_resurrected: bool,
+        present: usize,
+        other: usize,
+    },
     Ids {
         issued: usize,
         reissued: usize,
@@ -92,10 +99,17 @@ pub(crate) struct RegisterLosses {
     /// The number of acknowledged writes to those registers.
     pub(crate) acknowledged: usize,
     pub(crate) lost: usize,
+    /// The number of lost writes that are deletes.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) lost_deletes: usize,
     pub(crate) registers_with_losses: usize,
     pub(crate) registers_with_unexpected_values: usize,
     /// The lost writes, grouped by the node and term that acknowledged them, largest group first.
     pub(crate) groups: Vec<LossGroup>,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// The number of lost writes that one node acknowledged in one term.
@@ -136,11 +150,32 @@ pub(crate) enum RegisterAnomaly {
         /// The nodes whose final reads did return `value`.
         nodes_with_value: Vec<String>,
     },
+    /// `read` returned `observed`, which the delete `write` had removed.
+    Resurrected {
+        key: u64,
+        write: Acknowledged,
+        read: ReadAt,
+        observed: Value,
+    },
     UnexpectedValue {
         key: u64,
         value: Value,
         read: ReadAt,
     },
+}
+
+/// An element that reads of a set returned after it was removed.
+#[derive(Serialize)]
+pub(crate) struct RemovedElement {
+    pub(crate) element: i64,
+    /// Whether every later final read has the element, and there is at least one.
+    pub(crate) is_resurrected: bool,
+    /// The acknowledgement of the removal, or `None` if only a read shows that it took effect.
+    pub(crate) write: Option<Acknowledged>,
+    pub(crate) absent_since: Time,
+    /// The first of the `reads` later reads that have the element.
+    pub(crate) read: ReadAt,
+    pub(crate) reads: usize,
 }
 
 /// A counter or an account, identified by the JSON text of its key or number.

@@ -23,7 +23,7 @@ use crate::operation::{InvalidEvent, Key, Problem};
 use crate::pairing::Pending;
 use crate::request::Request;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{KeyWindow, RESERVED_KEYS, Windows};
+use crate::window::{KeyWindow, Keys, RESERVED_KEYS};
 use crate::worker::{PROBE_WORKER, unique};
 use crate::workload::{Generator, Workload};
 use durability::lock_durability;
@@ -31,6 +31,7 @@ use ordeal_checker::budget::Budget;
 use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::{Anomaly, Details, Validity};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process};
+use rand::seq::IteratorRandom;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,14 +102,22 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Consistency, mutual_exclusion),
         (Axis::Durability, lock_durability),
     ],
-    build: |windows| Box::new(Lock(windows)),
+    build: |windows| Box::new(Lock(windows.with_lifetimes(ATTEMPTS_MAX))),
 };
+
+/// The weight in the mix of a new plan; `SPEC.share` is that of the released default mix. It takes
+/// about three requests to acquire a lock once: a refused attempt, a granted one and the release.
+pub(crate) const WEIGHT: u32 = 3;
 
 fn lock_request(f: &'static str, holder: i64) -> Request {
     Request::of(f, Key(1), holder)
 }
 
-struct Lock(Windows);
+/// The maximum number of attempts to acquire a lock with a random lifetime. It is low because a lock
+/// may stay held forever after an indeterminate operation, and refuses every later attempt.
+const ATTEMPTS_MAX: u32 = 8;
+
+struct Lock(Keys);
 
 impl Workload for Lock {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
@@ -286,6 +295,8 @@ fn is_refused(event: &Event) -> bool {
 
 /// The number of times that a worker retries a failed release before it moves on.
 const RELEASE_RETRIES_MAX: u32 = 100;
+/// The number of released locks with random lifetimes that a worker tests in the final phase.
+const RETESTED_MAX: usize = 100;
 
 /// Alternates between acquiring a lock, under a fresh holder id each time, and releasing it.
 /// Retries a release that definitely failed.
@@ -302,6 +313,19 @@ struct LockGenerator {
     released: BTreeMap<Key, Value>,
 }
 
+impl LockGenerator {
+    /// Moves the held lock to `released`, where it replaces a random one if there are too many.
+    fn remember_release(&mut self) {
+        if self.window.is_pooled()
+            && self.released.len() >= RETESTED_MAX
+            && let Some(&key) = self.released.keys().choose(&mut self.window.rng)
+        {
+            self.released.remove(&key);
+        }
+        self.released.extend(self.held.take());
+    }
+}
+
 impl Generator for LockGenerator {
     fn next_request(&mut self) -> Request {
         self.window.advance();
@@ -310,6 +334,7 @@ impl Generator for LockGenerator {
         }
         self.acquisitions += 1;
         let key = self.window.key();
+        self.window.count_write(key);
         Request::of("acquire", key, unique(self.worker, self.acquisitions))
     }
 
@@ -321,7 +346,7 @@ impl Generator for LockGenerator {
             }
             ("release", Outcome::Fail(_)) if self.failed < RELEASE_RETRIES_MAX => self.failed += 1,
             ("release", Outcome::Fail(_)) => self.abandoned.extend(self.held.take()),
-            ("release", Outcome::Ok(_)) => self.released.extend(self.held.take()),
+            ("release", Outcome::Ok(_)) => self.remember_release(),
             // It is unknown whether the worker still holds the lock.
             ("release", Outcome::Info(_)) => self.held = None,
             _ => {}
@@ -348,6 +373,7 @@ impl Generator for LockGenerator {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::window::Windows;
     use ordeal_checker::history::Reason;
 
     #[test]

@@ -4,6 +4,7 @@
 use crate::catalogue::{Misbehavior, WorkloadName};
 use crate::check::Axis;
 use crate::form::RequestForm;
+use crate::mixed::weight;
 use crate::samples::{SampleOperation, events};
 use crate::spec::{Manual, Share};
 use std::fmt::Write;
@@ -75,8 +76,8 @@ fn shares() -> String {
     let mut out = "| workload | weight |\n|---|---|\n".to_owned();
     for name in WorkloadName::all() {
         _ = match name.spec().share {
-            Share::Always(share) | Share::Optional(share) => {
-                writeln!(out, "| `{name}` | {share} |")
+            Share::Always(_) | Share::Optional(_) => {
+                writeln!(out, "| `{name}` | {} |", weight(name))
             }
             Share::None => Ok(()),
         };

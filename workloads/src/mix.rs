@@ -3,10 +3,13 @@
 
 use crate::catalogue::WorkloadName;
 use crate::window::Windows;
+use crate::workload::Workload;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
+
+pub use crate::window::{KeyLifetimes, RequestSettings};
 
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::aliases::BadMix;
@@ -26,7 +29,8 @@ struct MixFile {
     /// The number of keys that each component uses at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     keys: Option<u64>,
-    /// The number of requests after which a worker moves to the next window of keys.
+    /// The number of requests after which a worker moves to the next window of keys. If it is set,
+    /// key lifetimes are fixed.
     #[serde(skip_serializing_if = "Option::is_none")]
     requests_per_key: Option<u64>,
     /// The bias toward the first keys of a window. 0 is uniform.
@@ -189,15 +193,29 @@ impl Mix {
     }
 
     /// Returns the key usage for `workers` workers, with defaults for the settings that are absent.
-    pub(crate) fn windows(&self, workers: u32) -> Windows {
+    pub(crate) fn windows(&self, workers: u32, settings: RequestSettings) -> Windows {
         let default = Windows::for_workers(workers);
         Windows {
+            settings: match self.0.requests_per_key {
+                Some(_) => settings.with_key_lifetimes(KeyLifetimes::Fixed),
+                None => settings,
+            },
             keys: self.0.keys.unwrap_or(default.keys),
             length: self.0.requests_per_key.unwrap_or(default.length),
             skew: self.0.skew.or(default.skew),
             longest: self.0.padding.unwrap_or(default.longest),
             ..default
         }
+    }
+}
+
+impl WorkloadName {
+    /// Creates the workload for `workers` concurrent workers, with the requests of `settings`.
+    pub fn build_with(self, workers: u32, settings: RequestSettings) -> Box<dyn Workload> {
+        self.on(Windows {
+            settings,
+            ..Windows::for_workers(workers)
+        })
     }
 }
 

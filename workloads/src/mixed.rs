@@ -5,7 +5,8 @@ use crate::catalogue::WorkloadName;
 use crate::check::{CheckResult, Checker, HistoryCheck, HistoryError, Monitor};
 use crate::facts::Inconclusive;
 use crate::level::Levels;
-use crate::mix::Mix;
+use crate::lock;
+use crate::mix::{Mix, RequestSettings};
 use crate::operation::{InvalidEvent, Key, Problem};
 use crate::pairing::Pending;
 use crate::request::{Request, steps_in};
@@ -49,7 +50,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     checks: &[],
     build: |windows| {
         let all: Vec<WorkloadName> = WorkloadName::all().collect();
-        Mix::of_served(&all).build(windows.workers)
+        Mix::of_served(&all).build_with(windows.workers, windows.settings)
     },
 };
 
@@ -78,7 +79,12 @@ impl Mix {
 
     /// Creates the mixed workload for `workers` concurrent workers.
     pub fn build(&self, workers: u32) -> Box<dyn Workload> {
-        let windows = self.windows(workers);
+        self.build_with(workers, RequestSettings::default())
+    }
+
+    /// Like [`Mix::build`], with the requests of `settings`.
+    pub fn build_with(&self, workers: u32, settings: RequestSettings) -> Box<dyn Workload> {
+        let windows = self.windows(workers, settings);
         let mut parts: Vec<WorkloadName> = self.parts().into_iter().collect();
         // The component with the most requests comes first. It supplies the probes, and its checks
         // are never excused for having too few requests.
@@ -110,12 +116,18 @@ pub fn mix_of_all(served: &[WorkloadName]) -> Mix {
         let keyless: BTreeSet<&str> = keyless.map(|form| form.f).collect();
         let is_separate = objects.is_disjoint(&keyless);
         objects.extend(keyless);
-        is_separate.then_some(match name.spec().share {
-            Share::Always(share) | Share::Optional(share) => (name, share),
-            Share::None => (name, 1),
-        })
+        is_separate.then_some((name, weight(name)))
     });
     Mix::with_shares(shares.collect())
+}
+
+/// Returns the weight of `name` in the mix of a new plan.
+pub(crate) fn weight(name: WorkloadName) -> u32 {
+    match name.spec().share {
+        _ if name.as_str() == lock::SPEC.name => lock::WEIGHT,
+        Share::Always(share) | Share::Optional(share) => share,
+        Share::None => 1,
+    }
 }
 
 /// Returns true if `request` is a transaction on lists. `workload` made it, and may be a mix.

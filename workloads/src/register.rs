@@ -1,16 +1,11 @@
 //! The `register` workload: compare-and-set registers under independent keys.
 //!
-//! Workers use a small window of keys and move to the next window after a fixed number of
-//! operations. The history of each key is thus short enough to search but long enough to have
-//! contention: about 100 operations with ten workers.
-//!
-//! ```text
-//!   keys 0–4          keys 5–9          keys 10–14
-//!   ├─ 40 operations ─┼─ 40 operations ─┼─ …          of each worker
-//! ```
+//! Workers use a few keys at a time. The history of each key is thus short enough to search but
+//! long enough to have contention: 70 to 80 operations on average.
 //!
 //! Every written value is unique, so a read identifies its write and the checker can decide
-//! linearizability in near-linear time.
+//! linearizability in near-linear time. A delete writes nil, which is not unique, and can explain an
+//! empty register that has in fact lost its writes. Only odd keys are therefore deleted.
 
 mod linearizable;
 mod monitor;
@@ -26,14 +21,16 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
+use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
-use crate::window::{PADDING_DEFAULT, PROBE_KEY, RESERVED_KEYS, Windows};
+use crate::window::{KeyWindow, Keys, PADDING_DEFAULT, PROBE_KEY, RESERVED_KEYS, Windows};
 use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::history::Outcome;
 use ordeal_checker::model::{RegisterOp, RegisterRet};
 use rand::RngExt;
+use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,15 +45,21 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         RequestForm::read(
             "read",
             "null",
-            "The value, such as `17`, or `null` if the key was never written",
+            "The value, such as `17`, or `null` if the key is absent",
         )
         .keyed(),
         WRITE,
         RequestForm::write(
             "cas",
             "[17,18]",
-            "`true`, or `false` if the register holds a different value. `[null,18]` expects a \
-             key that was never written",
+            "`true`, or `false` if the register holds a different value. `[null,18]` expects an \
+             absent key",
+        )
+        .keyed(),
+        RequestForm::write(
+            "delete",
+            "null",
+            "`null`, even if the key is absent. Sent only with `client.deletes`",
         )
         .keyed(),
     ],
@@ -68,7 +71,9 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         text: "`read`, `write` and `cas` (compare-and-set) operate on integers under independent \
              keys. Each register must be linearizable: its operations must have a total order \
              that respects real time, in which every read returns the most recent write. The \
-             final reads must reflect the last acknowledged write.",
+             final reads must reflect the last acknowledged write. If the client declares \
+             `deletes`, `delete` empties registers with odd keys. A value that is back in a \
+             final read after an acknowledged delete is reported as resurrected.",
         valid: || vec![sample_write(), (2, read(Key(1)), Some(json!(5)), "final")],
         violation: "the acknowledged write is lost.",
         invalid: || {
@@ -82,8 +87,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Consistency, linearizable::linearizable),
         (Axis::Durability, register_durability),
     ],
-    build: |windows| Box::new(RegisterWorkload(windows)),
+    build: |windows| Box::new(RegisterWorkload(windows.with_lifetimes(WRITES_MAX))),
 };
+
+/// The maximum number of writes to a register with a random lifetime. The mean is 42.
+const WRITES_MAX: u32 = 256;
 
 pub(crate) const WRITE: RequestForm = RequestForm::write("write", "17", "`null`").keyed();
 
@@ -95,14 +103,27 @@ fn read(key: Key) -> Request {
     Request::of("read", key, Value::Null)
 }
 
-struct RegisterWorkload(Windows);
+fn delete(key: Key) -> Request {
+    Request::of("delete", key, Value::Null)
+}
+
+struct RegisterWorkload(Keys);
+
+impl RegisterWorkload {
+    fn has_deletes(&self) -> bool {
+        self.0.windows.settings.deletes
+    }
+}
 
 impl Workload for RegisterWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         Box::new(RegisterGenerator {
-            next_step: steps(self.0, seed, worker),
+            next_step: steps_in(self.0.begin(seed, SPEC.name, worker), worker),
+            deletes: self
+                .has_deletes()
+                .then(|| seed::derive(seed, "register deletes", worker.into())),
             last_seen: BTreeMap::new(),
-            longest: self.0.longest,
+            longest: self.0.windows.longest,
         })
     }
 
@@ -130,7 +151,7 @@ impl Workload for RegisterWorkload {
             ..Request::of(f, large, value)
         };
         let cas = |key, expect: Value, new: i64| Request::of("cas", key, json!([expect, new]));
-        vec![
+        let mut examples = vec![
             (read(one), Value::Null),
             (Request::of("write", one, 3), Value::Null),
             (read(one), json!(3)),
@@ -142,14 +163,27 @@ impl Workload for RegisterWorkload {
             (with_large_value("write", json!(MAX_PADDED)), Value::Null),
             (read(large), json!(MAX_PADDED)),
             (with_large_value("cas", json!([MAX_PADDED, 1])), json!(true)),
-        ]
+        ];
+        if self.has_deletes() {
+            examples.extend([
+                (delete(one), Value::Null),
+                (read(one), Value::Null),
+                (delete(one), Value::Null),
+                (cas(one, json!(6), 7), json!(false)),
+                (cas(one, Value::Null, 8), json!(true)),
+                (delete(one), Value::Null),
+                (Request::of("write", one, 9), Value::Null),
+                (read(one), json!(9)),
+            ]);
+        }
+        examples
     }
 
     fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
         let (key, value) = (request.key?.0.to_string(), &request.value);
         let current = state[&key].clone();
         Some(match request.f {
-            "write" => {
+            "write" | "delete" => {
                 state[key] = value.clone();
                 Value::Null
             }
@@ -168,10 +202,14 @@ impl Workload for RegisterWorkload {
         let is_new = move |_: &[Value], current: &Value| Some(*current == new);
         let write = |value| Request::of("write", key, value);
         let cas = Request::of("cas", key, json!([old, new]));
-        vec![
+        let mut writes = vec![
             ObservableWrite::new([], write(new), read(key), is_new),
             ObservableWrite::new([write(old)], cas, read(key), is_new),
-        ]
+        ];
+        let is_empty = |_: &[Value], current: &Value| Some(current.is_null());
+        let delete = || ObservableWrite::new([write(old)], delete(key), read(key), is_empty);
+        writes.extend(self.has_deletes().then(delete));
+        writes
     }
 
     fn monitor(&self) -> Option<Box<dyn Monitor>> {
@@ -194,9 +232,13 @@ pub(crate) enum Step {
     CasLastSeen(i64),
 }
 
-/// Returns a closure that yields the steps of `worker`: 40% reads, 30% writes and 30% `cas`.
+/// Returns a closure that yields the steps of `worker` in its own sequence of `windows`.
 pub(crate) fn steps(windows: Windows, seed: u64, worker: u32) -> impl FnMut() -> (Key, Step) {
-    let mut window = windows.begin(seed, "register", worker);
+    steps_in(windows.begin(seed, SPEC.name, worker), worker)
+}
+
+/// Returns a closure that yields the steps of `worker`: 40% reads, 30% writes and 30% `cas`.
+fn steps_in(mut window: KeyWindow, worker: u32) -> impl FnMut() -> (Key, Step) {
     let mut values = unique_values(worker);
     move || {
         let key = window.advance().key();
@@ -205,6 +247,9 @@ pub(crate) fn steps(windows: Windows, seed: u64, worker: u32) -> impl FnMut() ->
             4..7 => Step::Write(values()),
             _ => Step::CasLastSeen(values()),
         };
+        if !matches!(step, Step::Read) {
+            window.count_write(key);
+        }
         (key, step)
     }
 }
@@ -215,15 +260,25 @@ pub(crate) const REMEMBERED_KEYS_MAX: usize = 64;
 
 struct RegisterGenerator<F> {
     next_step: F,
+    /// The source of the choice between a write and a delete, if there are deletes.
+    deletes: Option<ChaCha8Rng>,
     /// The value that this worker last read from or wrote to each register.
     last_seen: BTreeMap<Key, Option<i64>>,
     longest: u32,
 }
 
 impl<F> RegisterGenerator<F> {
-    fn request(&self, key: Key, step: &Step) -> Request {
+    /// Returns true for a third of the writes to odd keys. About as many of those keys stay deleted
+    /// until the final reads.
+    fn deletes(&mut self, key: Key) -> bool {
+        let rng = self.deletes.as_mut();
+        key.0 % 2 == 1 && rng.is_some_and(|rng| rng.random_ratio(1, 3))
+    }
+
+    fn request(&mut self, key: Key, step: &Step) -> Request {
         let request = match *step {
             Step::Read => read(key),
+            Step::Write(_) if self.deletes(key) => delete(key),
             Step::Write(value) => Request::of("write", key, value),
             Step::CasLastSeen(new) => {
                 let expect = self.last_seen.get(&key).copied().flatten();
@@ -250,6 +305,7 @@ impl<F: FnMut() -> (Key, Step) + Send> Generator for RegisterGenerator<F> {
         let value = match request.register_op().zip(result) {
             Some((_, RegisterRet::Value(value))) => value,
             Some((RegisterOp::Write(value), _)) => Some(value),
+            Some((RegisterOp::WriteNil, _)) => None,
             Some((RegisterOp::Cas { new, .. }, RegisterRet::Swapped(true))) => Some(new),
             _ => return,
         };
@@ -272,10 +328,11 @@ mod tests {
     use super::*;
 
     fn uniform() -> RegisterWorkload {
-        RegisterWorkload(Windows {
+        let windows = Windows {
             skew: Some(0),
             ..Windows::for_workers(10)
-        })
+        };
+        RegisterWorkload(windows.with_lifetimes(WRITES_MAX))
     }
 
     fn stream(seed: u64, worker: u32, count: usize) -> Vec<Request> {

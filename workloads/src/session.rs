@@ -56,6 +56,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     build: |_| {
         Box::new(SetWorkload {
             add: "add-once",
+            has_removals: false,
             examples: &[16],
             spec: &SPEC,
         })

@@ -1,10 +1,11 @@
-//! The `set` workload: clients add unique elements to a grow-only set, and every node is read in
-//! the final phase.
+//! The `set` workload: clients add unique elements to a set, and every node is read in the final
+//! phase. With deletes, they also remove some of their elements.
 //!
 //! This is the most precise durability test, because each missing element identifies a lost write,
 //! together with the node that acknowledged it and the time.
 
 mod elements;
+mod removals;
 
 pub use crate::worker::WORKERS_MAX;
 pub(crate) use elements::{set_consistency, set_durability};
@@ -16,10 +17,14 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
+use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
 use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
+use ordeal_checker::history::Outcome;
+use rand::RngExt;
+use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -33,6 +38,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     requests: &[
         RequestForm::write("add", "5", "`null`. There is a single set"),
         READ_SET,
+        RequestForm::write(
+            "remove",
+            "5",
+            "`null`, even if the element is absent. Sent only with `client.deletes`",
+        ),
     ],
     share: Share::None,
     detects: DetectionAxes {
@@ -44,7 +54,9 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         guarantee: "no lost or unexpected elements",
         text: "`add` inserts a unique element into a single set, and `read-set` reads all elements \
              in the final phase. Every final read must contain every acknowledged element, and \
-             no element that was never added.",
+             no element that was never added. If the client declares `deletes`, `remove` takes \
+             some acknowledged elements out again. One that is back in every final read is \
+             reported as resurrected.",
         valid: || {
             vec![
                 sample_add("add"),
@@ -58,9 +70,10 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Consistency, set_consistency),
         (Axis::Durability, set_durability),
     ],
-    build: |_| {
+    build: |windows| {
         Box::new(SetWorkload {
             add: "add",
+            has_removals: windows.settings.deletes,
             examples: &[6, 7],
             spec: &SPEC,
         })
@@ -85,18 +98,34 @@ pub(crate) fn read_set() -> Request {
     Request::keyless("read-set", Value::Null)
 }
 
-/// A grow-only set workload. `add` is the name of its insert operation.
+fn remove(element: i64) -> Request {
+    Request::keyless("remove", element)
+}
+
+/// The element that `Workload::examples` adds and removes.
+const REMOVED_EXAMPLE: i64 = 8;
+
+/// A set workload. `add` is the name of its insert operation.
 pub(crate) struct SetWorkload {
     pub(crate) add: &'static str,
+    pub(crate) has_removals: bool,
     /// The elements that `Workload::examples` adds.
     pub(crate) examples: &'static [i64],
     pub(crate) spec: &'static WorkloadSpec,
 }
 
 impl Workload for SetWorkload {
-    fn generator(&self, _: u64, worker: u32) -> Box<dyn Generator> {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let (add, mut values) = (self.add, unique_values(worker));
-        Box::new(move || Request::keyless(add, values()))
+        let adds = move || Request::keyless(add, values());
+        if !self.has_removals {
+            return Box::new(adds);
+        }
+        Box::new(RemovingGenerator {
+            adds,
+            added: Vec::new(),
+            rng: seed::derive(seed, "set removals", worker.into()),
+        })
     }
 
     fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
@@ -113,7 +142,14 @@ impl Workload for SetWorkload {
     fn examples(&self) -> Vec<(Request, Value)> {
         let add = |element: &i64| (Request::keyless(self.add, *element), Value::Null);
         let read = (read_set(), json!(self.examples));
-        self.examples.iter().map(add).chain([read]).collect()
+        let mut examples: Vec<_> = self.examples.iter().map(add).collect();
+        if self.has_removals {
+            let removal = (remove(REMOVED_EXAMPLE), Value::Null);
+            let lacking = (read_set(), json!({ "without": REMOVED_EXAMPLE }));
+            examples.extend([add(&REMOVED_EXAMPLE), removal.clone(), removal, lacking]);
+        }
+        examples.push(read);
+        examples
     }
 
     fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
@@ -122,6 +158,10 @@ impl Workload for SetWorkload {
         }
         match request.f {
             "read-set" => Some(state.clone()),
+            "remove" => {
+                state.as_array_mut()?.retain(|it| *it != request.value);
+                Some(Value::Null)
+            }
             _ => {
                 state.as_array_mut()?.push(request.value.clone());
                 Some(Value::Null)
@@ -133,11 +173,45 @@ impl Workload for SetWorkload {
         let element = observable_write::value(count);
         let is_present = move |_: &[Value], set: &Value| observable_write::has(set, element);
         let add = Request::keyless(self.add, element);
-        vec![ObservableWrite::new([], add, read_set(), is_present)]
+        let mut writes = vec![ObservableWrite::new([], add, read_set(), is_present)];
+        if self.has_removals {
+            let is_gone = move |_: &[Value], set: &Value| {
+                observable_write::has(set, element).map(|is_present| !is_present)
+            };
+            let add = Request::keyless(self.add, element);
+            let removal = ObservableWrite::new([add], remove(element), read_set(), is_gone);
+            writes.push(removal);
+        }
+        writes
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
         self.spec.checks()
+    }
+}
+
+/// A generator in which a quarter of the requests remove an element that the worker has added.
+struct RemovingGenerator<F> {
+    adds: F,
+    /// The acknowledged elements that the worker has not tried to remove.
+    added: Vec<i64>,
+    rng: ChaCha8Rng,
+}
+
+impl<F: FnMut() -> Request + Send> Generator for RemovingGenerator<F> {
+    fn next_request(&mut self) -> Request {
+        if !self.rng.random_ratio(1, 4) || self.added.is_empty() {
+            return (self.adds)();
+        }
+        // An old element may be in a snapshot already, and its removal only in the log.
+        let index = self.rng.random_range(0..self.added.len());
+        remove(self.added.swap_remove(index))
+    }
+
+    fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
+        if request.f != "remove" && outcome.ok().is_some() {
+            self.added.extend(request.value.as_i64());
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::samples::SampleOperation;
 use crate::spec::WorkloadSpec;
-use crate::window::Windows;
+use crate::window::{KeyWindow, Keys};
 use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
 use rand::RngExt;
@@ -19,10 +19,13 @@ use std::collections::BTreeSet;
 const STEPS_MAX: usize = 4;
 /// The number of keys that one final transaction reads.
 const KEYS_PER_FINAL_READ: usize = 10;
+/// The maximum number of writes to a key with a random lifetime. The mean is 13, which gives one
+/// final transaction for about 100 others.
+pub(crate) const WRITES_MAX: u32 = 64;
 
 /// A transactional workload. Its fields are the only differences between `append` and `txn`.
 pub(crate) struct TransactionWorkload {
-    pub(crate) windows: Windows,
+    pub(crate) keys: Keys,
     /// The name of the write step: `append` or `w`.
     pub(crate) write: &'static str,
     /// The key that probes use.
@@ -44,14 +47,15 @@ impl TransactionWorkload {
 impl Workload for TransactionWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let (write, mut values) = (self.write, unique_values(worker));
-        let mut window = self.windows.begin(seed, write, worker);
+        let mut window = self.keys.begin(seed, write, worker);
         Box::new(move || {
             let count = window.advance().rng.random_range(1..=STEPS_MAX);
-            let keys: BTreeSet<Key> = (0..count).map(|_| window.key()).collect();
+            let keys = distinct_keys(&mut window, count, KeyWindow::key);
             let step = |key| {
                 if window.rng.random_ratio(1, 2) {
                     read(key)
                 } else {
+                    window.count_write(key);
                     json!([write, key, values()])
                 }
             };
@@ -61,10 +65,10 @@ impl Workload for TransactionWorkload {
 
     /// Generates read-only transactions, some of which read keys from earlier windows.
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
-        let mut window = self.windows.begin(seed, "transactions that read", worker);
+        let mut window = self.keys.begin(seed, "transactions that read", worker);
         Some(Box::new(move || {
             let count = window.advance().rng.random_range(1..STEPS_MAX);
-            let keys: BTreeSet<Key> = (0..count).map(|_| window.any_key()).collect();
+            let keys = distinct_keys(&mut window, count, KeyWindow::any_key);
             transaction(keys.into_iter().map(read))
         }))
     }
@@ -95,6 +99,26 @@ impl Workload for TransactionWorkload {
     fn checks(&self) -> Vec<HistoryCheck> {
         self.spec.checks()
     }
+}
+
+/// Returns the distinct keys among `count` results of `draw`. Keys with random lifetimes stay in
+/// random order, so that two transactions can access them in opposite orders.
+fn distinct_keys(
+    window: &mut KeyWindow,
+    count: usize,
+    draw: fn(&mut KeyWindow) -> Key,
+) -> Vec<Key> {
+    let mut keys = Vec::new();
+    for _ in 0..count {
+        let key = draw(window);
+        if !keys.contains(&key) {
+            keys.push(key);
+        }
+    }
+    if !window.is_pooled() {
+        keys.sort();
+    }
+    keys
 }
 
 /// Applies all steps of the transaction `request` to `state` atomically, and returns its result.

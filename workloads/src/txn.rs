@@ -48,7 +48,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     ],
     build: |windows| {
         Box::new(TransactionWorkload {
-            windows,
+            keys: windows.with_lifetimes(steps::WRITES_MAX),
             write: "w",
             probe_key: Key(RESERVED_KEYS + 20),
             shows: |current, value| Some(*current == value),

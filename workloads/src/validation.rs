@@ -26,6 +26,7 @@ pub(crate) fn register_argument(f: &str, value: &Value) -> Result<RegisterOp, Pr
             .as_i64()
             .map(RegisterOp::Write)
             .ok_or(Problem::Integer),
+        "delete" => Ok(RegisterOp::WriteNil),
         "cas" => {
             let (expect, new) = Deserialize::deserialize(value).or(Err(Problem::CasArgument))?;
             Ok(RegisterOp::Cas { expect, new })
@@ -47,10 +48,11 @@ pub(crate) fn register_result(op: &RegisterOp, value: &Value) -> Result<Register
     })
 }
 
-/// Parses a set invocation. Returns the element of an `add`, or `None` for a `read-set`.
+/// Parses a set invocation. Returns the element of an `add` or a `remove`, or `None` for a
+/// `read-set`.
 pub(crate) fn set_op(event: &Event) -> Result<Option<i64>, InvalidEvent> {
     let element = match event.f.as_str() {
-        "add" => event.value.as_i64().map(Some).ok_or(Problem::Integer),
+        "add" | "remove" => event.value.as_i64().map(Some).ok_or(Problem::Integer),
         "read-set" => Ok(None),
         _ => Err(Problem::UnknownOperation),
     };

@@ -1,13 +1,22 @@
 //! Chooses the keys that workers access, and defines the reserved keys and the size of large
 //! values.
 //!
-//! A worker uses a small window of keys and periodically moves to the next window. The history of
-//! each key is thus short enough to search but long enough to have contention.
+//! Workers use a few keys at a time, so that the history of each key is short enough to search but
+//! long enough to have contention. Either each worker periodically moves to its next window of
+//! keys, or all of them share a [`pool`] in which each key has a random lifetime.
+
+mod pool;
+mod settings;
+
+pub use settings::{KeyLifetimes, RequestSettings};
 
 use crate::operation::Key;
 use crate::seed;
+use pool::KeyPool;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The key usage that all workers of a workload share.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +34,7 @@ pub(crate) struct Windows {
     pub(crate) skew: Option<u32>,
     /// The maximum padding of a large value in bytes, or 0 to disable large values.
     pub(crate) longest: u32,
+    pub(crate) settings: RequestSettings,
 }
 
 /// The default maximum padding of a large value, in bytes.
@@ -51,6 +61,7 @@ impl Windows {
             length: 40,
             skew: None,
             longest: PADDING_DEFAULT,
+            settings: RequestSettings::default(),
         }
     }
 
@@ -59,16 +70,62 @@ impl Windows {
         Windows { first, ..self }
     }
 
-    /// Returns the initial position of `worker`, with a random number generator derived from `seed`
-    /// and `name`.
+    /// Returns the keys of a workload that follows [`RequestSettings::key_lifetimes`]. With a Zipf
+    /// distribution, each key gets at most `writes_max` writes.
+    pub(crate) fn with_lifetimes(self, writes_max: u32) -> Keys {
+        Keys {
+            windows: self,
+            writes_max,
+            pools: Mutex::default(),
+        }
+    }
+
+    /// Returns the initial position of `worker` in its own sequence of windows, with a random
+    /// number generator derived from `seed` and `name`.
     pub(crate) fn begin(self, seed: u64, name: &str, worker: u32) -> KeyWindow {
         KeyWindow {
             windows: self,
             done: 0,
             first: self.first,
             rng: seed::derive(seed, name, u64::from(worker)),
+            pool: None,
         }
     }
+}
+
+/// The keys of one workload.
+pub(crate) struct Keys {
+    pub(crate) windows: Windows,
+    writes_max: u32,
+    /// The pool of each seed that has generators.
+    pools: Mutex<BTreeMap<u64, Weak<Mutex<KeyPool>>>>,
+}
+
+impl Keys {
+    /// Like [`Windows::begin`], but joins the pool of `seed` if key lifetimes are random.
+    pub(crate) fn begin(&self, seed: u64, name: &str, worker: u32) -> KeyWindow {
+        let is_pooled = self.windows.settings.key_lifetimes == KeyLifetimes::Zipf;
+        KeyWindow {
+            pool: is_pooled.then(|| self.pool(seed)),
+            ..self.windows.begin(seed, name, worker)
+        }
+    }
+
+    fn pool(&self, seed: u64) -> Arc<Mutex<KeyPool>> {
+        let mut pools = locked(&self.pools);
+        pools.retain(|_, pool| pool.strong_count() > 0);
+        pools.get(&seed).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let Windows { first, keys, .. } = self.windows;
+            let rng = seed::derive(seed, "key lifetimes", first);
+            let pool = Arc::new(Mutex::new(KeyPool::new(first, keys, self.writes_max, rng)));
+            pools.insert(seed, Arc::downgrade(&pool));
+            pool
+        })
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The position of one worker in the sequence of windows.
@@ -78,6 +135,8 @@ pub(crate) struct KeyWindow {
     /// The first key of the current window.
     pub(crate) first: u64,
     pub(crate) rng: ChaCha8Rng,
+    /// The keys that replace those of the window, if workers share them.
+    pool: Option<Arc<Mutex<KeyPool>>>,
 }
 
 impl KeyWindow {
@@ -100,13 +159,30 @@ impl KeyWindow {
         let window = (self.first - self.windows.first) / keys;
         let skew = skew.map_or(window % SKEWS, u64::from);
         let offset = (0..=skew).map(|_| self.rng.random_range(0..keys)).min();
-        Key(self.first + offset.unwrap_or(0))
+        let offset = offset.unwrap_or(0);
+        match &self.pool {
+            Some(pool) => locked(pool).key(offset),
+            None => Key(self.first + offset),
+        }
+    }
+
+    /// Counts a write to `key` toward the end of its lifetime.
+    pub(crate) fn count_write(&self, key: Key) {
+        if let Some(pool) = &self.pool {
+            locked(pool).count_write(key);
+        }
+    }
+
+    /// Returns true if the keys are shared with other workers and have random lifetimes.
+    pub(crate) fn is_pooled(&self) -> bool {
+        self.pool.is_some()
     }
 
     /// Returns a key from an earlier window with probability 1/4, and otherwise one from the
     /// current window.
     pub(crate) fn any_key(&mut self) -> Key {
-        let earlier = self.windows.first..self.first;
+        let pool = self.pool.as_ref();
+        let earlier = self.windows.first..pool.map_or(self.first, |pool| locked(pool).unused());
         if self.rng.random_ratio(1, 4) && !earlier.is_empty() {
             Key(self.rng.random_range(earlier))
         } else {

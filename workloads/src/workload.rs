@@ -49,7 +49,8 @@ pub trait Workload: Send + Sync {
     fn probes(&self, count: u64) -> [Request; 2];
 
     /// Returns example requests of every type, each with the result that a correct system gives if
-    /// they are sent in order to a new cluster. The result `"*"` matches any value.
+    /// they are sent in order to a new cluster. The result `"*"` matches any value, and
+    /// `{"without": 8}` any list that lacks 8.
     fn examples(&self) -> Vec<(Request, Value)>;
 
     /// Returns one request of each mutating type, with reads that reveal whether it took effect.

@@ -16,6 +16,7 @@ use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::TcpBackoff;
 use ordeal_workloads::Mix;
+use ordeal_workloads::mix::KeyLifetimes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -179,6 +180,8 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(rename(serialize = "whole_read_timeout"))]
     pub(crate) full_read_timeout: Option<Span>,
+    #[arg(skip)]
+    pub(crate) key_lifetimes: Option<KeyLifetimes>,
     #[arg(skip)]
     pub(crate) await_elections: Option<bool>,
     #[arg(skip)]

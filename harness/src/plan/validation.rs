@@ -71,6 +71,7 @@ impl Draft {
         fresh_seed: impl FnOnce() -> u64,
     ) -> Result<Plan, PlanError> {
         let seed = self.seed.unwrap_or_else(fresh_seed);
+        let key_lifetimes = self.key_lifetimes();
         let (workload, load) = self.select_workload(target)?;
         let network = self.network.as_deref().map(BackendPreference::from_str);
         let (node_binary, nodes) = (self.binary()?, self.node_count()?);
@@ -106,6 +107,7 @@ impl Draft {
             concurrency,
             long_timeout_clients,
             readers,
+            key_lifetimes,
             op_timeout,
             full_read_timeout: full_read,
             recovery_bound: within("recovery_bound", recovery, RECOVERY)?,

@@ -6,6 +6,7 @@ use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
 use ordeal_workloads::internal::mix_of_all;
+use ordeal_workloads::mix::KeyLifetimes;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use std::path::PathBuf;
@@ -78,6 +79,18 @@ impl Draft {
                 None => (workload, workload.build(1)),
             }),
         }
+    }
+
+    /// Returns the rule for replacing keys. A stored plan that names none keeps its requests, and so
+    /// does a scenario, whose steps may rely on keys that outlive its faults.
+    pub(super) fn key_lifetimes(&self) -> KeyLifetimes {
+        let is_stored = self.format.is_some() && self.workload.is_some();
+        let is_fixed = is_stored || self.has_released_defaults || self.scenario.is_some();
+        self.key_lifetimes.unwrap_or(if is_fixed {
+            KeyLifetimes::Fixed
+        } else {
+            KeyLifetimes::Zipf
+        })
     }
 
     /// Loads the target description if `target` is a path, and the mix if `workload` is a path.

@@ -124,16 +124,17 @@ impl Op {
             return Ok(element.map_or(Op::ReadSet, |element| Op::Add { element }));
         }
         let (key, op) = validation::register_op(event)?;
-        Ok(Op::of_register(key, &op))
+        Op::of_register(key, &op).ok_or_else(|| InvalidEvent::new(event, Problem::UnknownOperation))
     }
 
-    fn of_register(key: Key, op: &RegisterOp) -> Op {
-        match *op {
+    /// Returns `None` for a delete, which has no variant.
+    fn of_register(key: Key, op: &RegisterOp) -> Option<Op> {
+        Some(match *op {
             RegisterOp::Read => Op::Read { key },
             RegisterOp::Write(value) => Op::Write { key, value },
             RegisterOp::Cas { expect, new } => Op::Cas { key, expect, new },
-            _ => unreachable!("workloads never write nil"),
-        }
+            _ => return None,
+        })
     }
 }
 
@@ -161,7 +162,7 @@ impl Request {
                 element: self.value.as_i64()?,
             },
             ("read-set", None) => Op::ReadSet,
-            (_, key) => Op::of_register(key?, &self.register_op()?),
+            (_, key) => Op::of_register(key?, &self.register_op()?)?,
         })
     }
 }

@@ -15,6 +15,9 @@
 //! All acknowledged writes that began after that point are lost, not only the last one: if any had
 //! survived, the register would hold its value or a later one. The check is sound but not complete;
 //! the linearizability check finds the remaining violations.
+//!
+//! A delete is a write of nil, and if it is lost, the older value is *resurrected*. Nil is not
+//! unique, so an empty register is attributed to the delete that may have taken effect last.
 
 mod writes;
 
@@ -71,18 +74,32 @@ impl RegisterDurabilityChecker {
     }
 
     fn lost_write(&self, key: Key, lost: &LostWrite<'_>) -> Anomaly {
-        let facts = RegisterAnomaly::LostWrite {
-            key: key.0,
-            value: lost.value,
-            write: (&lost.acknowledgement).into(),
-            read: lost.read.into(),
-            observed: lost
-                .read
-                .seen
-                .map(|seen| self.placeholders.restore(&seen.into())),
-            nodes_with_value: self.registers[&key].nodes_with(lost.value),
+        let (write, read) = ((&lost.acknowledgement).into(), lost.read.into());
+        let restore = |seen: i64| self.placeholders.restore(&seen.into());
+        let observed = lost.read.seen.map(restore);
+        let anomaly = match lost.value {
+            Some(value) => {
+                let facts = RegisterAnomaly::LostWrite {
+                    key: key.0,
+                    value,
+                    write,
+                    read,
+                    observed,
+                    nodes_with_value: self.registers[&key].nodes_with(value),
+                };
+                Anomaly::new("lost_write", &facts)
+            }
+            None => {
+                let facts = RegisterAnomaly::Resurrected {
+                    key: key.0,
+                    write,
+                    read,
+                    observed: observed.unwrap_or_default(),
+                };
+                Anomaly::new("resurrected", &facts)
+            }
         };
-        let anomaly = Anomaly::new("lost_write", &facts).with_key(key.to_string());
+        let anomaly = anomaly.with_key(key.to_string());
         anomaly.with_events([lost.acknowledgement.index, lost.read.index])
     }
 
@@ -110,6 +127,7 @@ impl RegisterDurabilityChecker {
             losses.lost += lost.len();
             losses.registers_with_losses += usize::from(!lost.is_empty());
             for write in &lost {
+                losses.lost_deletes += usize::from(write.value.is_none());
                 *by_acknowledger
                     .entry(write.acknowledgement.by.clone())
                     .or_default() += 1;

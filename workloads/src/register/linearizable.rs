@@ -5,7 +5,8 @@ use crate::check::Checker;
 use crate::model_check::model_checker_at;
 use crate::validation::register_op;
 use ordeal_checker::check::{Level, ModelName};
-use ordeal_checker::history::EventKind;
+use ordeal_checker::history::{Event, EventKind};
+use serde_json::Value;
 use std::borrow::Cow;
 
 /// Creates a checker for the linearizability of each register. It rejects other operations.
@@ -21,9 +22,21 @@ pub(crate) fn consistency(level: Option<Level>) -> Box<dyn Checker> {
             if event.kind == EventKind::Invoke {
                 register_op(event)?;
             }
-            Ok(Cow::Borrowed(event))
+            Ok(as_write_of_nil(event))
         },
     )
+}
+
+/// Rewrites a `delete` as a `write` of nil, which the register model supports.
+fn as_write_of_nil(event: &Event) -> Cow<'_, Event> {
+    match event.f.as_str() {
+        "delete" => Cow::Owned(Event {
+            f: "write".into(),
+            value: Value::Null,
+            ..event.clone()
+        }),
+        _ => Cow::Borrowed(event),
+    }
 }
 
 #[cfg(test)]

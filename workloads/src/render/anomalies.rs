@@ -1,10 +1,11 @@
-//! The messages for anomalies of registers, locks, ids and watches.
+//! The messages for anomalies of registers, sets, locks, ids and watches.
 
 use super::{join, optional};
 use crate::facts::{
-    LockAnomaly, LockViolation, NonIntegerResult, RegisterAnomaly, ReissuedId, WatchAnomaly,
-    WatchViolation,
+    LockAnomaly, LockViolation, NonIntegerResult, RegisterAnomaly, ReissuedId, RemovedElement,
+    WatchAnomaly, WatchViolation,
 };
+use ordeal_checker::render::counted;
 use std::fmt::{self, Display, Formatter};
 
 fn node_name(node: &Option<String>) -> &str {
@@ -33,12 +34,44 @@ impl Display for RegisterAnomaly {
                 }
                 Ok(())
             }
+            Self::Resurrected {
+                key,
+                write,
+                read,
+                observed,
+            } => write!(
+                f,
+                "Resurrected value: the delete of k{key} was {write}, but {read} returned the \
+                 older value {observed}."
+            ),
             Self::UnexpectedValue { key, value, read } => write!(
                 f,
                 "Unexpected value: {read} returned {value} for k{key}, but no write can have \
                  stored that value."
             ),
         }
+    }
+}
+
+impl Display for RemovedElement {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let (element, since) = (self.element, self.absent_since);
+        f.write_str(if self.is_resurrected {
+            "Resurrected element: "
+        } else {
+            "Stale read: "
+        })?;
+        match &self.write {
+            Some(write) => write!(f, "the removal of {element} was {write}")?,
+            None => write!(f, "a read showed at {since} that {element} was removed")?,
+        }
+        write!(
+            f,
+            ", but {} returned it, starting with the read{} at {}.",
+            counted(self.reads, "later read"),
+            optional(" sent to ", self.read.node.as_ref()),
+            self.read.at
+        )
     }
 }
 

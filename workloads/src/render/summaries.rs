@@ -108,6 +108,11 @@ impl Display for Summary {
                     optional("; ", other)
                 )
             }
+            Self::Removals {
+                is_resurrected,
+                present,
+                other,
+            } => removals(f, is_resurrected, present, other),
             Self::Ids { issued, reissued } => {
                 let (reissued, issued) = (grouped(reissued), counted(issued, "id"));
                 write!(f, "{reissued} of {issued} reissued later")
@@ -118,6 +123,21 @@ impl Display for Summary {
             }
         }
     }
+}
+
+fn removals(
+    f: &mut Formatter<'_>,
+    is_resurrected: bool,
+    present: usize,
+    other: usize,
+) -> fmt::Result {
+    let (state, others) = if is_resurrected {
+        ("resurrected", "lost element")
+    } else {
+        ("still in some reads", "other violation")
+    };
+    let other = optional("; ", (other > 0).then(|| counted(other, others)));
+    write!(f, "{} {state}{other}", counted(present, "removed element"))
 }
 
 /// The number of groups of lost writes that a summary names.
@@ -137,6 +157,9 @@ impl Display for RegisterLosses {
             );
             let registers = counted(self.registers_with_losses, "register");
             write!(f, "{lost} in {registers} ({}{rest})", join(named, ", "))?;
+        }
+        if self.lost_deletes > 0 {
+            write!(f, ", including {}", counted(self.lost_deletes, "delete"))?;
         }
         match self.registers_with_unexpected_values {
             0 => Ok(()),
@@ -172,6 +195,7 @@ mod tests {
             registers: 40,
             acknowledged: 1_200,
             lost: 11,
+            lost_deletes: 3,
             registers_with_losses: 5,
             registers_with_unexpected_values: 2,
             groups: vec![

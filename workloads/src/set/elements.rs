@@ -1,5 +1,6 @@
 //! Checks a set for lost elements, and for reads with stale, unexpected or duplicated elements.
 
+use super::removals::{Removal, check_and_undo};
 use crate::check::Checker;
 use crate::durability::{Acknowledgers, to_add, to_set_read};
 use crate::pairing::{Operation, OperationChecker, paired};
@@ -10,7 +11,8 @@ use ordeal_checker::anomaly::lost_write::{self, Add, SetRead};
 use ordeal_checker::finding::Finding;
 use serde_json::Value;
 
-/// Creates a checker that finds acknowledged elements that are missing from all final reads.
+/// Creates a checker that finds acknowledged elements that are missing from all final reads,
+/// and removed ones that are in all of them.
 pub(crate) fn set_durability() -> Box<dyn Checker> {
     checker(Scope::Durability)
 }
@@ -24,6 +26,7 @@ pub(crate) fn set_consistency() -> Box<dyn Checker> {
 fn checker(scope: Scope) -> Box<dyn Checker> {
     let checker = SetChecker {
         adds: Vec::new(),
+        removals: Vec::new(),
         reads: Vec::new(),
         acknowledgers: Acknowledgers::default(),
         scope,
@@ -37,6 +40,7 @@ fn checker(scope: Scope) -> Box<dyn Checker> {
 
 struct SetChecker {
     adds: Vec<Add>,
+    removals: Vec<Removal>,
     reads: Vec<SetRead>,
     acknowledgers: Acknowledgers,
     scope: Scope,
@@ -45,6 +49,10 @@ struct SetChecker {
 impl OperationChecker for SetChecker {
     fn record(&mut self, operation: &Operation) {
         if let Ok(Some(element)) = set_op(&operation.invocation) {
+            if operation.invocation.f == "remove" {
+                let removal = Removal::of(element, operation, &mut self.acknowledgers);
+                return self.removals.extend(removal);
+            }
             let add = to_add(element, operation, &mut self.acknowledgers);
             return self.adds.push(add);
         }
@@ -58,7 +66,10 @@ impl OperationChecker for SetChecker {
     fn finding(mut self) -> Finding {
         self.adds.sort_by_key(|add| (add.invoked, add.event));
         self.reads.sort_by_key(|read| (read.invoked, read.event));
-        lost_write::check_set(&self.adds, &self.reads, self.scope)
+        let removals = check_and_undo(&self.removals, &self.adds, &mut self.reads);
+        let mut finding = lost_write::check_set(&self.adds, &self.reads, self.scope);
+        removals.add_to(&mut finding, self.scope);
+        finding
     }
 }
 

@@ -13,7 +13,9 @@ use std::sync::Arc;
 pub(super) struct RegisterWrites {
     /// The writes and compare-and-sets that may have taken effect, by written value.
     writes: BTreeMap<i64, RegisterWrite>,
-    /// The number of acknowledged writes.
+    /// The deletes that may have taken effect.
+    deletes: Vec<RegisterWrite>,
+    /// The number of acknowledged writes and deletes.
     pub(super) acknowledged: usize,
     /// The earliest time at which a client observed each value, if that was before the write
     /// returned.
@@ -78,15 +80,18 @@ enum TimeBound {
 }
 
 impl Provenance {
-    /// Returns true if `write`, which wrote `value`, must be ordered after the final value.
-    fn is_older_than(&self, value: i64, write: &RegisterWrite) -> bool {
-        self.since < TimeBound::Time(write.invoked) && !self.chain.contains(&value)
+    /// Returns true if `write`, which wrote `value` or deleted, must be ordered after the final
+    /// value.
+    fn is_older_than(&self, value: Option<i64>, write: &RegisterWrite) -> bool {
+        let is_in_chain = value.is_some_and(|value| self.chain.contains(&value));
+        self.since < TimeBound::Time(write.invoked) && !is_in_chain
     }
 }
 
 /// An acknowledged write that a final read shows to be lost.
 pub(super) struct LostWrite<'a> {
-    pub(super) value: i64,
+    /// The written value, or `None` for a delete.
+    pub(super) value: Option<i64>,
     invoked: Time,
     pub(super) acknowledgement: Acknowledgement,
     /// The first final read that shows the loss.
@@ -123,7 +128,8 @@ impl RegisterWrites {
             }
             (_, Some((_, RegisterRet::Swapped(false)))) => return,
             _ if operation.has_failed() => return,
-            (RegisterOp::Write(value) | RegisterOp::Cas { new: value, .. }, _) => *value,
+            (RegisterOp::Write(value) | RegisterOp::Cas { new: value, .. }, _) => Some(*value),
+            (RegisterOp::WriteNil, _) => None,
             _ => return,
         };
         let returned = completion.map(|completion| {
@@ -145,7 +151,10 @@ impl RegisterWrites {
             returned,
             expected,
         };
-        self.is_ambiguous |= self.writes.insert(value, write).is_some();
+        match value {
+            Some(value) => self.is_ambiguous |= self.writes.insert(value, write).is_some(),
+            None => self.deletes.push(write),
+        }
     }
 
     /// Records that the register is known to have held `value` by the time `at`.
@@ -170,7 +179,9 @@ impl RegisterWrites {
         let reads: Vec<(&FinalRead, Provenance)> = reads
             .map(|read| (read, self.provenance_of_read(read, overtaken)))
             .collect();
-        let lost = self.writes.iter().filter_map(|(&value, write)| {
+        let writes = self.writes.iter().map(|(&value, it)| (Some(value), it));
+        let deletes = self.deletes.iter().map(|delete| (None, delete));
+        let lost = writes.chain(deletes).filter_map(|(value, write)| {
             let returned = write.returned()?;
             let shows = |(read, provenance): &&(&FinalRead, Provenance)| {
                 returned < read.invoked && provenance.is_older_than(value, write)
@@ -200,7 +211,7 @@ impl RegisterWrites {
     }
 
     /// Returns the provenance of `value`, by following compare-and-sets back to a plain write or to
-    /// the initial value.
+    /// nil.
     fn provenance(&self, mut value: Option<i64>) -> Provenance {
         let mut provenance = Provenance {
             since: TimeBound::Unknown,
@@ -208,7 +219,7 @@ impl RegisterWrites {
         };
         loop {
             let Some(current) = value else {
-                provenance.since = TimeBound::Start;
+                provenance.since = provenance.since.min(self.emptied(provenance.since));
                 return provenance;
             };
             let Some(write) = self
@@ -226,6 +237,15 @@ impl RegisterWrites {
             };
             value = before;
         }
+    }
+
+    /// Returns an upper bound on the time at which the register last became nil, given that this
+    /// was no later than `before`.
+    fn emptied(&self, before: TimeBound) -> TimeBound {
+        let deletes = self.deletes.iter();
+        let possible = deletes.filter(|delete| TimeBound::Time(delete.invoked) <= before);
+        let bounds = possible.map(|it| it.returned().map_or(TimeBound::Unknown, TimeBound::Time));
+        bounds.max().unwrap_or(TimeBound::Start)
     }
 
     /// Returns the nodes whose final reads returned `value`.

@@ -47,6 +47,9 @@ pub(crate) struct ClientProgram {
     #[serde(rename(serialize = "texts"))]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) large_values: bool,
+    /// Whether the client handles `delete` on registers and `remove` on the set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) deletes: bool,
     #[serde(skip)]
     pub(super) spellings: Spellings,
 }
