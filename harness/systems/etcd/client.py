@@ -219,6 +219,9 @@ class Etcd:
     def do_write(self, key, value):
         self.connection.post("kv/put", {"key": encoded(f"r/{key}"), "value": encoded(value)})
 
+    def do_delete(self, key, _):
+        self.connection.post("kv/deleterange", {"key": encoded(f"r/{key}")})
+
     def do_watch(self, key, _):
         """All that the key has held, from its first revision on to the one that it has now."""
         key, seen = encoded(f"r/{key}"), []
@@ -249,6 +252,8 @@ class Etcd:
                     if result.get("canceled"):
                         raise ValueError(f"the watch was canceled: {result}")
                     for event in result.get("events", []):
+                        if event.get("type") == "DELETE":
+                            continue  # the keys of the `watch` workload are never deleted
                         value = number(base64.b64decode(event["kv"]["value"]))
                         seen.append((event["kv"]["key"], value))
                         if int(event["kv"]["mod_revision"]) >= last:
@@ -272,6 +277,9 @@ class Etcd:
             self.connection.post("kv/put", {"key": encoded(f"s/{value}")})
         else:
             self.revise([f"r/{key}"], lambda seen: [(seen[0] or 0) + value])
+
+    def do_remove(self, _, value):
+        self.connection.post("kv/deleterange", {"key": encoded(f"s/{value}")})
 
     def do_read_set(self, _, __):
         return elements(self.range(**SET, keys_only=True))

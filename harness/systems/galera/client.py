@@ -2,12 +2,17 @@
 
 Each operation is one transaction at REPEATABLE READ. Nothing takes effect before COMMIT. An error
 of COMMIT is definite only if it is a deadlock, which is how Galera reports a failed certification.
+
+The statements vary with the request: a write is an upsert, or an update and then an insert if there
+is no row; a row is found by its primary or by a secondary key; some transactions pause.
 """
 
 from __future__ import annotations
 
 import json
+import random
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -18,6 +23,13 @@ from pymysql.constants import CLIENT, ER
 from ordeal_client import Client, Declined, Failed, Request, serve
 
 IP, PORT = sys.argv[1:3]
+# The longest time, in seconds, that a transaction pauses between its statements in total.
+PAUSE = 0.04
+
+
+def table(key: int) -> str:
+    """Returns the table of `key`. Its column `alias` equals the key, and has a secondary index."""
+    return f"objects{key % 3}"
 
 
 def decode(stored: bytes) -> Any:
@@ -58,18 +70,28 @@ class Galera(Client):
     @contextmanager
     def transaction(self, request: Request) -> Iterator[None]:
         self.request, request.node = request, IP
+        self.random = random.Random(repr((request.process, request.key, request.value)))
         with request.no_effect():
             self.execute("BEGIN")
             yield
         self.execute("COMMIT")
 
+    def row(self, key: int) -> str:
+        """Returns a condition that finds the row of `key`, by either of its indexes."""
+        return f"{self.random.choice(['id', 'alias'])} = {key:d}"
+
     def get(self, key: int) -> Any:
-        rows = self.execute("SELECT value FROM objects WHERE id = %s", key)
+        rows = self.execute(f"SELECT value FROM {table(key)} WHERE {self.row(key)}")
         return decode(rows[0][0]) if rows else None
 
-    def put(self, key: int, value: object, update: str = "VALUES(value)") -> None:
-        conflict = f"ON DUPLICATE KEY UPDATE value = {update}"
-        self.execute(f"INSERT INTO objects VALUES (%s, %s) {conflict}", key, json.dumps(value))
+    def put(self, key: int, value: object, change: str = "%s") -> None:
+        """Stores `value` if `key` has no row, and otherwise `change` of the row and `value`."""
+        text, update = json.dumps(value), f"UPDATE {table(key)} SET value = {change}"
+        insert = f"INSERT INTO {table(key)} VALUES ({key:d}, {key:d}, %s)"
+        if self.random.random() < 0.5:
+            self.execute(f"{insert} ON DUPLICATE KEY UPDATE value = {change}", text, text)
+        elif not self.execute(f"{update} WHERE {self.row(key)}", text):
+            self.execute(insert, text)
 
     def read(self, request: Request) -> Any:
         with request.no_effect(), self.transaction(request):
@@ -82,20 +104,28 @@ class Galera(Client):
             self.put(request.key, request.value)
 
     def cas(self, request: Request) -> bool:
-        old, new = map(json.dumps, request.value)
+        key, (old, new) = request.key, map(json.dumps, request.value)
         with self.transaction(request):
             if request.value[0] is None:
-                insert = "INSERT IGNORE INTO objects VALUES (%s, %s)"
-                return bool(self.execute(insert, request.key, new))
-            update = "UPDATE objects SET value = %s WHERE id = %s AND value = %s"
-            return bool(self.execute(update, new, request.key, old))
+                insert = f"INSERT IGNORE INTO {table(key)} VALUES (%s, %s, %s)"
+                return bool(self.execute(insert, key, key, new))
+            update = f"UPDATE {table(key)} SET value = %s WHERE {self.row(key)} AND value = %s"
+            return bool(self.execute(update, new, old))
 
     def add(self, request: Request) -> None:
         with self.transaction(request):
             if request.key is None:
                 self.execute("INSERT INTO elements VALUES (%s)", request.value)
             else:
-                self.put(request.key, request.value, "CAST(value + VALUES(value) AS SIGNED)")
+                self.put(request.key, request.value, "CAST(value + %s AS SIGNED)")
+
+    def delete(self, request: Request) -> None:
+        with self.transaction(request):
+            self.execute(f"DELETE FROM {table(request.key)} WHERE {self.row(request.key)}")
+
+    def remove(self, request: Request) -> None:
+        with self.transaction(request):
+            self.execute("DELETE FROM elements WHERE element = %s", request.value)
 
     def read_set(self, request: Request) -> list[int]:
         with request.no_effect(), self.transaction(request):
@@ -103,6 +133,7 @@ class Galera(Client):
 
     def txn(self, request: Request) -> Any:
         with self.transaction(request):
+            pause = self.random.choice([0, PAUSE / len(request.value)])
             for step in request.value:
                 f, key, value = step
                 if f == "r":
@@ -110,7 +141,8 @@ class Galera(Client):
                 elif f == "w":
                     self.put(key, value)
                 else:
-                    self.put(key, [value], "JSON_MERGE_PRESERVE(value, VALUES(value))")
+                    self.put(key, [value], "JSON_MERGE_PRESERVE(value, %s)")
+                time.sleep(self.random.uniform(0, pause))
         return request.value
 
     def transfer(self, request: Request) -> None:

@@ -59,6 +59,14 @@ def update(query: dict[str, Any], operator: str, value: object, **options: Any) 
     return bool(objects.update_one(query, change, **options).matched_count)
 
 
+def delete(key: object) -> None:
+    """Deletes the document `key`, if there is one."""
+    # A delete that finds nothing is not replicated, so a linearizable read must confirm it.
+    collection = objects.with_options(read_concern=ReadConcern("linearizable"))
+    if not objects.delete_one({"_id": key}).deleted_count and collection.find_one({"_id": key}):
+        raise Failed("the document was not found, but exists now")
+
+
 @contextmanager
 def transaction(request: Request) -> Iterator[Any]:
     with pymongo.timeout(request.remaining()), server.start_session() as session:
@@ -101,6 +109,14 @@ class Router(Client):
             elif not update({"_id": request.key, "value": old}, "$set", new):
                 raise Failed("no match")  # Not `False`: the comparison is not a linearizable read.
         return True
+
+    def delete(self, request: Request) -> None:
+        with pymongo.timeout(request.remaining()):
+            delete(request.key)
+
+    def remove(self, request: Request) -> None:
+        with pymongo.timeout(request.remaining()):
+            delete(f"element-{request.value}")
 
     def add(self, request: Request) -> None:
         with pymongo.timeout(request.remaining()):

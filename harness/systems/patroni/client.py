@@ -4,11 +4,15 @@
 
 Each operation is one transaction on the primary. Nothing takes effect before COMMIT. An error of
 COMMIT is definite only if it is in class 40, "transaction rollback".
+
+The statements vary with the request: a write is an upsert, or an update and then an insert if there
+is no row; a row is found by its primary or by a secondary key; some transactions pause.
 """
 
 from __future__ import annotations
 
 import json
+import random
 import select
 import sys
 import threading
@@ -36,7 +40,14 @@ SELECT NOT standby,
   CASE WHEN standby THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'
 FROM pg_is_in_recovery() standby
 """
+# The longest time, in seconds, that a transaction pauses between its statements in total.
+PAUSE = 0.04
 current = threading.local()
+
+
+def table(key: int) -> str:
+    """Returns the table of `key`. Its column `alias` equals the key, and has a secondary index."""
+    return f"objects{key % 3}"
 
 
 def wait(connection: Any) -> None:
@@ -118,6 +129,7 @@ class Postgres(Client):
     @contextmanager
     def transaction(self, request: Request, isolation: str = "READ COMMITTED") -> Iterator[None]:
         current.request, request.node = request, self.host
+        self.random = random.Random(repr((request.process, request.key, request.value)))
         with request.no_effect():
             self.execute(f"BEGIN ISOLATION LEVEL {isolation}")
             yield
@@ -126,12 +138,21 @@ class Postgres(Client):
         if self.connection.notices:
             raise Indeterminate(self.connection.notices[-1])
 
-    def get(self, key: int) -> Any:
-        return self.execute("SELECT (SELECT value FROM objects WHERE key = %s)", key)[0][0]
+    def row(self, key: int) -> str:
+        """Returns a condition that finds the row of `key`, by either of its indexes."""
+        return f"{self.random.choice(['key', 'alias'])} = {key:d}"
 
-    def put(self, key: int, value: object, update: str = "excluded.value") -> None:
-        conflict = f"ON CONFLICT (key) DO UPDATE SET value = {update}"
-        self.execute(f"INSERT INTO objects VALUES (%s, %s) {conflict}", key, json.dumps(value))
+    def get(self, key: int) -> Any:
+        return self.execute(f"SELECT (SELECT value FROM {table(key)} WHERE {self.row(key)})")[0][0]
+
+    def put(self, key: int, value: object, change: str = "%s") -> None:
+        """Stores `value` if `key` has no row, and otherwise `change` of the row `t` and `value`."""
+        text, update = json.dumps(value), f"UPDATE {table(key)} AS t SET value = {change}"
+        insert = f"INSERT INTO {table(key)} AS t VALUES ({key:d}, {key:d}, %s)"
+        if self.random.random() < 0.5:
+            self.execute(f"{insert} ON CONFLICT (key) DO UPDATE SET value = {change}", text, text)
+        elif not self.execute(f"{update} WHERE {self.row(key)} RETURNING key", text):
+            self.execute(insert, text)
 
     def read(self, request: Request) -> Any:
         with request.no_effect(), self.transaction(request):
@@ -144,22 +165,29 @@ class Postgres(Client):
             self.put(request.key, request.value)
 
     def cas(self, request: Request) -> bool:
-        old, new = request.value
-        if old is None:
-            change = "INSERT INTO objects (value, key) VALUES (%s, %s) ON CONFLICT DO NOTHING"
-        else:
-            change = "UPDATE objects SET value = %s WHERE key = %s AND value = %s"
-        values = [json.dumps(new), request.key] + ([] if old is None else [json.dumps(old)])
+        key, (old, new) = request.key, map(json.dumps, request.value)
         with self.transaction(request):
-            return bool(self.execute(f"{change} RETURNING key", *values))
+            if request.value[0] is None:
+                insert = f"INSERT INTO {table(key)} VALUES (%s, %s, %s) ON CONFLICT DO NOTHING"
+                return bool(self.execute(f"{insert} RETURNING key", key, key, new))
+            update = f"UPDATE {table(key)} SET value = %s WHERE {self.row(key)} AND value = %s"
+            return bool(self.execute(f"{update} RETURNING key", new, old))
 
     def add(self, request: Request) -> None:
         with self.transaction(request):
             if request.key is None:
                 self.execute("INSERT INTO elements VALUES (%s)", request.value)
             else:
-                total = "to_jsonb(objects.value::bigint + excluded.value::bigint)"
+                total = "to_jsonb(t.value::bigint + %s::bigint)"
                 self.put(request.key, request.value, total)
+
+    def delete(self, request: Request) -> None:
+        with self.transaction(request):
+            self.execute(f"DELETE FROM {table(request.key)} WHERE {self.row(request.key)}")
+
+    def remove(self, request: Request) -> None:
+        with self.transaction(request):
+            self.execute("DELETE FROM elements WHERE element = %s", request.value)
 
     def read_set(self, request: Request) -> list[int]:
         with request.no_effect(), self.transaction(request):
@@ -167,6 +195,7 @@ class Postgres(Client):
 
     def txn(self, request: Request) -> Any:
         with self.transaction(request, "SERIALIZABLE"):
+            pause = self.random.choice([0, PAUSE / len(request.value)])
             for step in request.value:
                 f, key, value = step
                 if f == "r":
@@ -174,7 +203,8 @@ class Postgres(Client):
                 elif f == "w":
                     self.put(key, value)
                 else:
-                    self.put(key, [value], "objects.value || excluded.value")
+                    self.put(key, [value], "t.value || %s::jsonb")
+                time.sleep(self.random.uniform(0, pause))
         return request.value
 
     def transfer(self, request: Request) -> None:
@@ -209,7 +239,7 @@ class Postgres(Client):
 
     def inject(self, request: Request) -> None:
         """Injects the fault `vacuum-full`, which rewrites the tables under an exclusive lock."""
-        self.execute("VACUUM FULL objects, elements, accounts")
+        self.execute("VACUUM FULL objects0, objects1, objects2, elements, accounts")
 
 
 extensions.set_wait_callback(wait)

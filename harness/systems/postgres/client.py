@@ -4,21 +4,26 @@
               [--isolation=serializable|repeatable-read|read-committed]
 
 The first node is the primary. Writes and transactions go there, whichever node is asked, and so do
-reads, except with --reads=standby. What takes several statements has the isolation that is asked
-for; what takes one is as isolated as the server makes it by default, which is enough for that.
+reads, except with --reads=standby. A `txn` has the isolation that is asked for. Every other
+operation takes effect in one statement, which is atomic at the server's default isolation.
+
+The statements vary with the request: a write is an upsert, or an update and then an insert if there
+is no row; a row is found by its primary or by a secondary key; some transactions pause.
 
 ok    it happened, and this is the answer.
 fail  it surely did not happen and never will: no connection came about, so nothing was sent; or the
       server said ERROR, and is ready for the next statement: this one was rolled back (manual,
       "Message Flow", "Simple Query"). What goes wrong after a commit is a warning, or the end.
+      A transaction also fails if its connection ends before COMMIT is sent.
 info  nobody knows: the statement went out, and no such answer came back in time; or it came with a
       warning, as that of a commit does which no longer waits for the standbys.
 
-Every statement is sent once. After an error the connection is given up, and the next request has a
-new one.
+Every statement is sent once. After an error other than those in DECLINED the connection is given up,
+and the next request has a new one.
 """
 import argparse
 import json
+import random
 import re
 import select
 import socket
@@ -27,9 +32,8 @@ import sys
 import time
 
 TABLES = """
-CREATE TABLE IF NOT EXISTS registers (key bigint PRIMARY KEY, value text NOT NULL);
 CREATE TABLE IF NOT EXISTS elements (element bigint NOT NULL);
-CREATE TABLE IF NOT EXISTS objects (key bigint PRIMARY KEY, value jsonb NOT NULL);
+CREATE INDEX IF NOT EXISTS elements_element ON elements (element);
 CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance bigint CHECK (balance >= 0));
 INSERT INTO accounts SELECT id, 100 FROM generate_series(0, 7) id ON CONFLICT DO NOTHING;
 CREATE TABLE IF NOT EXISTS queue (id bigint GENERATED ALWAYS AS IDENTITY, element text NOT NULL);
@@ -37,17 +41,23 @@ CREATE TABLE IF NOT EXISTS locks (key bigint PRIMARY KEY, holder bigint, token b
 CREATE TABLE IF NOT EXISTS ids (id bigint GENERATED ALWAYS AS IDENTITY);
 """
 
-# The steps of transactions. A read has one row, whatever is there.
-STEPS = {
-    "r": "SELECT (SELECT value FROM objects WHERE key = {key:d})",
-    "w": "INSERT INTO objects VALUES ({key:d}, '{value:d}')"
-    " ON CONFLICT (key) DO UPDATE SET value = excluded.value",
-    "append": "INSERT INTO objects VALUES ({key:d}, '[{value:d}]')"
-    " ON CONFLICT (key) DO UPDATE SET value = objects.value || excluded.value",
-}
+# Keys are spread over several tables. `alias` equals `key`, and has a secondary index.
+SHARDS = 3
+TABLES += "".join(
+    f"CREATE TABLE IF NOT EXISTS {name}{shard}"
+    f" (key bigint PRIMARY KEY, alias bigint NOT NULL, value {kind} NOT NULL);"
+    f"CREATE INDEX IF NOT EXISTS {name}{shard}_alias ON {name}{shard} (alias);"
+    for name, kind in (("registers", "text"), ("objects", "jsonb"))
+    for shard in range(SHARDS)
+)
 
-# The SQLSTATEs of a working server: check_violation, serialization_failure, deadlock_detected.
-DECLINED = ("23514", "40001", "40P01")
+# The longest time, in seconds, that a transaction pauses between its statements in total.
+# Transactions that take only microseconds rarely overlap.
+PAUSE = 0.04
+
+# The SQLSTATEs of a working server: unique_violation, check_violation, serialization_failure,
+# deadlock_detected.
+DECLINED = ("23505", "23514", "40001", "40P01")
 
 
 class Refused(Exception):
@@ -166,64 +176,115 @@ class Postgres:
         # A bit earlier than asked: on a busy machine, an answer takes its time to get out.
         deadline = time.monotonic() + 0.9 * asked["timeout_ms"] / 1000 - 0.05
         whom = {"status": self.node, "read": self.readers, "read-set": self.readers}
-        whom, sent, self.taken = whom.get(asked["f"], self.primary), False, None
+        whom, self.sent, self.taken = whom.get(asked["f"], self.primary), False, None
+        self.random = random.Random(repr([asked.get(name) for name in ("id", "key", "value")]))
+        self.objects = asked.get("objects")
         try:
             if whom not in self.connections or self.connections[whom].ended():
                 self.connections[whom] = Connection(whom, deadline)
                 self.connections[whom].start(user="postgres", database="postgres")
                 self.connections[whom].ask(f"SET synchronous_commit = {self.commit}")
-            self.connections[whom].deadline, sent = deadline, True
+            self.connections[whom].deadline, self.sent = deadline, True
             result = request(self.connections[whom].ask, asked.get("key"), asked.get("value"))
             return {"ok": result, "node": whom[0]}
         except Declined as error:
             return {"fail": str(error), "declined": True, "node": whom[0]}
         except Refused as error:
             answer = {"fail": str(error), "declined": error.state in DECLINED, "node": whom[0]}
+            if answer["declined"]:
+                return answer
         except (OSError, ValueError, LookupError, TypeError, struct.error) as error:
             if asked["f"] in ("dequeue", "drain"):
-                sent = self.taken is not None  # before that it only looked
-            answer = {"info" if sent else "fail": f"{type(error).__name__}: {error}"}
+                self.sent = self.taken is not None  # before that it only looked
+            answer = {"info" if self.sent else "fail": f"{type(error).__name__}: {error}"}
             if self.taken is not None:
                 answer["taken"] = self.taken
         self.connections = {}
         return answer
 
+    def row(self, key):
+        """Returns a condition that finds the row of `key`, by either of its indexes."""
+        return f"{self.random.choice(['key', 'alias'])} = {key:d}"
+
+    def select(self, name, key):
+        """Returns an expression for the value of `key`, which is NULL if there is no row."""
+        return f"(SELECT value FROM {name}{key % SHARDS} WHERE {self.row(key)})"
+
+    def put(self, ask, name, key, value, change=None):
+        """Stores `value` if `key` has no row, and otherwise the expression `change` of the row `t`.
+        If another client inserts the row between the update and the insert, the insert fails."""
+        table, change = f"{name}{key % SHARDS} AS t", change or f"'{value}'"
+        insert = f"INSERT INTO {table} VALUES ({key:d}, {key:d}, '{value}')"
+        if self.random.random() < 0.5:
+            ask(f"{insert} ON CONFLICT (key) DO UPDATE SET value = {change}")
+        elif ask(f"UPDATE {table} SET value = {change} WHERE {self.row(key)}")[1] == "UPDATE 0":
+            ask(insert)
+
     def do_read(self, ask, key, _):
         if key is None:
             rows, _ = ask("SELECT id, balance FROM accounts")
             return {account: int(balance) for account, balance in rows}
-        rows, _ = ask(f"SELECT value FROM registers WHERE key = {key:d}")
-        return number(rows[0][0]) if rows else None
+        [[value]], _ = ask(f"SELECT {self.select('registers', key)}")
+        return None if value is None else number(value)
 
     def do_write(self, ask, key, value):
-        insert = f"INSERT INTO registers VALUES ({key:d}, '{value}')"
-        ask(f"{insert} ON CONFLICT (key) DO UPDATE SET value = excluded.value")
+        self.put(ask, "registers", key, value)
 
     def do_cas(self, ask, key, value):
-        old, new = value
+        table, (old, new) = f"registers{key % SHARDS}", value
         if old is None:
-            _, done = ask(f"INSERT INTO registers VALUES ({key:d}, '{new}') ON CONFLICT DO NOTHING")
-            return done == "INSERT 0 1"
-        update = f"UPDATE registers SET value = '{new}'"
-        return ask(f"{update} WHERE key = {key:d} AND value = '{old}'")[1] == "UPDATE 1"
+            insert = f"INSERT INTO {table} VALUES ({key:d}, {key:d}, '{new}')"
+            return ask(f"{insert} ON CONFLICT DO NOTHING")[1] == "INSERT 0 1"
+        update = f"UPDATE {table} SET value = '{new}'"
+        return ask(f"{update} WHERE {self.row(key)} AND value = '{old}'")[1] == "UPDATE 1"
+
+    def do_delete(self, ask, key, _):
+        ask(f"DELETE FROM registers{key % SHARDS} WHERE {self.row(key)}")
 
     def do_add(self, ask, key, value):
         if key is None:
             ask(f"INSERT INTO elements VALUES ({value:d})")
-            return
-        insert = f"INSERT INTO registers VALUES ({key:d}, '{value:d}')"
-        sum_of_both = "registers.value::bigint + excluded.value::bigint"
-        ask(f"{insert} ON CONFLICT (key) DO UPDATE SET value = {sum_of_both}")
+        else:
+            self.put(ask, "registers", key, value, f"t.value::bigint + {value:d}")
+
+    def do_remove(self, ask, _, value):
+        ask(f"DELETE FROM elements WHERE element = {value:d}")
 
     def do_read_set(self, ask, _, __):
         return [int(element) for [element] in ask("SELECT element FROM elements")[0]]
 
     def do_txn(self, ask, _, steps):
-        begin = f"BEGIN ISOLATION LEVEL {self.isolation}"
-        statements = [STEPS[step].format(key=key, value=value) for step, key, value in steps]
-        rows, _ = ask("; ".join([begin, *statements, "COMMIT"]))
-        seen = (None if value is None else json.loads(value) for [value] in rows)
+        self.sent = False  # nothing takes effect before COMMIT
+        try:
+            ask(f"BEGIN ISOLATION LEVEL {self.isolation}")
+            seen = self.run_steps(ask, steps)
+        except Refused:
+            ask("ROLLBACK")
+            raise
+        self.sent = True
+        ask("COMMIT")
+        seen = (None if value is None else json.loads(value) for value in seen)
         return [[step, key, next(seen) if step == "r" else value] for step, key, value in steps]
+
+    def run_steps(self, ask, steps):
+        """Runs the steps of a transaction, and returns the values that it read."""
+        # At read committed, only one statement reads from one snapshot, which `long-fork` needs.
+        needs_snapshot = self.isolation == "read committed" and self.objects == "registers"
+        is_read_only = all(step == "r" for step, _, _ in steps)
+        if is_read_only and (needs_snapshot or self.random.random() < 0.5):
+            values = ", ".join(self.select("objects", key) for _, key, _ in steps)
+            return ask(f"SELECT {values}")[0][0]
+        seen, pause = [], self.random.choice([0, PAUSE / len(steps)])
+        for step, key, value in steps:
+            if step == "r":
+                seen += ask(f"SELECT {self.select('objects', key)}")[0][0]
+            elif step == "w":
+                self.put(ask, "objects", key, value)
+            else:
+                self.put(ask, "objects", key, [value], f"t.value || '[{value:d}]'")
+            if pause:
+                time.sleep(self.random.uniform(0, pause))
+        return seen
 
     def do_transfer(self, ask, _, asked):
         one, other, amount = asked["from"], asked["to"], asked["amount"]

@@ -18,6 +18,12 @@ if [ "$id" = 1 ]; then
 host all         all all trust
 host replication all all trust
 END
+  # Keep 1 GB of the log for standbys that fall behind. Version 13 replaced the setting.
+  if [ "$(cat "$folder/PG_VERSION")" -ge 13 ]; then
+    echo "wal_keep_size = 1GB" >> "$folder/postgresql.conf"
+  else
+    echo "wal_keep_segments = 1024" >> "$folder/postgresql.conf"
+  fi
   # With the primary, so many standbys are a majority.
   if [ "$count" -gt 1 ]; then
     standbys=$(seq -s, -f n%g 2 "$count")

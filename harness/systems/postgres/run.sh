@@ -5,9 +5,12 @@
 # postgres, and root's files for that user's. So no folder needs another owner, and it works where
 # root is a plain user in a namespace, too, who cannot become anybody else.
 set -eu
-for bin in $(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | sort -V); do
-  PATH=$bin:$PATH # the newest comes first
-done
+# A server in PATH is preferred. Debian keeps its own out of PATH.
+if ! command -v postgres > /dev/null; then
+  for bin in $(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | sort -V); do
+    PATH=$bin:$PATH # the newest comes first
+  done
+fi
 if ! command -v "$1" > /dev/null; then
   echo "run.sh: $1 not found; apt install postgresql" >&2
   exit 127

@@ -219,6 +219,9 @@ class Redis:
     def do_write(self, key, value):
         self.change("SET", f"r/{key}", value)
 
+    def do_delete(self, key, _):
+        self.change("DEL", f"r/{key}")
+
     def do_cas(self, key, value):
         old, new = value
         done = self.primary.ask("EVAL", CAS, 1, f"r/{key}", "" if old is None else old, new)
@@ -231,6 +234,9 @@ class Redis:
             self.change("SADD", "set", value)
         else:
             self.change("INCRBY", f"r/{key}", value)
+
+    def do_remove(self, _, value):
+        self.change("SREM", "set", value)
 
     def do_read_set(self, _, __):
         return number(self.primary.ask("SMEMBERS", "set"))

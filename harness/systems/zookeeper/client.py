@@ -26,6 +26,9 @@ NO_STEP = -1  # the type of an error among the results of several steps, and of 
 STAT_SIZE = 68
 SEQUENTIAL = 2  # CreateMode: the server appends a number to the name
 ANY_VERSION = -1
+# The version of a node restarts when it is deleted and created again, so it does not prove that a
+# register is unchanged. Each delete of a register therefore also raises the version of this node.
+DELETES = "/deletes"
 
 
 class Refused(Exception):
@@ -266,16 +269,33 @@ class ZooKeeper:
                 return True
             while True:
                 self.catch_up(session)
+                _, deletes = session.get(DELETES)
                 held, version = session.get(path)
                 if held != str(old).encode():
                     return False
                 try:
-                    session.set(path, str(new), version)
+                    unchanged = (CHECK, packed(DELETES) + struct.pack("!i", deletes))
+                    data = packed(str(new)) + struct.pack("!i", version)
+                    session.multi([unchanged, (SET_DATA, packed(path) + data)])
                     return True
                 except BadVersion:
                     pass  # somebody wrote in between, and perhaps the same value
         except (NoNode, NodeExists):
             return False
+
+    def do_delete(self, session, key, _):
+        any_version = struct.pack("!i", ANY_VERSION)
+        count = (SET_DATA, packed(DELETES) + packed("") + any_version)
+        try:
+            session.multi([(DELETE, packed(f"/r{key}") + any_version), count])
+        except NoNode:
+            pass
+
+    def do_remove(self, session, _, value):
+        try:
+            session.ask(DELETE, f"/s/{value}", struct.pack("!i", ANY_VERSION))
+        except NoNode:
+            pass
 
     def do_add(self, session, key, value):
         if key is None:
@@ -407,7 +427,7 @@ class ZooKeeper:
             return []
 
     def do_setup(self, session, _, __):
-        for path in ("/s", "/q", "/i"):
+        for path in ("/s", "/q", "/i", DELETES):
             self.make(session, path)
 
     def make(self, session, path):
