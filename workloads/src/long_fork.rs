@@ -7,15 +7,13 @@ use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
-use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::{self, final_reads, line};
 use crate::txn;
-use crate::window::{RESERVED_KEYS, Windows};
+use crate::window::{KeyWindow, Keys, RESERVED_KEYS, Windows};
 use crate::workload::{Generator, Workload};
 use ordeal_checker::check::ModelName;
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -61,7 +59,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         }),
         (Axis::Durability, txn_register_durability),
     ],
-    build: |windows| Box::new(LongFork(windows)),
+    build: |windows| Box::new(LongFork(Windows { keys: 1, ..windows }.with_lifetimes(1))),
 };
 
 /// The number of registers that one transaction reads. Each is written by a different worker.
@@ -69,7 +67,8 @@ const GROUP_SIZE: u64 = 4;
 /// The number of keys reserved for each round. It exceeds the maximum number of workers.
 const KEYS_PER_ROUND: u64 = 1_000;
 
-struct LongFork(Windows);
+/// The keys are a pool of one key that gets one write, if workers share them.
+struct LongFork(Keys);
 
 impl Workload for LongFork {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
@@ -128,9 +127,10 @@ fn write(key: Key) -> Request {
 }
 
 /// A generator that works in rounds. In each round, a worker writes its own register for that round
-/// and then reads some groups.
+/// and then reads some groups. Workers that share a pool instead write its next key and read its
+/// newest groups, so that they overlap whatever their speed.
 struct Rounds {
-    rng: ChaCha8Rng,
+    window: KeyWindow,
     /// The first key of round 0.
     first: u64,
     workers: u64,
@@ -144,10 +144,10 @@ const REQUESTS_PER_ROUND: u64 = 3;
 impl Rounds {
     fn new(workload: &LongFork, name: &str, seed: u64, worker: u32) -> Self {
         Rounds {
-            rng: seed::derive(seed, name, u64::from(worker)),
+            window: workload.0.begin(seed, name, worker),
             // Allow for workers beyond the configured concurrency, such as long-timeout clients.
-            workers: 2 * u64::from(workload.0.workers),
-            first: workload.0.first,
+            workers: 2 * u64::from(workload.0.windows.workers),
+            first: workload.0.windows.first,
             worker: u64::from(worker),
             done: 0,
         }
@@ -155,11 +155,16 @@ impl Rounds {
 
     /// Returns a read of a random group from the current or the previous round.
     fn read_group(&mut self) -> Request {
-        let round = (self.done / REQUESTS_PER_ROUND).saturating_sub(self.rng.random_range(0..2));
-        let group = self
-            .rng
-            .random_range(0..self.workers.div_ceil(GROUP_SIZE).max(1));
-        let first = self.first + round * KEYS_PER_ROUND + group * GROUP_SIZE;
+        let age = self.window.rng.random_range(0..2);
+        let first = if self.window.is_pooled() {
+            let newest = (self.window.key().0 - self.first) / GROUP_SIZE;
+            self.first + newest.saturating_sub(age) * GROUP_SIZE
+        } else {
+            let round = (self.done / REQUESTS_PER_ROUND).saturating_sub(age);
+            let groups = self.workers.div_ceil(GROUP_SIZE).max(1);
+            let group = self.window.rng.random_range(0..groups);
+            self.first + round * KEYS_PER_ROUND + group * GROUP_SIZE
+        };
         transaction((first..first + GROUP_SIZE).map(|key| read(Key(key))))
     }
 }
@@ -170,8 +175,9 @@ impl Generator for Rounds {
             self.done / REQUESTS_PER_ROUND,
             self.done % REQUESTS_PER_ROUND,
         );
+        let own = Key(self.first + round * KEYS_PER_ROUND + self.worker);
         let request = match position {
-            0 => write(Key(self.first + round * KEYS_PER_ROUND + self.worker)),
+            0 => write(self.window.take_key().unwrap_or(own)),
             _ => self.read_group(),
         };
         self.done += 1;

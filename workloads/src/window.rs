@@ -173,6 +173,15 @@ impl KeyWindow {
         }
     }
 
+    /// Returns a key of the shared pool and counts a write to it, in one atomic step. Returns `None`
+    /// if there is no pool.
+    pub(crate) fn take_key(&self) -> Option<Key> {
+        let mut pool = locked(self.pool.as_ref()?);
+        let key = pool.key(0);
+        pool.count_write(key);
+        Some(key)
+    }
+
     /// Returns true if the keys are shared with other workers and have random lifetimes.
     pub(crate) fn is_pooled(&self) -> bool {
         self.pool.is_some()
@@ -194,6 +203,39 @@ impl KeyWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Lets a fast worker write ten times as often as a slow one. Returns the number of keys whose
+    /// first two writes come from different workers, less than 20 writes apart.
+    fn contention(key_lifetimes: KeyLifetimes) -> usize {
+        let windows = Windows {
+            settings: RequestSettings::default().with_key_lifetimes(key_lifetimes),
+            ..Windows::for_workers(10)
+        };
+        let keys = windows.with_lifetimes(64);
+        let mut workers = [0, 1].map(|worker| keys.begin(1, "keys", worker));
+        let write = |turn: usize| {
+            let window = &mut workers[usize::from(turn % 11 == 0)];
+            let key = window.advance().key();
+            window.count_write(key);
+            key
+        };
+        let written: Vec<Key> = (0..5_500).map(write).collect();
+        let mut turns: BTreeMap<Key, Vec<usize>> = BTreeMap::new();
+        for (turn, key) in written.iter().enumerate() {
+            turns.entry(*key).or_default().push(turn);
+        }
+        let is_contended = |turns: &&Vec<usize>| match turns[..] {
+            [first, second, ..] => (first % 11 == 0) != (second % 11 == 0) && second < first + 20,
+            _ => false,
+        };
+        turns.values().filter(is_contended).count()
+    }
+
+    #[test]
+    fn slow_and_fast_workers_meet_on_new_keys() {
+        let [fixed, zipf] = [KeyLifetimes::Fixed, KeyLifetimes::Zipf].map(contention);
+        assert!(fixed < 5 && zipf > 40, "{fixed} {zipf}");
+    }
 
     #[test]
     fn skew_increases_over_successive_windows() {

@@ -103,6 +103,7 @@ mod tests {
     use crate::plan::{BackendChoices, ResolvedPlan};
     use crate::plan::{Draft, scenario};
     use crate::target::Targets;
+    use ordeal_workloads::mix::KeyLifetimes;
 
     fn read(text: &str) -> Result<Plan, PlanError> {
         let directory = tempfile::tempdir().unwrap();
@@ -158,6 +159,17 @@ mod tests {
         let plan = read(&lines.join("\n")).unwrap();
         assert_eq!(plan.full_read_timeout, Span::from_secs(10));
         assert_eq!((plan.long_timeout_clients, plan.readers), (0, 0));
+    }
+
+    #[test]
+    fn only_new_plans_get_zipf_key_lifetimes() {
+        let validate = |draft: Draft| draft.validate(&Targets::default(), || 7).unwrap();
+        let rerun = |text: &str| validate(toml::from_str(text).unwrap()).key_lifetimes;
+        let text = validate(Draft::default()).to_toml();
+        assert_eq!(rerun(&text), KeyLifetimes::Zipf);
+        let released = text.replace("key_lifetimes = \"zipf\"\n", "");
+        assert_eq!(rerun(&released), KeyLifetimes::Fixed);
+        assert_eq!(read(&released).unwrap().key_lifetimes, KeyLifetimes::Fixed);
     }
 
     #[test]

@@ -6,7 +6,6 @@ use crate::model_check::model_checker_at;
 use crate::validation::register_op;
 use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::history::{Event, EventKind};
-use serde_json::Value;
 use std::borrow::Cow;
 
 /// Creates a checker for the linearizability of each register. It rejects other operations.
@@ -32,7 +31,7 @@ fn as_write_of_nil(event: &Event) -> Cow<'_, Event> {
     match event.f.as_str() {
         "delete" => Cow::Owned(Event {
             f: "write".into(),
-            value: Value::Null,
+            value: serde_json::Value::Null,
             ..event.clone()
         }),
         _ => Cow::Borrowed(event),

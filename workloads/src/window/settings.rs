@@ -23,7 +23,8 @@ pub enum KeyLifetimes {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestSettings {
-    /// The rule for replacing the keys of registers, lists, counters and locks.
+    /// The rule for replacing the keys of registers, lists, counters and locks. With
+    /// [`KeyLifetimes::Zipf`], the workers of `long-fork` also share their keys.
     pub key_lifetimes: KeyLifetimes,
     /// Whether the `register` workload sends `delete`, and the `set` workload `remove`.
     pub deletes: bool,
