@@ -178,7 +178,6 @@ class Postgres:
         whom = {"status": self.node, "read": self.readers, "read-set": self.readers}
         whom, self.sent, self.taken = whom.get(asked["f"], self.primary), False, None
         self.random = random.Random(repr([asked.get(name) for name in ("id", "key", "value")]))
-        self.objects = asked.get("objects")
         try:
             if whom not in self.connections or self.connections[whom].ended():
                 self.connections[whom] = Connection(whom, deadline)
@@ -268,10 +267,7 @@ class Postgres:
 
     def run_steps(self, ask, steps):
         """Runs the steps of a transaction, and returns the values that it read."""
-        # At read committed, only one statement reads from one snapshot, which `long-fork` needs.
-        needs_snapshot = self.isolation == "read committed" and self.objects == "registers"
-        is_read_only = all(step == "r" for step, _, _ in steps)
-        if is_read_only and (needs_snapshot or self.random.random() < 0.5):
+        if all(step == "r" for step, _, _ in steps) and self.random.random() < 0.5:
             values = ", ".join(self.select("objects", key) for _, key, _ in steps)
             return ask(f"SELECT {values}")[0][0]
         seen, pause = [], self.random.choice([0, PAUSE / len(steps)])
