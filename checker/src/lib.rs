@@ -1,4 +1,4 @@
-//! Checks histories of concurrent operations for linearizability, sequential consistency and
+//! Checks histories of concurrent operations for linearizability, weaker consistency models and
 //! transaction isolation.
 //!
 //! A history records what each client invoked, what came back, and when. The checker decides
@@ -27,7 +27,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`check`] | Checks a history file or a stream of events against a built-in model. |
+//! | [`check`] | Checks a file or a stream of events against a built-in model, at any level. |
 //! | [`history`] | Operations and their outcomes: ok, failed or indeterminate. |
 //! | [`model`] | The built-in sequential specifications, and the trait for writing your own. |
 //! | [`linearizability`] | Checks a history for linearizability, or monitors a running system. |
@@ -48,6 +48,7 @@ pub mod anomaly;
 pub mod budget;
 pub mod check;
 mod compat;
+mod eventual;
 pub mod finding;
 pub mod format;
 pub mod history;
@@ -56,6 +57,8 @@ pub mod linearizability;
 pub mod model;
 pub mod render;
 pub mod sequential;
+mod session;
+mod trace;
 pub mod transaction;
 pub mod verdict;
 

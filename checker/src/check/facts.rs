@@ -1,5 +1,7 @@
 //! The typed facts that checking a file adds to a finding. Their wording is in `render`.
 
+pub(crate) mod level;
+
 use std::fmt::Display;
 
 use serde::Serialize;

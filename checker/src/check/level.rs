@@ -78,11 +78,14 @@ impl Level {
 
     /// Returns true if `model` can be checked at this level.
     pub fn fits(self, model: ModelName) -> bool {
+        use ModelName::{Counter, Kv, Register, Set};
         let strict = Level::Isolation(transaction::Level::StrictSerializable);
         match (model.method(), self) {
             (Method::Dependencies, Level::Isolation(_)) => true,
             (Method::Search, Level::Linearizable | Level::Sequential) => true,
-            _ => model == ModelName::Registers && self == strict,
+            (_, Level::Isolation(_)) => model == ModelName::Registers && self == strict,
+            (_, Level::Eventual) => matches!(model, Register | Set | Counter | Kv),
+            _ => matches!(model, Register | Set),
         }
     }
 

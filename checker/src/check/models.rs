@@ -14,9 +14,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::file_state::FileState;
+use super::level::Level;
 use super::reading::InputError;
 use crate::history::{Event, Operation};
 use crate::model::{Describe, Model};
+use crate::trace::{KeyHistory, Object};
 
 /// The maximum number of initial values to try as an explanation for a violation.
 const CANDIDATES_MAX: usize = 12;
@@ -69,6 +71,9 @@ pub(super) trait FileModel:
     /// reserved for clients that continue after an indeterminate operation are then rejected.
     const HAS_OWNERS: bool = false;
 
+    /// The conversion for the levels below sequential consistency, if the model has any.
+    const OBJECT: Option<fn(KeyHistory<Self>) -> Object> = None;
+
     /// Parses the operation of an invocation.
     fn op(event: &Event) -> Result<Self::Op, ParseError>;
 
@@ -81,6 +86,11 @@ pub(super) trait FileModel:
     /// Returns initial values that might explain a violation, inferred from results that no
     /// operation in `all` can have caused.
     fn candidates(all: &[Operation<Self::Op, Self::Ret>]) -> Vec<Value>;
+
+    /// Returns the level that the function of an invocation selects if none was requested.
+    fn default_level(_: &Event) -> Option<Level> {
+        None
+    }
 
     /// Returns true if an `ok` completion has no usable result, so that it counts as indeterminate.
     fn lacks_result(_: &Event) -> bool {

@@ -2,10 +2,12 @@
 
 mod case;
 mod failed;
+mod levels;
 mod order;
 mod packed;
 mod record;
 mod sequential;
+mod view;
 
 use std::hash::BuildHasher;
 
@@ -14,6 +16,7 @@ use rustc_hash::FxBuildHasher;
 use super::facts::DuplicateElements;
 use super::file_state::FileState;
 use super::initial::Initial;
+use super::level::Level;
 use super::models::{FileModel, ParseError};
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
 use super::source::SourcePosition;
@@ -37,6 +40,11 @@ struct Pending<O> {
     function: u64,
     key: String,
     invocation: Invocation<O>,
+    is_final: bool,
+}
+
+fn is_final(event: &Event) -> bool {
+    event.phase.as_deref() == Some("final")
 }
 
 fn function_hash(event: &Event) -> u64 {
@@ -61,6 +69,10 @@ pub(super) struct ObjectSink<M: Model> {
     failed: FailedOperations<M>,
     pending: IndirectMap<Process, Pending<M::Op>>,
     duplicate_reads: Vec<DuplicateRead<M::Op>>,
+    /// The event numbers of the invocations whose operations belong to the final phase.
+    finals: Vec<u64>,
+    /// The level that the functions select if none was requested.
+    default_level: Option<Level>,
 }
 
 impl<M: FileModel> EventSink for ObjectSink<M> {
@@ -86,10 +98,13 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
         };
         match event.kind {
             EventKind::Ok => {
+                if pending.is_final || is_final(event) {
+                    self.finals.push(pending.invocation.at.event);
+                }
                 self.record_duplicates(&pending, event, at);
-                self.store(pending, ret.map(|ret| (at, ret)).as_ref());
+                self.store(file, pending, ret.map(|ret| (at, ret)).as_ref());
             }
-            EventKind::Info => self.store(pending, None),
+            EventKind::Info => self.store(file, pending, None),
             _ if self.model.is_read(&pending.invocation.op, None) => {}
             // Keep a failed write, in case a later read shows that it took effect.
             _ => self.failed.push(pending.key, &pending.invocation, at),
@@ -111,13 +126,18 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
         // Operations that never completed are indeterminate.
         for (_, pending) in self.pending.take_all() {
-            self.store(pending, None);
+            self.store(file, pending, None);
         }
         if M::HAS_OWNERS {
             file.initial.resolve_holders(&mut file.names);
         }
         file.source.is_clock_unusable |= file.clients.set_back().is_some();
-        let reads = self.duplicate_reads.iter();
+        self.finals.sort_unstable();
+        let level = file.level.or(self.default_level);
+        let reads = self.duplicate_reads.iter().filter(|read| {
+            let is_final = self.finals.binary_search(&read.invocation.at.event).is_ok();
+            is_final || level != Some(Level::Eventual)
+        });
         let duplicates = reads.map(|read| self.anomaly(file, read)).collect();
         let record = ObjectRecord {
             keys: self.keys.take_all(),
@@ -128,7 +148,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
             failed: self.failed,
             file,
         };
-        record.check(duplicates, budget)
+        record.check(level, &self.finals, duplicates, budget)
     }
 }
 
@@ -141,6 +161,8 @@ impl<M: FileModel> ObjectSink<M> {
             failed: FailedOperations::default(),
             pending: IndirectMap::new(),
             duplicate_reads: Vec::new(),
+            finals: Vec::new(),
+            default_level: None,
         })
     }
 
@@ -164,7 +186,9 @@ impl<M: FileModel> ObjectSink<M> {
             function: function_hash(event),
             key: key_of(event),
             invocation: Invocation { process, op, at },
+            is_final: is_final(event),
         });
+        self.default_level = self.default_level.or_else(|| M::default_level(event));
         Ok(())
     }
 
@@ -200,9 +224,19 @@ impl<M: FileModel> ObjectSink<M> {
         M::ret(op, event).map(Some)
     }
 
-    fn store(&mut self, pending: Pending<M::Op>, end: Option<&(SourcePosition, M::Ret)>) {
-        // An indeterminate read has no result and no effect.
-        if end.is_none() && self.model.is_read(&pending.invocation.op, None) {
+    fn store(
+        &mut self,
+        file: &FileState,
+        pending: Pending<M::Op>,
+        end: Option<&(SourcePosition, M::Ret)>,
+    ) {
+        // An indeterminate read has no result and no effect. Nor has swapping a value for itself,
+        // unless a stale replica can do it.
+        let op = &pending.invocation.op;
+        let is_weak = |level: Level| !level.implies(Level::Sequential);
+        let may_rewrite =
+            || file.level.is_some_and(is_weak) && self.model.as_register(op, None).is_some();
+        if end.is_none() && self.model.is_read(op, None) && !may_rewrite() {
             return;
         }
         let packed = self.keys.slot(pending.key).get_or_insert_default();

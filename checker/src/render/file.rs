@@ -1,5 +1,7 @@
 //! The wording of the notes and findings that are specific to checking files.
 
+mod level;
+
 use std::fmt::{self, Display, Formatter};
 
 use serde_json::Value;

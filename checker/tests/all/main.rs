@@ -32,6 +32,7 @@ mod lock_clients;
 mod manual;
 mod models;
 mod monitor;
+mod object_levels;
 mod oracle;
 mod reading;
 mod readme;

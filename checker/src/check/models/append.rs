@@ -6,8 +6,11 @@ use super::{FileModel, ParseError, Setup, distinct};
 use crate::check::reading::InputError;
 use crate::history::{Event, Operation};
 use crate::model::{AppendOp, AppendRet, AppendString};
+use crate::trace::{KeyHistory, Object};
 
 impl FileModel for AppendString {
+    const OBJECT: Option<fn(KeyHistory<Self>) -> Object> = Some(Object::Text);
+
     fn op(event: &Event) -> Result<AppendOp, ParseError> {
         let value = &event.value;
         let text = || {

@@ -7,8 +7,11 @@ use crate::check::initial;
 use crate::check::reading::{InputError, integer, integer_or_nil};
 use crate::history::{Event, Operation, Time};
 use crate::model::{Counter, CounterOp, CounterRet};
+use crate::trace::{KeyHistory, Object};
 
 impl FileModel for Counter {
+    const OBJECT: Option<fn(KeyHistory<Self>) -> Object> = Some(Object::Counter);
+
     fn op(event: &Event) -> Result<CounterOp, ParseError> {
         Ok(match event.f.as_str() {
             "add" => CounterOp::Add(integer(&event.value)?),

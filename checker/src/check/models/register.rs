@@ -7,13 +7,17 @@ use crate::check::initial;
 use crate::check::reading::{InputError, integer_or_nil};
 use crate::history::{Event, Operation};
 use crate::model::{CasRegister, RegisterOp, RegisterRet};
+use crate::trace::{KeyHistory, Object};
 
 impl FileModel for CasRegister {
+    const OBJECT: Option<fn(KeyHistory<Self>) -> Object> = Some(Object::Register);
+
     fn op(event: &Event) -> Result<RegisterOp, ParseError> {
         let value = &event.value;
         Ok(match event.f.as_str() {
             "read" => RegisterOp::Read,
             "write" => RegisterOp::write(integer_or_nil(value)?),
+            "delete" => RegisterOp::WriteNil,
             "cas" => match value.as_array().map(Vec::as_slice) {
                 Some([expect, new]) => {
                     RegisterOp::cas(integer_or_nil(expect)?, integer_or_nil(new)?)

@@ -6,15 +6,19 @@ use serde_json::Value;
 
 use super::{FileModel, ParseError, Setup, distinct};
 use crate::check::initial;
+use crate::check::level::Level;
 use crate::check::reading::{InputError, integer, list_or_nil};
 use crate::history::{Event, Operation};
 use crate::model::{Set, SetOp, SetRet};
+use crate::trace::{KeyHistory, Object};
 
 impl FileModel for Set {
+    const OBJECT: Option<fn(KeyHistory<Self>) -> Object> = Some(Object::Set);
+
     fn op(event: &Event) -> Result<SetOp, ParseError> {
         let value = &event.value;
         Ok(match event.f.as_str() {
-            "add" => SetOp::Add(integer(value)?),
+            "add" | "broadcast" => SetOp::Add(integer(value)?),
             "remove" => SetOp::Remove(integer(value)?),
             "contains" => SetOp::Contains(integer(value)?),
             "read" | "read-set" => SetOp::Read,
@@ -59,6 +63,11 @@ impl FileModel for Set {
         let seen: BTreeSet<i64> = all.iter().flat_map(known).collect();
         let preexisting: Vec<i64> = seen.into_iter().filter(|element| !added(element)).collect();
         distinct(std::iter::once(preexisting).filter(|some| !some.is_empty()))
+    }
+
+    /// Selects eventual consistency for Maelstrom's broadcast workload, which promises no more.
+    fn default_level(event: &Event) -> Option<Level> {
+        (event.f == "broadcast").then_some(Level::Eventual)
     }
 
     /// Returns true for a read that returned nil. An empty set is written `#{}` or `[]`. Nil means

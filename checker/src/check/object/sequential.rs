@@ -70,6 +70,27 @@ pub(super) fn check<M: FileModel>(
     }
 }
 
+/// Searches all keys together, without explaining the result.
+pub(super) fn validity<M: FileModel>(record: &ObjectRecord<'_, M>, budget: &Budget) -> Validity {
+    match search(record, &record.keys, &record.file.initial, budget).0 {
+        Decision::Valid { .. } => Validity::Valid,
+        Decision::Unknown => Validity::Unknown,
+        Decision::Invalid { .. } => Validity::Invalid,
+    }
+}
+
+/// Returns the state that `initial` gives to `key`.
+pub(super) fn initial_state<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    initial: &Initial,
+    key: &str,
+) -> M::State {
+    let (model, setup) = (&record.model, setup::<M>(initial, key));
+    setup.iter().fold(model.init(), |state, (op, ret)| {
+        model.step(&state, op, Some(ret)).unwrap_or(state)
+    })
+}
+
 /// Searches each key alone, and then all keys together unless one of them is invalid.
 fn search_keys<M: FileModel>(
     record: &ObjectRecord<'_, M>,
@@ -136,10 +157,7 @@ fn search<M: FileModel>(
     let model = &record.model;
     let (mut all, mut states) = (Vec::new(), Vec::with_capacity(keys.len()));
     for (index, (key, packed)) in (0..).zip(keys) {
-        let setup = setup::<M>(initial, key);
-        states.push(setup.iter().fold(model.init(), |state, (op, ret)| {
-            model.step(&state, op, Some(ret)).unwrap_or(state)
-        }));
+        states.push(initial_state(record, initial, key));
         let operations = packed.operations(OrderBy::Position, Vec::new());
         let operations = record.by_client(operations).into_iter();
         let spans = packed.spans(OrderBy::Position, 0);
