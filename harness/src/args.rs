@@ -367,6 +367,7 @@ impl Command {
                 }
                 Ok(())
             }
+            Command::Check(args) => args.complete(),
             Command::Scenario(args) => {
                 if let Some(name) = &mut args.run.plan {
                     *name = checked_plan(name, scenario::scenario(name)?)?;

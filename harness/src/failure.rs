@@ -1,6 +1,7 @@
 //! The error type of all commands: a message for the user and an exit code.
 
 use crate::console::print_error_line;
+use crate::custom::CustomError;
 use crate::names::UnknownName;
 use crate::plan::PlanError;
 use crate::printable;
@@ -62,6 +63,15 @@ impl Failure {
 impl From<PlanError> for Failure {
     fn from(error: PlanError) -> Self {
         Failure::usage(error)
+    }
+}
+
+impl From<CustomError> for Failure {
+    fn from(error: CustomError) -> Self {
+        Failure {
+            meaning: Some("a program of the workload failed, so the target was not tested"),
+            ..Failure::harness(error)
+        }
     }
 }
 

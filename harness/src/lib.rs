@@ -16,6 +16,7 @@ mod clock;
 mod command;
 mod compat;
 mod console;
+mod custom;
 mod evidence;
 mod facts;
 mod failure;

@@ -44,10 +44,12 @@ pub(crate) use nemeses::Nemeses;
 pub(crate) use resolved::{BackendChoices, ResolvedPlan};
 pub(crate) use scenario::Scenario;
 pub(crate) use worker::Worker;
+pub(crate) use workload::read_workload;
 
 use self::schedule::ExcludedFaults;
 use self::timing::FaultTiming;
 use crate::capacity::Capacity;
+use crate::custom::{self, Definition, OperationKinds};
 use crate::guarantees::Guarantees;
 use crate::level::RequestedLevels;
 use crate::span::Span;
@@ -81,6 +83,7 @@ pub(crate) struct Plan {
     /// The name of the target.
     pub(crate) target: String,
     /// The name of the workload that clients run.
+    #[serde(deserialize_with = "stored::workload_name")]
     pub(crate) workload: WorkloadName,
     /// The levels that the user requested. `guarantees` already reflects them.
     pub(crate) level: Option<RequestedLevels>,
@@ -169,6 +172,8 @@ pub(crate) struct Plan {
     pub(crate) scenario: Option<Scenario>,
     /// The workloads and weights of the `mixed` workload, or `None` for the default mix.
     pub(crate) mix: Option<Mix>,
+    /// The user's own workload, if `workload` is `custom`.
+    pub(crate) custom: Option<Definition>,
     /// The guarantees that the run is checked for.
     #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
     pub(crate) guarantees: Guarantees,
@@ -189,6 +194,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl Plan {
     /// Creates the workload that the plan's clients run.
     pub(crate) fn load(&self) -> Box<dyn Workload> {
+        if let Some(definition) = &self.custom {
+            return custom::load(definition);
+        }
         let settings = self.request_settings();
         match &self.mix {
             Some(mix) => mix.build_with(self.concurrency, settings),
@@ -202,6 +210,17 @@ impl Plan {
         RequestSettings::default()
             .with_key_lifetimes(self.key_lifetimes)
             .with_deletes(system.is_some_and(|system| system.client.deletes))
+    }
+
+    /// Returns the name of the workload as reports show it.
+    pub(crate) fn workload_name(&self) -> &str {
+        let custom = self.custom.as_ref();
+        custom.map_or(self.workload.as_str(), |custom| &custom.name)
+    }
+
+    /// Returns the meaning of the workload's operation names.
+    pub(crate) fn kinds(&self) -> OperationKinds {
+        OperationKinds::of(self.custom.as_ref())
     }
 
     /// Returns the target under test.

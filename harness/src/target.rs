@@ -340,6 +340,9 @@ pub struct RequestContext {
     pub process: u64,
     /// Whether the request, if it is a transaction, is on lists instead of registers.
     pub is_on_lists: bool,
+    /// Whether the request belongs to a workload of the user's own. Its name then implies nothing,
+    /// and its argument and its result must be passed on unchanged.
+    pub is_custom: bool,
 }
 
 /// A checker for the traces that the nodes of a cluster write during a run.

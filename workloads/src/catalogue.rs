@@ -145,6 +145,10 @@ impl WorkloadName {
     pub const SET: WorkloadName = WorkloadName(1);
     /// The `mixed` workload, which runs several workloads concurrently.
     pub const MIXED: WorkloadName = WorkloadName(SPECS.len() - 1);
+    /// The name that a plan gives to a workload of the user's own, which the harness implements.
+    /// It is not among [`WorkloadName::all`], and does not parse.
+    #[doc(hidden)]
+    pub const CUSTOM: WorkloadName = WorkloadName(SPECS.len());
 
     /// Returns all workloads, in the order in which the documentation lists them.
     pub fn all() -> impl Iterator<Item = WorkloadName> {
@@ -152,7 +156,13 @@ impl WorkloadName {
     }
 
     pub(crate) fn spec(self) -> &'static WorkloadSpec {
-        SPECS[self.0]
+        /// Like a mix, a custom workload has no requests or checks that are known in advance.
+        const CUSTOM: WorkloadSpec = WorkloadSpec {
+            name: "custom",
+            summary: "programs that a workload file names",
+            ..crate::mixed::SPEC
+        };
+        SPECS.get(self.0).copied().unwrap_or(&CUSTOM)
     }
 
     /// Returns true for [`WorkloadName::MIXED`].

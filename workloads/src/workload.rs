@@ -74,6 +74,12 @@ pub trait Workload: Send + Sync {
         None
     }
 
+    /// Returns the reason why the workload can no longer generate requests, if it depends on
+    /// something that has failed. The requests that it returns from then on must not be sent.
+    fn error(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the checks to run on the complete history.
     fn checks(&self) -> Vec<HistoryCheck>;
 

@@ -1,7 +1,9 @@
 //! Command-line options of `ordeal check`.
 
 use super::{NameParser, workload};
+use crate::failure::Failure;
 use crate::level::{LevelParser, RequestedLevels};
+use crate::names;
 use crate::span::Span;
 use clap::Args;
 use ordeal_checker::check::{CheckOptions, Initial, ModelName};
@@ -18,7 +20,8 @@ Exit codes (for a run directory, the same as `ordeal run`):
    0  every history is valid
    1  a history has a violation
    2  no violation, but a history is undecided
-  64  no violation, but the arguments or a file are invalid")]
+  64  no violation, but the arguments or a file are invalid
+  70  no violation, but a program of the workload failed")]
 pub(crate) struct CheckArgs {
     /// Run directories, Jepsen store directories or history files (plain, gzip or zstd); `-` reads
     /// standard input
@@ -38,9 +41,15 @@ pub(crate) struct CheckArgs {
         conflicts_with = "workload"
     )]
     pub(crate) initial: Option<Initial>,
-    /// Check the file as the history of an ordeal run with this workload [default: inferred from
-    /// the history]
-    #[arg(long, value_name = "NAME", value_parser = workload, conflicts_with = "format")]
+    /// Check the file as the history of an ordeal run with this workload, or check any history
+    /// with the programs of this workload file [default: inferred from the history]
+    #[arg(id = "workload", long = "workload", value_name = "NAME|PATH")]
+    named_workload: Option<String>,
+    /// The workload file that `--workload` names.
+    #[arg(skip)]
+    pub(crate) workload_file: Option<PathBuf>,
+    /// The built-in workload that `--workload` names.
+    #[arg(skip)]
     pub(crate) workload: Option<WorkloadName>,
     /// Consistency model or isolation level. For a run, also a list such as
     /// sequential,append=read-committed [default: the levels in a run's plan; otherwise the
@@ -65,6 +74,9 @@ pub(crate) struct CheckArgs {
     /// Print a diagram of the conflicting operations
     #[arg(long, conflicts_with = "json")]
     pub(crate) explain: bool,
+    /// Execute the workload programs that a run's plan embeds without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 /// One `--budget` limit.
@@ -107,6 +119,20 @@ impl FromStr for Limit {
 }
 
 impl CheckArgs {
+    /// Resolves `--workload` to a file or a built-in workload.
+    pub(super) fn complete(&mut self) -> Result<(), Failure> {
+        match self.named_workload.take() {
+            None => {}
+            Some(path) if names::is_path(&path) => self.workload_file = Some(path.into()),
+            Some(name) if self.format.is_none() => self.workload = Some(workload(&name)?),
+            Some(name) => {
+                let message = format!("--workload {name} cannot be used with --format; omit one");
+                return Err(Failure::usage(message));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns true if an option selects a model check instead of the checks of a run's workload.
     pub(crate) fn selects_model(&self) -> bool {
         self.model.is_some() || self.initial.is_some()

@@ -27,7 +27,7 @@ pub(crate) struct Campaign {
     /// supplies the value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) targets: Vec<String>,
-    /// Workload names, or paths of mix files.
+    /// Workload names, or paths of workload files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) workloads: Vec<String>,
     /// Nemesis names.
@@ -274,12 +274,12 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 impl Case {
     fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>) -> Self {
         // A mix is named after its file.
-        let mix = choice[1].filter(|name| names::is_path(name));
+        let mix = choice[1].filter(|name| names::is_path(name) && plan.custom.is_none());
         let mix = mix.and_then(|path| Path::new(path).file_stem());
         let mix = mix.map(|stem| stem.to_string_lossy().into_owned());
         let [target, workload, nemesis] = [
             plan.target.clone(),
-            mix.unwrap_or_else(|| plan.workload.to_string()),
+            mix.unwrap_or_else(|| plan.workload_name().to_owned()),
             plan.nemesis_name(),
         ];
         let mut parts = vec![target.clone(), workload.clone(), nemesis.clone()];

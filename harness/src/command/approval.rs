@@ -1,6 +1,7 @@
 //! Shows the commands that a plan embeds, and asks for approval before they are executed.
 
 use crate::console::print_error_line;
+use crate::custom::Definition;
 use crate::failure::Failure;
 use crate::plan::{Draft, Plan};
 use crate::printable;
@@ -30,7 +31,9 @@ impl Origin {
         let has_binary = file.node_binary.is_some() && flags.node_binary.is_none();
         // A flag can name a command or a file to write, as PostgreSQL's `archive_command` does.
         let has_flags = file.node_flags.is_some() && flags.node_flags.is_none();
-        if has_system || has_binary || has_flags {
+        let has_custom =
+            file.custom.is_some() && flags.workload.is_none() && flags.custom.is_none();
+        if has_system || has_binary || has_flags || has_custom {
             Origin::Plan
         } else {
             Origin::User
@@ -39,7 +42,7 @@ impl Origin {
 }
 
 /// The settings of a plan that determine which programs run, and with which arguments.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Commands {
     node_binary: Option<PathBuf>,
     /// The flags, except for those that the system lists as random alternatives.
@@ -48,11 +51,12 @@ pub(super) struct Commands {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     options: BTreeMap<String, String>,
     system: Option<Description>,
+    custom: Option<Definition>,
 }
 
 impl Commands {
     /// Returns the commands of `plan`, or `None` if its target is compiled into this program and
-    /// gets only its own random flags.
+    /// gets only its own random flags, and its workload is built in.
     pub(super) fn of(plan: &Plan) -> Option<Self> {
         let random = match &plan.system {
             Some(system) => system.random_flags.concat(),
@@ -61,30 +65,52 @@ impl Commands {
         let mut node_flags = plan.node_flags.clone();
         node_flags.retain(|flag| !random.contains(flag));
         let is_custom = plan.node_binary.is_some() || !node_flags.is_empty();
-        (plan.system.is_some() || is_custom).then(|| Commands {
+        (plan.system.is_some() || plan.custom.is_some() || is_custom).then(|| Commands {
             node_binary: plan.node_binary.clone(),
             node_flags,
             options: plan.options.clone(),
             system: plan.system.clone(),
+            custom: plan.custom.clone(),
         })
+    }
+
+    fn of_workload(custom: Option<Definition>) -> Self {
+        Commands {
+            custom,
+            ..Commands::default()
+        }
     }
 
     fn to_toml(&self) -> String {
         toml::to_string(self).expect("a part of a plan serializes to TOML")
     }
 
-    /// Returns the entries that the record must hold: the text, and one per binary file. A file is
-    /// identified by its inode and change time, which an archive cannot set.
+    /// Returns the entries that the record must hold: the text of the target and of the workload,
+    /// and one per binary file. A file is identified by its inode and change time, which an archive
+    /// cannot set.
     fn entries(&self) -> Vec<String> {
         let (mut text, mut entries) = (self.clone(), Vec::new());
         let programs = text.system.iter_mut().flat_map(|it| &mut it.programs);
-        for (name, path) in programs {
+        let mut linked = self
+            .custom
+            .iter()
+            .flat_map(|it| it.programs.clone())
+            .collect::<Vec<_>>();
+        let linked = linked.iter_mut().map(|(name, path)| (&*name, path));
+        for (name, path) in programs.chain(linked) {
             // Each run has its own copy, so the path is not part of the text.
             let file = std::mem::take(path).metadata().ok();
             let identity = file.map(|it| (it.dev(), it.ino(), it.ctime(), it.ctime_nsec()));
             entries.push(format!("file {name:?} {identity:?}\n"));
         }
-        entries.push(text.to_toml());
+        // A check executes only the workload, which is therefore approved by itself.
+        let workload = Commands::of_workload(text.custom.take());
+        let parts = [text, workload].into_iter();
+        entries.extend(
+            parts
+                .filter(|it| *it != Commands::default())
+                .map(|it| it.to_toml()),
+        );
         entries
     }
 
@@ -106,8 +132,12 @@ impl Commands {
         let mut settings = self.clone();
         let system = settings.system.as_mut();
         let files = system.map(|system| std::mem::take(&mut system.embedded_files));
+        let texts = settings
+            .custom
+            .as_mut()
+            .map(|custom| std::mem::take(&mut custom.texts));
         let mut out = "ordeal: this plan executes the following, with your privileges\n".to_owned();
-        for (name, text) in files.unwrap_or_default() {
+        for (name, text) in files.into_iter().chain(texts).flatten() {
             let _ = writeln!(out, "  file {}", printable::line(&name));
             if !is_known {
                 out += &indented(&text);
@@ -136,6 +166,19 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
         return Ok(true);
     }
     confirm(&commands, &record(), || yes.then_some(true).or_else(ask))
+}
+
+/// Requires approval of the `custom` workload of a stored plan, for a command that otherwise
+/// executes nothing. Unlike [`admit`], this does not proceed without a terminal.
+///
+/// # Errors
+/// If the workload is not approved.
+pub(super) fn require_workload(custom: Option<&Definition>, yes: bool) -> Result<(), Failure> {
+    let (commands, record) = (Commands::of_workload(custom.cloned()), record());
+    if commands.is_in(&record) {
+        return Ok(());
+    }
+    confirm(&commands, &record, || Some(yes || ask() == Some(true))).map(drop)
 }
 
 /// Implements [`admit`]. `answer` returns the user's decision, or `None` without a terminal.

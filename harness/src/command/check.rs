@@ -3,6 +3,7 @@
 //! A run directory gets a full verdict. The history file of a run gets only the checks of its
 //! workload. Any other file is checked against a model by the file checker.
 
+mod custom;
 mod run;
 mod text;
 
@@ -160,6 +161,9 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         return Err(Failure::in_file(path, message));
     }
     let path = history_in(path)?;
+    if let Some(workload) = custom::workload_of(&path, args)? {
+        return custom::check(&path, &workload, args);
+    }
     let is_for_file = args.level.as_ref().is_none_or(|it| it.single().is_some());
     if let Some(mut workload) = RunWorkload::of(&path, args)? {
         let RunWorkload {

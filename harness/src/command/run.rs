@@ -6,6 +6,7 @@ use super::run_report::{publish, rerun};
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::RunClock;
 use crate::console::{exit_after_printing, print_document, print_error_line};
+use crate::custom::{self, CustomError};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
 use crate::plan::{self, BackendChoices, DiskSetting, Plan, PlanError, ResolvedPlan};
@@ -116,8 +117,13 @@ fn attempt(
 ) -> Result<Exit, Failure> {
     let (plan, is_generated, origin) = make(args, targets)?;
     if args.dry_run {
+        if args.operations > 0 && origin == Origin::Plan {
+            approval::require_workload(plan.custom.as_ref(), args.yes)?;
+        }
         let workload = plan.load();
-        let printed = dry_run(&plan, is_generated, &*workload, args.operations);
+        let text = dry_run(&plan, is_generated, &*workload, args.operations);
+        workload_error(&*workload)?;
+        let printed = print_document(&text);
         return Ok(exit_after_printing(printed, Exit::Valid));
     }
     let is_approved = match args.with_parent {
@@ -136,6 +142,7 @@ fn attempt(
     if is_approved {
         approval::approve_stored(setting.directory.path());
     }
+    plan.plan.custom.iter().try_for_each(custom::try_programs)?;
     setting.rerun = rerun(args);
     let path = setting.directory.path().display();
     print_error_line(format_args!(
@@ -218,13 +225,14 @@ pub(super) fn fresh_seed() -> u64 {
     u64::from(seed % 1_000_000)
 }
 
-/// Prints the plan and the first `operations` requests of each worker, without probing the machine.
-fn dry_run(
-    plan: &Plan,
-    is_generated: bool,
-    workload: &dyn Workload,
-    operations: u32,
-) -> io::Result<()> {
+/// Returns an error if the generator of a custom `workload` has failed.
+fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
+    let error = workload.error();
+    error.map_or(Ok(()), |error| Err(CustomError::Program(error)))
+}
+
+/// Returns the plan and the first `operations` requests of each worker, without probing the machine.
+fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations: u32) -> String {
     if is_generated && plan.nemesis.is_combined() {
         print_error_line(format_args!(
             "ordeal: this schedule uses every fault class of {}; a real run generates a new one \
@@ -240,7 +248,7 @@ fn dry_run(
             writeln!(text, "# worker {worker}: {next}").expect("writing to a string cannot fail");
         }
     }
-    print_document(&text)
+    text
 }
 
 /// Enters the sandbox, selects the fault backends and creates the run directory. Starts no node.
@@ -264,7 +272,7 @@ pub(super) fn set_up(
     let outer = ProcessIdentity::of(std::process::id());
     let sandbox = enter().map_err(Failure::harness)?;
     let (backend, disks, backends) = select_backends(&mut plan, is_generated, &sandbox)?;
-    let name = format!("{}-{}-{}", plan.target, plan.workload, plan.seed);
+    let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
     let directory = RunDirectory::create(results, &name)?;
     outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
     if let Some(system) = &mut plan.system {
@@ -378,7 +386,9 @@ async fn run_plan(
     setting: &RunSetting,
     keep_data: bool,
 ) -> Result<Evidence, Failure> {
-    let error = match run::run(plan, setting).await {
+    let result = run::run(plan, setting).await;
+    workload_error(&*setting.workload)?;
+    let error = match result {
         Ok(evidence) => return Ok(evidence),
         Err(error) => error,
     };

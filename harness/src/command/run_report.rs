@@ -78,6 +78,7 @@ pub(super) fn with_report<T>(
     let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
     Ok(render(&Report::new(RunView {
         verdict,
+        is_custom: evidence.plan.custom.is_some(),
         clients: &clients,
         faults: &faults,
         observations: &evidence.cluster,

@@ -6,6 +6,7 @@ use super::schedule::ExcludedFaults;
 use super::timing::SpanRange;
 use crate::alias::{Alias, HiddenKeys, Spellings};
 use crate::capacity::Capacity;
+use crate::custom::Definition;
 use crate::guarantees::Guarantees;
 use crate::level::{LevelParser, RequestedLevels};
 use crate::span::Span;
@@ -47,7 +48,7 @@ pub(crate) struct Draft {
     /// [default: raft]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) target: Option<String>,
-    /// Workload to run: a name from `ordeal list`, or the path of a workload mix file [default:
+    /// Workload to run: a name from `ordeal list`, or the path of a workload file [default:
     /// a mix of all that the target supports; register with --node-binary]
     #[arg(long, value_name = "NAME|PATH")]
     pub(crate) workload: Option<String>,
@@ -195,6 +196,8 @@ pub(crate) struct Draft {
     pub(crate) scenario: Option<ScenarioDraft>,
     #[arg(skip)]
     pub(crate) mix: Option<Mix>,
+    #[arg(skip)]
+    pub(crate) custom: Option<Definition>,
     #[arg(skip)]
     pub(crate) guarantees: Option<Guarantees>,
     #[arg(skip)]

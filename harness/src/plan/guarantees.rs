@@ -27,6 +27,12 @@ impl Draft {
         &self,
         workload: WorkloadName,
     ) -> Result<Guarantees, PlanError> {
+        if let Some(custom) = &self.custom {
+            let refused = custom.refuse_level(self.level.is_some() || self.loss_window.is_some());
+            return refused
+                .map(|()| Guarantees::default())
+                .map_err(PlanError::Invalid);
+        }
         let workloads = components(workload, self.mix.as_ref());
         let is_stored = self.format.is_some() && !self.has_outdated_guarantees;
         let mut guarantees = self.guarantees.clone().unwrap_or_default();
@@ -80,7 +86,7 @@ impl Plan {
         ) {
             (Some(window), _) => format!("a loss window ({window})"),
             (None, Some(levels)) => format!("the level {levels}"),
-            (None, None) => format!("workload {}", self.workload),
+            (None, None) => format!("workload {}", self.workload_name()),
         };
         Err(PlanError::Invalid(format!(
             "stop_on_violation is not supported for {subject}, which is checked only after the \

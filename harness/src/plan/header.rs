@@ -93,6 +93,9 @@ impl Plan {
     }
 
     fn describe_workload(&self) -> String {
+        if let Some(custom) = &self.custom {
+            return format!("{}: from a workload file", custom.name);
+        }
         let workload = self.workload;
         match &self.mix {
             Some(mix) => format!("{workload}: {mix}"),

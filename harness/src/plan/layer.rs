@@ -155,9 +155,9 @@ impl Draft {
         if self.target.is_some() {
             other.system = None;
         }
-        // The mix in `other` belongs to the workload that `other` names.
+        // The mix or the programs in `other` belong to the workload that `other` names.
         if self.workload.is_some() {
-            other.mix = None;
+            (other.mix, other.custom) = (None, None);
         }
         // A stored plan recorded its guarantees for one system and workload.
         let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();

@@ -68,6 +68,9 @@ pub(super) fn apply(mut draft: Draft, defects: &[String]) -> Result<Draft, PlanE
     if draft.mix.is_some() && draft.workload.is_none() {
         draft.workload = Some(WorkloadName::MIXED.to_string());
     }
+    if draft.custom.is_some() && draft.workload.is_none() {
+        draft.workload = Some(WorkloadName::CUSTOM.to_string());
+    }
     let has_faults = draft.nemesis.is_some() || draft.fault.is_some() || draft.scenario.is_some();
     match recipe(defect) {
         Some(Recipe::Random(workload, nemesis, flags)) => Ok(draft.or(Draft {

@@ -5,11 +5,14 @@
 
 use super::draft::read_text;
 use super::nemeses::Nemeses;
+use super::workload::check_custom;
 use super::{FORMAT, Plan, PlanError};
 use crate::span::Span;
 use crate::store::confined;
 use crate::target::system::Protocol;
 use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_workloads::WorkloadName;
+use serde::{Deserialize, Deserializer};
 use std::path::Path;
 
 /// The minimum timeout of a read of all data, for stored plans from versions that did not record
@@ -19,6 +22,14 @@ const FULL_READ_TIMEOUT: Span = Span::from_secs(10);
 /// Returns the sentinel value that stands for a duration that the file does not set.
 pub(super) const fn unset() -> Span {
     Span::from_millis(0)
+}
+
+/// Deserializes the name of a built-in workload, or `custom`.
+pub(super) fn workload_name<'de, D: Deserializer<'de>>(from: D) -> Result<WorkloadName, D::Error> {
+    match String::deserialize(from)? {
+        name if name == WorkloadName::CUSTOM.as_str() => Ok(WorkloadName::CUSTOM),
+        name => name.parse().map_err(serde::de::Error::custom),
+    }
 }
 
 impl Plan {
@@ -80,6 +91,9 @@ impl Plan {
             return invalid(error.to_string());
         }
         if let Err(error) = plan.guarantees.check() {
+            return invalid(error);
+        }
+        if let Err(error) = check_custom(Some(plan.workload.as_str()), plan.custom.as_ref()) {
             return invalid(error);
         }
         if let Err(error) = Nemeses::parse(&plan.nemesis.to_string(), &plan.model()) {

@@ -125,6 +125,7 @@ impl Draft {
             schedule: FaultPlan::default(),
             scenario: None,
             mix: self.mix,
+            custom: self.custom,
             options: self.options.unwrap_or_default(),
             system: self.system,
             has_released_defaults: self.has_released_defaults,

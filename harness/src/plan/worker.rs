@@ -228,7 +228,9 @@ impl Plan {
             usize::from(self.topology().serving_count()),
             self.op_timeout.0,
         );
-        let (has_cas, has_large_values) = (self.has_cas(), self.scenario.is_none());
+        // The operations of a custom workload are never rewritten.
+        let has_cas = self.has_cas() || self.custom.is_some();
+        let has_large_values = self.scenario.is_none();
         let (bursty, short_timeout) = self.special_role_counts();
         let full_timeout = self.concurrency - short_timeout;
         let kinds = [

@@ -2,6 +2,7 @@
 
 use super::draft::read_text;
 use super::{Draft, PlanError};
+use crate::custom::{self, Definition};
 use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
@@ -9,7 +10,7 @@ use ordeal_workloads::internal::mix_of_all;
 use ordeal_workloads::mix::KeyLifetimes;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 impl Draft {
     /// Returns the requested workload, or else a mix of all that the target supports. For `mixed`,
@@ -18,6 +19,11 @@ impl Draft {
         &mut self,
         target: &dyn Target,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
+        let is_valid = check_custom(self.workload.as_deref(), self.custom.as_ref());
+        is_valid.map_err(PlanError::Invalid)?;
+        if let Some(definition) = &self.custom {
+            return self.select_custom(definition);
+        }
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
         // A stored plan that names `mixed` without its parts keeps the parts that it had.
@@ -93,7 +99,21 @@ impl Draft {
         })
     }
 
-    /// Loads the target description if `target` is a path, and the mix if `workload` is a path.
+    fn select_custom(
+        &self,
+        definition: &Definition,
+    ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
+        let problem = match (&definition.generator, &self.mix) {
+            (Some(_), None) => return Ok((WorkloadName::CUSTOM, custom::load(definition))),
+            (None, _) => "needs a `generator` to be run; add one to its workload file",
+            (_, Some(_)) => "cannot be mixed with others; remove the [mix] table",
+        };
+        let name = &definition.name;
+        Err(PlanError::Invalid(format!("workload {name} {problem}")))
+    }
+
+    /// Loads the target description if `target` is a path, and the mix or the custom workload if
+    /// `workload` is a path.
     ///
     /// # Errors
     /// If one of these files is unreadable or invalid.
@@ -107,7 +127,13 @@ impl Draft {
             return Ok(());
         };
         let path = PathBuf::from(path);
-        let mix = toml::from_str(&read_text(&path)?).map_err(|source| {
+        let text = read_text(&path)?;
+        if Definition::is_meant_by(&text) {
+            self.custom = Some(Definition::parse(&text, &path).map_err(PlanError::Invalid)?);
+            self.workload = Some(WorkloadName::CUSTOM.to_string());
+            return Ok(());
+        }
+        let mix = toml::from_str(&text).map_err(|source| {
             PlanError::Invalid(format!(
                 "invalid workload mix {} (example: `shares = {{ register = 3, queue = 1 }}`): \
                  {source}",
@@ -120,10 +146,34 @@ impl Draft {
     }
 }
 
+/// Reads the custom workload in the file at `path`.
+///
+/// # Errors
+/// If the file is unreadable or invalid.
+pub(crate) fn read_workload(path: &Path) -> Result<Definition, PlanError> {
+    Definition::parse(&read_text(path)?, path).map_err(PlanError::Invalid)
+}
+
+/// Checks that the `[custom]` table of a plan is valid, and agrees with its `workload`.
+pub(super) fn check_custom(
+    workload: Option<&str>,
+    custom: Option<&Definition>,
+) -> Result<(), String> {
+    let is_custom = workload == Some(WorkloadName::CUSTOM.as_str());
+    match (custom, workload) {
+        (None, _) if is_custom => Err("workload custom requires a [custom] table".to_owned()),
+        (None, _) => Ok(()),
+        (Some(_), Some(name)) if !is_custom => Err(format!(
+            "a [custom] table requires workload custom, got {name}; remove one of them"
+        )),
+        (Some(custom), _) => custom.validate().map_err(|why| format!("[custom]: {why}")),
+    }
+}
+
 fn join_names(served: &[WorkloadName]) -> String {
     let names: Vec<&str> = served.iter().map(|name| name.as_str()).collect();
     match names.as_slice() {
-        [] => "none".to_owned(),
+        [] => "none; add one to its `workloads`, or pass a workload file".to_owned(),
         names => names.join(", "),
     }
 }

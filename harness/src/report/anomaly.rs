@@ -3,7 +3,7 @@
 use super::cause::{Leader, NodeFault, acknowledger, next_leader};
 use super::context::Context;
 use super::figure::{at, millis};
-use super::lead::{Claim, Voice, claim};
+use super::lead::{Claim, Voice, claim, custom_claim};
 use super::linearizable_prefix::LinearizablePrefix;
 use super::loss::losses_table;
 use super::operation::{completion_text, invocation_text, key_text};
@@ -45,7 +45,10 @@ pub(super) struct ExplainedAnomaly<'a> {
 impl<'a> ExplainedAnomaly<'a> {
     fn of(run: &RunView<'a>, (axis, validity, anomaly): RankedAnomaly<'a>) -> Self {
         let history: &'a [Operation] = &run.clients.operations;
-        let prefix = LinearizablePrefix::of(anomaly, history);
+        // The names of a custom workload's operations and anomalies imply nothing.
+        let prefix = (!run.is_custom)
+            .then(|| LinearizablePrefix::of(anomaly, history))
+            .flatten();
         let blocked = prefix.as_ref().and_then(LinearizablePrefix::impossible);
         let find = |index: &u64| history.iter().find(|one| one.invocation.index == *index);
         let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
@@ -53,6 +56,12 @@ impl<'a> ExplainedAnomaly<'a> {
         let repair = witnesses.first().copied().filter(|_| has_repair);
         witnesses.sort_by_key(|one| Some(*one) != repair.or(blocked));
         let voice = Voice::of(run.verdict);
+        let claim = |anomaly, witnesses: &[_], history, voice| {
+            if run.is_custom {
+                return custom_claim(anomaly, witnesses, voice);
+            }
+            claim(anomaly, witnesses, history, voice)
+        };
         // The claim must be about the blamed operation, or about a result that contradicts it.
         let claim = claim(anomaly, &witnesses, history, voice)
             .filter(|claim| {

@@ -95,6 +95,27 @@ pub(super) fn claim<'a>(
     })
 }
 
+/// Returns the statement of an anomaly that the model of a custom workload found. The anomalies of
+/// its checker keep their own messages.
+pub(super) fn custom_claim<'a>(
+    anomaly: &Anomaly,
+    witnesses: &[&'a Operation],
+    voice: Voice,
+) -> Option<Claim<'a>> {
+    let is_searched = anomaly.kind == "nonlinearizable" && anomaly.details["blocked"].is_array();
+    let observer = *witnesses.first().filter(|_| is_searched)?;
+    let (name, statement) = (term("", &anomaly.kind), response(observer, voice));
+    let object = key(observer);
+    Some(Claim {
+        sentence: format!(
+            "{name}: {statement}, which no order of the operations on {object} explains."
+        ),
+        observer,
+        contradicted: None,
+        is_loss: false,
+    })
+}
+
 fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice) -> Claim<'a> {
     let statement = response(observer, voice);
     let (sentence, contradicted) = match diagnosis {

@@ -20,7 +20,8 @@ pub(super) fn key_text(operation: &Operation) -> Option<String> {
 
 /// Formats the invocation: `write k3 = 5`.
 pub(super) fn invocation_text(operation: &Operation) -> String {
-    if let Some(text) = describe_invocation(&operation.invocation) {
+    // A custom workload's `txn` need not have steps.
+    if let Some(text) = describe_invocation(&operation.invocation).filter(|it| !it.is_empty()) {
         return text;
     }
     let mut text = operation.invocation.f.clone();

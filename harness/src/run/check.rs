@@ -23,6 +23,7 @@ pub(crate) use witness::{attach_operations, restore_values};
 use super::coverage::Coverage;
 use super::page_cache;
 use crate::clock::millis;
+use crate::custom::CustomError;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::verdict::{AxisVerdict, Exit, FORMAT, OperationCounts, Timing, Verdict};
@@ -95,6 +96,9 @@ pub(crate) fn check_run(
     let (start, probe) = (Instant::now(), workload.probes(0));
     let mut exercised = Exercised::new(evidence, workload);
     let (outcomes, coverage, progress) = observe(evidence, workload, &probe, &mut exercised)?;
+    if let Some(error) = workload.error() {
+        return Err(CustomError::Program(error).into());
+    }
     let mut findings: BTreeMap<Axis, Vec<Finding>> = BTreeMap::new();
     let mut explanations = Vec::new();
     for (axis, result) in history::check_history(evidence, workload, budget)? {
@@ -110,7 +114,7 @@ pub(crate) fn check_run(
         run: run.to_owned(),
         seed: plan.seed,
         target: plan.target.clone(),
-        workload: plan.workload.to_string(),
+        workload: plan.workload_name().to_owned(),
         nemesis: plan.nemesis_name(),
         defects: plan.defects.clone(),
         guarantees: plan.guarantees.clone(),
@@ -179,6 +183,10 @@ fn workload_axis(
     mut found: Vec<Finding>,
     evidence: &Evidence,
 ) -> Result<AxisVerdict, Failure> {
+    // The hint depends on the meaning of the built-in operations and anomalies.
+    if evidence.plan.custom.is_some() {
+        return Ok(AxisVerdict::of(found));
+    }
     let history = || Ok(evidence.history.events()?.map(|event| Ok(event?)));
     found.extend(page_cache::finding(
         axis,

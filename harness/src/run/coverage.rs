@@ -9,6 +9,7 @@ mod service;
 mod timing;
 
 use super::steps;
+use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
 use crate::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
@@ -30,6 +31,7 @@ use timing::Unreached;
 pub(super) struct Coverage<'a> {
     evidence: &'a Evidence,
     workload: &'a dyn Workload,
+    kinds: OperationKinds,
     service: ServiceCoverage<'a>,
     request_rate: RequestRate,
     activity: Activity<'a>,
@@ -40,6 +42,7 @@ impl<'a> Coverage<'a> {
         Coverage {
             evidence,
             workload,
+            kinds: evidence.plan.kinds(),
             service: ServiceCoverage::new(evidence, &workload.kinds()),
             request_rate: RequestRate::new(evidence),
             activity: Activity::new(evidence),
@@ -52,7 +55,7 @@ impl<'a> Coverage<'a> {
         let (plan, end) = (&self.evidence.plan, self.evidence.record.phases.healed.0);
         let worker = operation.invocation.process.0 % plan.process_stride();
         if worker < u64::from(plan.workers()) {
-            let request = TimedRequest::of(operation, end);
+            let request = TimedRequest::of(operation, end, &self.kinds);
             let index = usize::try_from(worker).expect("the number of workers is limited");
             self.request_rate.record(index, &request);
             self.activity.record(&operation.invocation);

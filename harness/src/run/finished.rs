@@ -16,6 +16,14 @@ pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Fai
     let opened = Evidence::open(path)?;
     let verdict = match &opened.verdict {
         Some(verdict) => verdict.clone(),
+        // Its programs may be run only after approval.
+        None if opened.evidence.plan.custom.is_some() => {
+            return Err(Failure::harness(format!(
+                "run {} has no verdict, and computing one would execute the programs of its \
+                 workload; use `ordeal check`",
+                opened.directory.name()
+            )));
+        }
         None => {
             let (name, evidence) = (opened.directory.name(), &opened.evidence);
             check_run(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict

@@ -136,6 +136,7 @@ fn examples(name: WorkloadName) -> Vec<(Request, RequestContext, Value)> {
 
 fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
     RequestContext {
+        is_custom: false,
         process: 0,
         is_on_lists: is_on_lists(workload, false, request),
     }
@@ -189,7 +190,10 @@ fn is_correct(request: &Request, outcome: &Outcome<Value>, expected: &Value) -> 
 fn is_expected(result: &Value, expected: &Value) -> bool {
     match (result, expected) {
         (result, Value::String(any)) if any == "*" => !result.is_null(),
-        (Value::Array(all), Value::Array(expected)) => expected.iter().all(|one| all.contains(one)),
+        (Value::Array(all), Value::Array(expected)) => {
+            let is_listed = |one| all.iter().any(|element| is_expected(element, one));
+            expected.iter().all(is_listed)
+        }
         _ => result == expected,
     }
 }

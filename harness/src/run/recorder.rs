@@ -1,11 +1,11 @@
 //! Writes evidence to JSON Lines files as it is produced. If the harness is killed, the files hold
 //! what was recorded until then. A write error raises the run directory's alarm immediately.
 
+use crate::custom::OperationKinds;
 use crate::store::{RunDirectory, StoreError};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::Node;
 use ordeal_workloads::Kind;
-use ordeal_workloads::catalogue::kind_of;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -155,6 +155,7 @@ pub(crate) struct IncompleteFile(&'static str);
 /// Running counts of operations by outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
+    kinds: OperationKinds,
     invoked: AtomicU64,
     ok: AtomicU64,
     fail: AtomicU64,
@@ -174,7 +175,7 @@ impl Counters {
             EventKind::Info => &self.info,
         }
         .fetch_add(1, Relaxed);
-        if event.kind == EventKind::Ok && kind_of(&event.f, &event.value) == Kind::Write {
+        if event.kind == EventKind::Ok && self.kinds.kind(&event.f, &event.value) == Kind::Write {
             self.ok_writes.fetch_add(1, Relaxed);
         }
         if let (EventKind::Ok, Some(node)) = (event.kind, &event.node) {
@@ -225,10 +226,13 @@ pub(crate) struct HistoryRecorder {
 
 impl HistoryRecorder {
     /// Creates a recorder without a live checker.
-    pub(crate) fn new(lines: Recorder<Event>) -> Self {
+    pub(crate) fn new(lines: Recorder<Event>, kinds: OperationKinds) -> Self {
         HistoryRecorder {
             lines,
-            counters: Arc::default(),
+            counters: Arc::new(Counters {
+                kinds,
+                ..Counters::default()
+            }),
             watch: None,
         }
     }
@@ -271,7 +275,7 @@ mod tests {
         let results = tempfile::tempdir().unwrap();
         let directory = RunDirectory::create(results.path(), "x").unwrap();
         let recording = record_history(&directory).unwrap();
-        let recorder = HistoryRecorder::new(recording.recorder());
+        let recorder = HistoryRecorder::new(recording.recorder(), OperationKinds::default());
         recorder.record(event(EventKind::Invoke));
         recorder.record(event(EventKind::Ok));
         assert_eq!(recorder.counters.read(), [1, 0, 0]);

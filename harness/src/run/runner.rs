@@ -72,7 +72,7 @@ impl<'a> Runner<'a> {
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock);
-        let mut history = HistoryRecorder::new(recordings.history.recorder());
+        let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         let live = Arc::new(live);
@@ -216,6 +216,7 @@ fn context(
         has_unknown_responder: Arc::default(),
         driver: setting.parts.driver.clone(),
         workload: (setting.workload.clone(), plan.workload.is_mix()),
+        kinds: plan.kinds(),
         nodes: deployment.client_addresses.clone(),
         clock: setting.clock,
         recorder,

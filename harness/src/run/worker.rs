@@ -15,6 +15,7 @@ pub(crate) use pace::WorkerPace;
 
 use super::gate::Gate;
 use crate::clock::RunClock;
+use crate::custom::OperationKinds;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::parts::Driver;
 use crate::target::{Client, ClientError, Reply, RequestContext};
@@ -22,7 +23,7 @@ use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
 use ordeal_nemesis::Node;
 use ordeal_workloads::internal::{DECLINED, is_on_lists};
 use ordeal_workloads::workload::{Generator, Workload};
-use ordeal_workloads::{Key, Request};
+use ordeal_workloads::{Key, Kind, Request};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -39,6 +40,7 @@ pub(crate) struct WorkerContext {
     pub(crate) driver: Arc<dyn Driver>,
     /// The workload, and whether it is a mix.
     pub(crate) workload: (Arc<dyn Workload>, bool),
+    pub(crate) kinds: OperationKinds,
     /// The client address of each node, starting with n1.
     pub(crate) nodes: Vec<SocketAddr>,
     pub(crate) clock: RunClock,
@@ -57,6 +59,15 @@ impl WorkerContext {
     /// Returns true if clients named the answering node of every successful operation so far.
     pub(crate) fn knows_responders(&self) -> bool {
         !self.has_unknown_responder.load(Ordering::Relaxed)
+    }
+
+    /// Returns the timeout of `request`.
+    fn deadline(&self, request: &Request) -> Duration {
+        if self.kinds.is_full_read(request) {
+            self.deadlines.full_read
+        } else {
+            self.deadlines.default
+        }
     }
 
     /// Returns the zero-based index of the node with the address `responder`.
@@ -89,17 +100,6 @@ pub(crate) struct Deadlines {
     pub(crate) default: Duration,
     /// The timeout of a read whose result grows with the number of writes.
     pub(crate) full_read: Duration,
-}
-
-impl Deadlines {
-    /// Returns the timeout of `request`.
-    pub(crate) fn of(&self, request: &Request) -> Duration {
-        if request.is_full_read() {
-            self.full_read
-        } else {
-            self.default
-        }
-    }
 }
 
 /// A logical process that sends its operations to one node.
@@ -158,11 +158,13 @@ impl ClientSession {
 
     /// Takes a client that is prepared for `request`.
     async fn client_for(&mut self, request: &Request) -> Result<Box<dyn Client>, ClientError> {
-        let mut client = self.client(self.context.deadlines.of(request)).await?;
+        let mut client = self.client(self.context.deadline(request)).await?;
+        let is_custom = self.context.kinds.is_custom();
         let (workload, is_mix) = &self.context.workload;
         client.set_context(RequestContext {
             process: self.process.0,
-            is_on_lists: is_on_lists(&**workload, *is_mix, request),
+            is_custom,
+            is_on_lists: !is_custom && is_on_lists(&**workload, *is_mix, request),
         });
         Ok(client)
     }
@@ -172,7 +174,7 @@ impl ClientSession {
     /// # Errors
     /// If a client cannot be created.
     pub(super) async fn peek(&mut self, read: &Request) -> Result<Option<Value>, ClientError> {
-        let deadline = self.context.deadlines.of(read);
+        let deadline = self.context.deadline(read);
         let mut client = self.client_for(read).await?;
         let reply = timeout(deadline, client.invoke_request(read)).await;
         if let Ok(Outcome::Ok(result)) = reply.map(|reply| reply.outcome) {
@@ -193,7 +195,10 @@ impl ClientSession {
         request: &Request,
         phase: RunPhase,
     ) -> Result<Outcome<Value>, ClientError> {
-        let (clock, deadline) = (self.context.clock, self.context.deadlines.of(request));
+        if let Some(error) = self.context.workload.0.error() {
+            return Err(ClientError::new(error));
+        }
+        let (clock, deadline) = (self.context.clock, self.context.deadline(request));
         let mut client = self.client_for(request).await?;
         self.record(request, clock.now(), phase, self.node, None);
         let reply = timeout(deadline, client.invoke_request(request)).await;
@@ -203,7 +208,8 @@ impl ClientSession {
             .map(|ip| self.context.node_index(ip))
             .transpose()?;
         let late = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
-        let reply = reply.unwrap_or_else(late).harmless_if(request.is_read());
+        let is_read = self.context.kinds.kind(request.f, &request.value) == Kind::Read;
+        let reply = reply.unwrap_or_else(late).harmless_if(is_read);
         self.record(
             request,
             at,
@@ -389,8 +395,10 @@ mod tests {
     async fn full_read_uses_its_own_timeout() {
         let results = tempfile::tempdir().unwrap();
         let directory = RunDirectory::create(results.path(), "x").unwrap();
-        let recorder = HistoryRecorder::new(record_history(&directory).unwrap().recorder());
+        let recorder = record_history(&directory).unwrap().recorder();
+        let recorder = HistoryRecorder::new(recorder, OperationKinds::default());
         let context = WorkerContext {
+            kinds: OperationKinds::default(),
             driver: Parts::from(Arc::new(Timekeeper) as Arc<dyn Target>).driver,
             workload: (
                 ordeal_workloads::WorkloadName::REGISTER.build(1).into(),

@@ -21,11 +21,13 @@ mod request;
 mod response;
 mod status;
 mod task;
-mod template;
+pub(crate) mod template;
 
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
+pub(crate) use installation::search_path;
 pub(crate) use launch::{ASSERTIONS_DIR, launch};
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
+pub(crate) use program::describe_stderr;
 pub(super) use response::ForeignValues;
 
 use super::parts::{NodePrograms, Start};
@@ -158,7 +160,7 @@ impl System {
 }
 
 /// Returns the path of the file `name` in `dir`, and creates its parent directories.
-fn prepare_path(dir: &Path, name: &str) -> io::Result<PathBuf> {
+pub(crate) fn prepare_path(dir: &Path, name: &str) -> io::Result<PathBuf> {
     let is_inside = Path::new(name).components().all(|part| {
         matches!(
             part,

@@ -105,6 +105,10 @@ fn working_directory() -> Results {
     let mut starter = ordeal(&["target", "new"]);
     let made = starter.arg(at("my-system")).output().unwrap();
     assert!(made.status.success(), "{}", stderr(&made));
+    let workload = repository.join("harness/examples/inventory");
+    for name in ["workload.toml", "generator.py", "model.py", "checker.py"] {
+        fs::copy(workload.join(name), at("my-system").join(name)).unwrap();
+    }
     sandbox
 }
 

@@ -30,6 +30,7 @@ mod names;
 mod other_tools;
 mod own_client;
 mod own_target;
+mod own_workload;
 mod pasted;
 mod power;
 mod process;

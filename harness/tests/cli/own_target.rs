@@ -70,14 +70,13 @@ impl StarterTarget {
 }
 
 /// Replacements that make `target.toml` invalid.
-const INVALID_DESCRIPTIONS: [(&str, &str); 14] = [
+const INVALID_DESCRIPTIONS: [(&str, &str); 13] = [
     ("port = 8080", "port = eighty"),
     ("port = 8080", "prot = 8080"),
     ("port = 8080", "port = 80800"),
     ("\"{data}\"", "\"{dat}\""),
     ("\"{data}\"", "\"{data\""),
     ("\"register\"", "\"registers\""),
-    ("[\"register\"]", "[]"),
     ("command = [\"python3\"", "command = [\"python9\""),
     ("server.py", "sever.py"),
     ("{dir}/server.py", "server.py"),

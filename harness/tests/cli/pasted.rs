@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 
 /// Returns the commands in the `console` blocks of `text`, each with its exit code and sample
 /// output. A trailing `# exit N` comment gives the exit code, which is 0 by default.
-fn commands(text: &str) -> Vec<(String, i32, Vec<String>)> {
+pub(crate) fn commands(text: &str) -> Vec<(String, i32, Vec<String>)> {
     let mut commands: Vec<(String, i32, Vec<String>)> = Vec::new();
     let mut is_console = false;
     for line in text.lines() {
@@ -47,7 +47,7 @@ fn shell(command: &str, place: &Results) -> Output {
 }
 
 /// Runs `command`, asserts its exit code, and returns its output.
-fn expect(command: &str, code: i32, place: &Results) -> String {
+pub(crate) fn expect(command: &str, code: i32, place: &Results) -> String {
     let done = shell(command, place);
     assert_eq!(
         done.status.code(),

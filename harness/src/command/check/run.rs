@@ -1,5 +1,6 @@
 //! Checks a run directory again, on every axis.
 
+use super::super::approval;
 use super::super::run_report::with_report;
 use super::{CheckedFile, invalid_level};
 use crate::args::CheckArgs;
@@ -16,6 +17,7 @@ use std::path::{Path, PathBuf};
 /// a model, workload or format. In that case only the history is checked.
 pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
     let is_history_only = args.selects_model() || args.workload.is_some() || args.format.is_some();
+    let is_history_only = is_history_only || args.workload_file.is_some();
     let run = Some(path).filter(|path| path.is_dir() && !is_history_only);
     run.and_then(resolve_run).filter(|run| is_finished(run))
 }
@@ -36,6 +38,11 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     let is_applied = apply_flags(&mut opened.evidence.plan, args);
     let (dir, evidence) = (&opened.directory, &opened.evidence);
     let plan = &evidence.plan;
+    if let Some(custom) = &plan.custom {
+        let refused = custom.refuse_level(args.level.is_some() || args.loss_window.is_some());
+        refused.map_err(Failure::usage)?;
+    }
+    approval::require_workload(plan.custom.as_ref(), args.yes)?;
     let workload = plan.load();
     let checked = run::check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
     let (mut verdict, note) = match opened.verdict {

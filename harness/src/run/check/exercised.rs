@@ -27,7 +27,7 @@ impl<'a> Exercised<'a> {
         if operation.success().is_some() {
             let part = self.workload.part_of(&operation.invocation);
             self.served
-                .insert(part.unwrap_or(self.evidence.plan.workload.as_str()));
+                .insert(part.unwrap_or(self.evidence.plan.workload_name()));
         }
     }
 

@@ -4,6 +4,7 @@
 //! check fails, it is repeated with those operations treated as indeterminate, and that result
 //! counts. A history that passes the first time needs no such allowance.
 
+use crate::custom::Checks;
 use crate::evidence::Evidence;
 use crate::facts::PermittedLosses;
 use crate::failure::Failure;
@@ -28,6 +29,10 @@ pub(super) fn check_history(
     workload: &dyn Workload,
     budget: &Budget,
 ) -> Result<Vec<(Axis, CheckResult)>, Failure> {
+    if let Some(custom) = &evidence.plan.custom {
+        let events = evidence.history.events()?.map(|event| Ok(event?));
+        return Checks::of_run(custom, events, budget);
+    }
     let run = |checks: &[HistoryCheck], at_risk: &Periods| {
         let (history, plan) = (&evidence.history, &evidence.plan);
         check_all(checks, budget, history.len(), || {

@@ -32,7 +32,8 @@ impl<'a> ProgressChecker<'a> {
         let last_heal = evidence.record.phases.last_heal;
         ProgressChecker {
             evidence,
-            recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0),
+            recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0)
+                .with_operations(plan.kinds()),
             diagnosis: Diagnosis::new(&evidence.record),
         }
     }

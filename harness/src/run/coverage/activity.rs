@@ -3,6 +3,7 @@
 //!
 //! The counts depend on the nodes' own status reports, so they never affect the verdict.
 
+use crate::custom::OperationKinds;
 use crate::evidence::{Evidence, Observation};
 use crate::facts::ClusterActivity;
 use ordeal_checker::finding::{Finding, Validity};
@@ -10,7 +11,6 @@ use ordeal_checker::history::{Event, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Topology;
 use ordeal_workloads::Kind;
-use ordeal_workloads::catalogue::kind_of;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -46,6 +46,7 @@ impl Leadership<'_> {
 /// The state of the `activity` check during one pass over the history.
 pub(super) struct Activity<'a> {
     trace: Option<&'a Finding>,
+    kinds: OperationKinds,
     elections: u64,
     /// For each node, the periods in which it claimed leadership although a newer leader existed.
     /// The periods are sorted and disjoint.
@@ -64,6 +65,7 @@ impl<'a> Activity<'a> {
         }
         Activity {
             trace: evidence.record.trace.as_ref(),
+            kinds: evidence.plan.kinds(),
             elections: groups.values().map(|all| elections(all)).sum(),
             overlaps: groups.values().flat_map(|all| overlaps(all)).collect(),
             reads_at_old_leader: 0,
@@ -80,7 +82,7 @@ impl<'a> Activity<'a> {
         let time = invocation.time;
         let next = overlaps.get(overlaps.partition_point(|overlap| overlap.end <= time));
         if next.is_some_and(|overlap| overlap.contains(&time))
-            && kind_of(&invocation.f, &invocation.value) == Kind::Read
+            && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Read
         {
             self.reads_at_old_leader += 1;
         }

@@ -1,8 +1,9 @@
 //! The properties of an operation that the coverage checks use.
 
+use crate::custom::OperationKinds;
 use ordeal_checker::history::EventKind;
 use ordeal_workloads::Kind;
-use ordeal_workloads::catalogue::{found_nothing, kind_of};
+use ordeal_workloads::catalogue::found_nothing;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
 
@@ -24,16 +25,16 @@ pub(super) struct TimedRequest {
 
 impl TimedRequest {
     /// Summarizes `operation`. If it never completed, it is taken to last until `end`.
-    pub(super) fn of(operation: &Operation, end: u64) -> Self {
+    pub(super) fn of(operation: &Operation, end: u64, kinds: &OperationKinds) -> Self {
         let (invocation, completion) = (&operation.invocation, &operation.completion);
-        let success = operation.success();
+        let success = operation.success().filter(|_| !kinds.is_custom());
         TimedRequest {
             kind: if success
                 .is_some_and(|completion| found_nothing(&completion.f, &completion.value))
             {
                 Kind::Read
             } else {
-                kind_of(&invocation.f, &invocation.value)
+                kinds.kind(&invocation.f, &invocation.value)
             },
             from: invocation.time.0,
             to: completion

@@ -1,10 +1,10 @@
 //! Determines from the history when each node served requests again after the last heal.
 
 use crate::clock::nanos;
+use crate::custom::OperationKinds;
 use crate::facts::Promptness;
 use crate::plan::Plan;
 use ordeal_checker::history::Time;
-use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::{Kind, Request};
@@ -31,10 +31,11 @@ impl<'a> ProbedKind<'a> {
     /// Describes a request of the probe. A read of the entire data set may take as long as its
     /// timeout.
     pub(crate) fn of(request: &'a Request, plan: &Plan) -> Self {
+        let kinds = plan.kinds();
         ProbedKind {
             f: request.f,
-            kind: request.kind(),
-            grace: if request.is_full_read() {
+            kind: kinds.kind(request.f, &request.value),
+            grace: if kinds.is_full_read(request) {
                 plan.full_read_timeout.0.max(IN_FLIGHT_GRACE)
             } else {
                 IN_FLIGHT_GRACE
@@ -87,6 +88,7 @@ impl ServiceTimes {
 pub(crate) struct RecoveryTracker<'a> {
     healed: Time,
     kinds: [ProbedKind<'a>; 2],
+    operations: OperationKinds,
     bound: Duration,
     /// For each node, one entry per element of `kinds`.
     service_times: BTreeMap<String, [ServiceTimes; 2]>,
@@ -101,10 +103,16 @@ impl<'a> RecoveryTracker<'a> {
         RecoveryTracker {
             healed,
             kinds,
+            operations: OperationKinds::default(),
             bound,
             service_times: BTreeMap::new(),
             marks_declined: false,
         }
+    }
+
+    /// Sets the meaning of operation names, if it is not that of the built-in workloads.
+    pub(crate) fn with_operations(self, operations: OperationKinds) -> Self {
+        RecoveryTracker { operations, ..self }
     }
 
     fn until(&self) -> Time {
@@ -114,9 +122,16 @@ impl<'a> RecoveryTracker<'a> {
     /// Records `operation`. Operations may arrive in any order.
     pub(crate) fn record(&mut self, operation: &Operation) {
         let (invoked, until) = (&operation.invocation, self.until());
-        let (f, invoked_kind) = (invoked.f.as_str(), kind_of(&invoked.f, &invoked.value));
-        let may_be_declined = Request::may_be_declined(f) && operation.has_failed();
+        let (f, invoked_kind) = (
+            invoked.f.as_str(),
+            self.operations.kind(&invoked.f, &invoked.value),
+        );
         let declined = operation.completion.as_ref().is_some_and(is_declined);
+        let may_be_declined = if self.operations.is_custom() {
+            declined
+        } else {
+            Request::may_be_declined(f) && operation.has_failed()
+        };
         self.marks_declined |= declined;
         let Some(node) = invoked.node.as_ref() else {
             return;

@@ -126,7 +126,7 @@ fn is_executable(program: &str) -> bool {
 
 /// Returns the `PATH` for all of a target's processes: the user's, followed by the
 /// [`SERVER_DIRECTORIES`] that it lacks.
-pub(super) fn search_path() -> OsString {
+pub(crate) fn search_path() -> OsString {
     let path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
     let more = SERVER_DIRECTORIES.map(PathBuf::from);
     let directories: Vec<PathBuf> = env::split_paths(&path).collect();

@@ -183,18 +183,23 @@ impl Client for PooledClient {
     fn invoke_request<'a>(&'a mut self, operation: &'a Request) -> BoxFuture<'a, Reply> {
         Box::pin(async move {
             self.responder = None;
-            let request = ProgramRequest::operation(self.protocol, operation, self.large_values);
+            let is_custom = self.context.is_custom;
+            let large_values = self.large_values && !is_custom;
+            let request = ProgramRequest::operation(self.protocol, operation, large_values);
             let request = request.with_context(self.context);
             let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
             let response = self.program.call(request.clone(), self.timeout, slot);
             let Some(mut response) = response.await else {
                 return Reply::info("CLIENT_ENDED", "the client program did not respond");
             };
-            if self.large_values && !operation.returns_text() {
+            if large_values && !operation.returns_text() {
                 response = response.decode_large_values();
             }
             let reply = response.responder(&self.cluster).and_then(|responder| {
                 self.responder = responder;
+                if is_custom {
+                    return Ok(response.reply);
+                }
                 response.into_reply(operation)
             });
             reply.unwrap_or_else(|problem| {

@@ -6,6 +6,8 @@
 
 mod process;
 
+pub(crate) use process::describe_stderr;
+
 use super::request::ProgramRequest;
 use super::response::ProgramResponse;
 use crate::target::ClientError;

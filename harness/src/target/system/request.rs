@@ -82,7 +82,7 @@ impl ProgramRequest {
         };
         self.context = (self.protocol == Protocol::V2).then_some(Context {
             process: context.process,
-            objects: (self.f == "txn").then_some(objects),
+            objects: (self.f == "txn" && !context.is_custom).then_some(objects),
         });
         self
     }

@@ -1,7 +1,7 @@
 //! String templates with placeholders, such as `--name=n{id}`. A literal brace is doubled.
 
 /// Replaces each placeholder in `text` with `value(name)`. `text` must have passed [`check`].
-pub(super) fn fill(text: &str, value: impl Fn(&str) -> String) -> String {
+pub(crate) fn fill(text: &str, value: impl Fn(&str) -> String) -> String {
     try_fill(text, |name| Ok(value(name)))
         .expect("templates are validated when the description is read")
 }
@@ -42,7 +42,7 @@ pub(super) fn try_fill(
 ///
 /// # Errors
 /// If it is not. For an unknown placeholder, the message suggests the closest known one.
-pub(super) fn check(text: &str, known: &[&str]) -> Result<(), String> {
+pub(crate) fn check(text: &str, known: &[&str]) -> Result<(), String> {
     let value = |name: &str| {
         if known.contains(&name) {
             return Ok(String::new());
@@ -61,6 +61,13 @@ pub(super) fn check(text: &str, known: &[&str]) -> Result<(), String> {
         ))
     };
     try_fill(text, value).map(drop)
+}
+
+/// Returns the names that `text` mentions as `{dir}/NAME`.
+pub(crate) fn files_in(text: &str) -> impl Iterator<Item = &str> {
+    let is_end = |c: char| c.is_whitespace() || ",;:'\"`()<>|&".contains(c);
+    let parts = text.split("{dir}/").skip(1);
+    parts.map(move |part| part.split(is_end).next().unwrap_or_default())
 }
 
 /// Returns true if `word` consists of ASCII letters, digits and `_`, and does not start with a

@@ -170,9 +170,7 @@ impl Description {
                 .flat_map(|role| role.files.iter().cloned()),
         );
         for (_, text) in self.templates() {
-            for part in text.split("{dir}/").skip(1) {
-                let is_end = |c: char| c.is_whitespace() || ",;:'\"`()<>|&".contains(c);
-                let name = part.split(is_end).next().unwrap_or_default();
+            for name in template::files_in(&text) {
                 names.extend(self.expand_options(name));
             }
         }

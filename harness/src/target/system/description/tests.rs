@@ -58,7 +58,6 @@ fn invalid_descriptions_are_rejected() {
         ("80", "0"),
         ("{id}", "{idd}"),
         ("['kv', '{id}']", "[]"),
-        ("['register']", "[]"),
         ("['register']", "['mixed']"),
     ];
     let additions = [

@@ -3,7 +3,6 @@
 use super::super::template;
 use super::{Description, Role, SIDECARS, SystemError, client, join_names};
 use ordeal_nemesis::network::NODES_MAX;
-use ordeal_workloads::WorkloadName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The placeholders that every template may use, in addition to the names of lists and options.
@@ -121,10 +120,6 @@ impl Description {
                 "name must consist of letters, digits, `-`, `_` and `.`, got {:?}",
                 self.name
             ));
-        }
-        if self.workloads.is_empty() {
-            let known = join_names(WorkloadName::all().filter(|name| !name.is_mix()));
-            return Err(format!("workloads must list at least one of: {known}"));
         }
         if let Some(mix) = self.workloads.iter().find(|name| name.is_mix()) {
             let parts = join_names(mix.parts());

@@ -94,16 +94,18 @@ impl Process {
             || "stdout was closed".to_owned(),
             |status| status.to_string(),
         );
-        let tail = self.stderr_tail.lock();
-        let tail = String::from_utf8_lossy(&tail);
-        let last_line = || most_relevant_line(tail.lines()).map(|line| line.trim().to_owned());
-        match last_panic(&tail)
-            .or_else(last_line)
-            .filter(|line| !line.is_empty())
-        {
-            Some(line) => format!("{status}; stderr: {line}"),
-            None => format!("{status}; stderr is empty"),
-        }
+        let stderr = describe_stderr(&String::from_utf8_lossy(&self.stderr_tail.lock()));
+        format!("{status}; {stderr}")
+    }
+}
+
+/// Quotes the most informative line of `tail`, which is the end of a program's stderr.
+pub(crate) fn describe_stderr(tail: &str) -> String {
+    let last_line = || most_relevant_line(tail.lines()).map(|line| line.trim().to_owned());
+    let line = last_panic(tail).or_else(last_line);
+    match line.filter(|line| !line.is_empty()) {
+        Some(line) => format!("stderr: {line}"),
+        None => "stderr is empty".to_owned(),
     }
 }
 

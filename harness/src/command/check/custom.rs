@@ -1,0 +1,79 @@
+//! Checks a history file with the programs of a custom workload.
+
+use super::super::approval;
+use super::super::source::{incomplete_run_warning, unknown_format};
+use super::{CheckedFile, budget, is_run_history};
+use crate::args::CheckArgs;
+use crate::custom::{Checks, CustomError, Definition};
+use crate::failure::Failure;
+use crate::plan::{Plan, read_workload};
+use crate::run::attach_operations;
+use ordeal_checker::check::{CheckError, FileError};
+use ordeal_checker::format::EventReader;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+
+/// Returns the custom workload of `history`: the one that `--workload` names, or else the one in
+/// the plan of its run, after approval.
+pub(super) fn workload_of(history: &Path, args: &CheckArgs) -> Result<Option<Definition>, Failure> {
+    if let Some(path) = &args.workload_file {
+        return Ok(Some(read_workload(path)?));
+    }
+    if args.workload.is_some() || args.selects_model() || !is_run_history(history, args)? {
+        return Ok(None);
+    }
+    let plan = Plan::stored(&history.with_file_name("plan.toml"));
+    let custom = plan.ok().and_then(|plan| plan.custom);
+    approval::require_workload(custom.as_ref(), args.yes)?;
+    Ok(custom)
+}
+
+/// Checks the history at `path`, which may have any format.
+pub(super) fn check(
+    path: &Path,
+    workload: &Definition,
+    args: &CheckArgs,
+) -> Result<CheckedFile, Failure> {
+    workload
+        .refuse_level(args.level.is_some())
+        .map_err(Failure::usage)?;
+    let open = || {
+        let io = |error| Failure::in_file(path, error);
+        let file = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
+        let events = EventReader::open(file, args.format).map_err(io)?;
+        events.ok_or_else(|| unknown_format(path))
+    };
+    let (mut lines, mut events) = (open()?, 0);
+    let mut checks = Checks::start(workload)?;
+    for line in lines.by_ref() {
+        let (line, event) = line.map_err(|error| Failure::in_file(path, error))?;
+        let observed = checks.observe(line, &Checks::lift_key(workload, event));
+        observed.map_err(|error| match error {
+            CustomError::History(..) => Failure::in_file(path, error),
+            CustomError::Program(_) => error.into(),
+        })?;
+        events += 1;
+    }
+    if events == 0 {
+        return Err(CheckError::from(FileError::Empty(path.to_owned(), lines.format())).into());
+    }
+    let (axes, results): (_, Vec<_>) = checks.finish(&budget(args))?.into_iter().unzip();
+    let explanation = results.iter().find_map(|one| one.explanation.clone());
+    let mut findings: Vec<_> = results.into_iter().map(|one| one.finding).collect();
+    // A pipe cannot be read a second time.
+    if path.is_file() {
+        let lift = |(_, event)| Ok(Checks::lift_key(workload, event));
+        attach_operations(&mut findings, || Ok(open()?.flatten().map(lift)))?;
+    }
+    Ok(CheckedFile {
+        format: lines.format().to_string(),
+        checked_as: format!("the {} workload", workload.name),
+        guessed: Vec::from_iter(args.format.is_none().then_some("format")),
+        torn_line: lines.torn(),
+        note: incomplete_run_warning(path),
+        explanation,
+        axes,
+        ..CheckedFile::of_run(path.to_owned(), &workload.name, events, findings)
+    })
+}

@@ -1,0 +1,208 @@
+//! The workload whose requests come from a generator program.
+//!
+//! Each request to the program has its own seed, so one process serves all workers, and the order
+//! in which they call it does not matter. A worker fetches operations in batches, before it takes
+//! the timestamp of the next one.
+
+use super::CustomError;
+use super::definition::Definition;
+use super::kinds::OperationKinds;
+use super::program::Program;
+use ordeal_workloads::check::HistoryCheck;
+use ordeal_workloads::set::WORKERS_MAX;
+use ordeal_workloads::workload::{Generator, Workload};
+use ordeal_workloads::{Key, Kind, Request, seed};
+use parking_lot::Mutex;
+use rand::Rng as _;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::{Arc, OnceLock};
+
+/// The number of operations that a worker fetches at a time.
+const BATCH: u64 = 16;
+/// The number of operations that are examined to find out whether there are reads and writes.
+const SAMPLE: usize = 100;
+/// The number of consecutive writes after which a read-only client stops waiting for a read.
+const WRITES_MAX: usize = 10_000;
+/// The maximum number of distinct operation names, and of bytes in one. Names are never freed.
+const NAMES_MAX: usize = 256;
+/// The names of the client protocol's own requests.
+const RESERVED: [&str; 3] = ["setup", "status", "look"];
+
+/// An operation as the program prints it.
+#[derive(Deserialize)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "an object with `f`, `key` and `value`"
+)]
+struct Operation {
+    f: String,
+    key: Option<Key>,
+    #[serde(default)]
+    value: Value,
+}
+
+struct Shared {
+    definition: Definition,
+    kinds: OperationKinds,
+    /// The program, which is started by the first call.
+    program: Mutex<Option<Program>>,
+    names: Mutex<BTreeSet<&'static str>>,
+    error: OnceLock<CustomError>,
+}
+
+/// Creates the workload of `definition`. This starts no program.
+pub(crate) fn load(definition: &Definition) -> Box<dyn Workload> {
+    Box::new(CustomWorkload(Arc::new(Shared {
+        definition: definition.clone(),
+        kinds: OperationKinds::of(Some(definition)),
+        program: Mutex::default(),
+        names: Mutex::default(),
+        error: OnceLock::new(),
+    })))
+}
+
+/// Returns the request that replaces a missing one after an error. It is never sent.
+fn placeholder() -> Request {
+    Request::keyless("error", ())
+}
+
+/// Returns a positive number that no other pair of `worker` and `count` has.
+fn unique(worker: u32, count: u64) -> u64 {
+    count * (u64::from(WORKERS_MAX) + 1) + u64::from(worker)
+}
+
+impl Shared {
+    /// Returns the converted responses to `requests`, or nothing once there is an error.
+    fn call<R: DeserializeOwned, T>(
+        &self,
+        requests: impl IntoIterator<Item = Value>,
+        convert: impl Fn(R) -> Result<T, String>,
+    ) -> Vec<T> {
+        let lines: String = requests.into_iter().map(|one| format!("{one}\n")).collect();
+        // This moves the other tasks of the calling thread to another one.
+        tokio::task::block_in_place(|| {
+            let mut slot = self.program.lock();
+            if self.error.get().is_some() {
+                return Vec::new();
+            }
+            let start = || Program::start(&self.definition, "generator");
+            let called = slot.take().map_or_else(start, Ok).and_then(|mut program| {
+                let responses = program.call(&lines, convert)?;
+                *slot = Some(program);
+                Ok(responses)
+            });
+            called
+                .map_err(|error| self.error.set(error))
+                .unwrap_or_default()
+        })
+    }
+
+    fn request(&self, Operation { f, key, value }: Operation) -> Result<Request, String> {
+        let mut names = self.names.lock();
+        if !names.contains(&*f) {
+            if RESERVED.contains(&&*f) {
+                return Err(format!("the client protocol reserves the name `{f}`"));
+            }
+            if !(1..=NAMES_MAX).contains(&f.len()) || names.len() == NAMES_MAX {
+                return Err(format!(
+                    "`f` must be one of at most {NAMES_MAX} names of 1 to {NAMES_MAX} bytes"
+                ));
+            }
+            names.insert(f.clone().leak());
+        }
+        let f = names.get(&*f).expect("the name was inserted");
+        Ok(Request {
+            key,
+            ..Request::keyless(f, value)
+        })
+    }
+
+    fn requests(&self, operations: Vec<Operation>) -> Result<Vec<Request>, String> {
+        operations
+            .into_iter()
+            .map(|one| self.request(one))
+            .collect()
+    }
+}
+
+struct CustomWorkload(Arc<Shared>);
+
+impl Workload for CustomWorkload {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
+        let mut seeds = seed::derive(seed, "custom", worker.into());
+        let (shared, mut count, mut fetched) = (self.0.clone(), 0, VecDeque::new());
+        Box::new(move || {
+            if fetched.is_empty() {
+                let requests = (count + 1..=count + BATCH).map(|count| {
+                    let (seed, unique) = (seeds.next_u32(), unique(worker, count));
+                    json!({"type": "next", "seed": seed, "worker": worker, "count": count,
+                           "unique": unique})
+                });
+                fetched = shared.call(requests, |one| shared.request(one)).into();
+                count += BATCH;
+            }
+            fetched.pop_front().unwrap_or_else(placeholder)
+        })
+    }
+
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
+        let (shared, mut all) = (self.0.clone(), self.generator(seed, worker));
+        let reads = move || {
+            let Definition { name, reads, .. } = &shared.definition;
+            let mut requests = std::iter::repeat_with(|| all.next_request()).take(WRITES_MAX);
+            requests
+                .find(|one| reads.contains(one.f))
+                .unwrap_or_else(|| {
+                    drop(shared.error.set(CustomError::Program(format!(
+                        "the generator of workload {name} emitted none of the `reads` {reads:?} in \
+                     {WRITES_MAX} operations; list them under `full_reads`, or pass --readers 0"
+                    ))));
+                    placeholder()
+                })
+        };
+        (!self.0.definition.reads.is_empty()).then(|| Box::new(reads) as Box<dyn Generator>)
+    }
+
+    fn kinds(&self) -> BTreeSet<Kind> {
+        let mut generator = self.generator(0, 0);
+        let requests = std::iter::repeat_with(|| generator.next_request()).take(SAMPLE);
+        requests
+            .map(|one| self.0.kinds.kind(one.f, &one.value))
+            .collect()
+    }
+
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+        let request = json!({"type": "final", "keys": used});
+        self.0.call([request], |all| self.0.requests(all)).concat()
+    }
+
+    fn probes(&self, count: u64) -> [Request; 2] {
+        let request = json!({"type": "probe", "unique": unique(WORKERS_MAX, count)});
+        let pair = |all| {
+            let pair = self.0.requests(all)?.try_into();
+            pair.map_err(|_| "a probe must be a list of one write and one read".to_owned())
+        };
+        let probe = self.0.call([request], pair).pop();
+        probe.unwrap_or_else(|| [placeholder(), placeholder()])
+    }
+
+    fn examples(&self) -> Vec<(Request, Value)> {
+        Vec::new()
+    }
+
+    fn apply(&self, _: &mut Value, _: &Request) -> Option<Value> {
+        None
+    }
+
+    /// Returns nothing, because [`Checks`](super::Checks) can fail in ways that these cannot.
+    fn checks(&self) -> Vec<HistoryCheck> {
+        Vec::new()
+    }
+
+    fn error(&self) -> Option<String> {
+        self.0.error.get().map(ToString::to_string)
+    }
+}

@@ -1,0 +1,39 @@
+//! Distinguishes the reads of a run from its writes.
+
+use super::definition::Definition;
+use ordeal_workloads::catalogue::kind_of;
+use ordeal_workloads::{Kind, Request};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The meaning of operation names: that of the built-in workloads by default, or the one that a
+/// custom workload declares. In a custom workload, a name such as `read` implies nothing.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OperationKinds(Option<Arc<Definition>>);
+
+impl OperationKinds {
+    pub(crate) fn of(custom: Option<&Definition>) -> Self {
+        OperationKinds(custom.cloned().map(Arc::new))
+    }
+
+    pub(crate) fn is_custom(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Returns whether the operation `f` with the argument `value` is a read or a write.
+    pub(crate) fn kind(&self, f: &str, value: &Value) -> Kind {
+        match &self.0 {
+            None => kind_of(f, value),
+            Some(own) if own.reads.contains(f) || own.full_reads.contains(f) => Kind::Read,
+            Some(_) => Kind::Write,
+        }
+    }
+
+    /// Returns true if the result of `request` grows with the history.
+    pub(crate) fn is_full_read(&self, request: &Request) -> bool {
+        match &self.0 {
+            None => request.is_full_read(),
+            Some(own) => own.full_reads.contains(request.f),
+        }
+    }
+}

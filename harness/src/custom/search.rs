@@ -1,0 +1,277 @@
+//! Collects the operations of a history, and searches for a linearization with a model program.
+
+use super::checker::key_text;
+use super::definition::Definition;
+use super::facts::{NoResult, Worded};
+use super::kinds::OperationKinds;
+use super::model::{Input, Op, ProgramModel, Tables};
+use super::{CustomError, render};
+use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::{Anomaly, Details, Finding, Validity};
+use ordeal_checker::history::{Event, EventKind, History, HistoryBuilder};
+use ordeal_checker::history::{Outcome, Process, Processes, Reason, Time};
+use ordeal_checker::linearizability::{Linearizability, OperationSummary, check};
+use ordeal_workloads::Kind;
+use ordeal_workloads::check::CheckResult;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Instant;
+
+/// The number of states that each key gets at first, and the factor by which that grows.
+const FIRST_ROUND: (u64, u64) = (20_000, 8);
+
+/// The position of an event.
+#[derive(Clone, Copy)]
+struct Position {
+    /// The number of events before it in the file.
+    number: u64,
+    line: usize,
+    time: Time,
+}
+
+/// An operation, with its result if it succeeded.
+struct Call {
+    process: Process,
+    index: u64,
+    op: Op,
+    invoked: Position,
+    returned: Option<(Position, usize)>,
+    has_failed: bool,
+}
+
+/// The operations of a history so far.
+#[derive(Default)]
+pub(super) struct Search {
+    kinds: OperationKinds,
+    tables: Tables,
+    /// The indices of the keys, of the inputs and of the outputs in `tables`, by their JSON.
+    indices: [HashMap<String, usize>; 3],
+    processes: Processes,
+    calls: Vec<Call>,
+    /// The time of each process's last completion.
+    completed: HashMap<Process, Time>,
+    /// Whether the clock fails to order two operations of one process.
+    is_coarse: bool,
+    events: u64,
+}
+
+/// Returns the index of `text` in `table`, after adding its `entry` if it is new.
+fn intern<T>(
+    (indices, table): (&mut HashMap<String, usize>, &mut Vec<T>),
+    text: String,
+    entry: impl FnOnce(String) -> T,
+) -> usize {
+    *indices.entry(text).or_insert_with_key(|text| {
+        table.push(entry(text.clone()));
+        table.len() - 1
+    })
+}
+
+impl Search {
+    pub(super) fn new(definition: &Definition) -> Self {
+        Search {
+            kinds: OperationKinds::of(Some(definition)),
+            ..Search::default()
+        }
+    }
+
+    pub(super) fn observe(&mut self, line: usize, event: &Event) -> Result<(), CustomError> {
+        let (process, time, number) = (event.process, event.time, self.events);
+        let at = Position { number, line, time };
+        self.events += 1;
+        let malformed = |error| CustomError::History(line, format!("{error}"));
+        if event.kind == EventKind::Invoke {
+            let invoked = self.processes.invoke(process, time, self.calls.len());
+            invoked.map_err(malformed)?;
+            return self.invoke(at, event);
+        }
+        let is_info = event.kind == EventKind::Info;
+        let call = self.processes.complete(process, time, is_info);
+        let call = &mut self.calls[call.map_err(malformed)?];
+        call.has_failed = event.kind == EventKind::Fail;
+        if event.kind == EventKind::Ok {
+            let outputs = (&mut self.indices[2], &mut self.tables.outputs);
+            call.returned = Some((at, intern(outputs, event.value.to_string(), |text| text)));
+            self.completed.insert(process, time);
+        }
+        Ok(())
+    }
+
+    fn invoke(&mut self, at: Position, event: &Event) -> Result<(), CustomError> {
+        let (f, key, value) = (&event.f, event.key.as_ref(), &event.value);
+        if self
+            .tables
+            .keys
+            .first()
+            .is_some_and(|first| first.is_some() != key.is_some())
+        {
+            let why = "a model checks each key separately, so either all operations have a key or \
+                       none; to check one object, move the keys into the values";
+            return Err(CustomError::History(at.line, why.to_owned()));
+        }
+        self.is_coarse |= self.completed.get(&event.process) == Some(&at.time);
+        let [keys, inputs, _] = &mut self.indices;
+        let (keys, inputs) = (
+            (keys, &mut self.tables.keys),
+            (inputs, &mut self.tables.inputs),
+        );
+        let input = |json| Input {
+            json,
+            description: render::invocation(f, value),
+            is_read: self.kinds.kind(f, value) == Kind::Read,
+        };
+        let op = Op {
+            key: intern(keys, json!(key).to_string(), |_| key.map(key_text)),
+            input: intern(inputs, json!({"f": f, "value": value}).to_string(), input),
+        };
+        self.calls.push(Call {
+            process: event.process,
+            index: event.index,
+            op,
+            invoked: at,
+            returned: None,
+            has_failed: false,
+        });
+        Ok(())
+    }
+
+    /// Builds the history of `keys` in which an event happens at `time`. The operations on other
+    /// keys are included as failed, so that an operation's id is its index.
+    fn history(
+        &self,
+        keys: &BTreeSet<usize>,
+        time: &dyn Fn(Position) -> Time,
+    ) -> History<Op, usize> {
+        let mut history = HistoryBuilder::new();
+        for call in &self.calls {
+            let invoked = history.invoke(call.process, time(call.invoked), call.op);
+            let end = match call.returned {
+                _ if !keys.contains(&call.op.key) => {
+                    Some((call.invoked, Outcome::Fail(Reason(String::new()))))
+                }
+                returned => returned.map(|(at, ret)| (at, Outcome::Ok(ret))),
+            };
+            let complete = |(at, outcome)| history.complete(call.process, time(at), outcome);
+            let completed = invoked.and(end.map_or(Ok(()), complete));
+            completed.expect("the events of each process were validated");
+        }
+        history.finish()
+    }
+
+    /// Checks all keys, with growing budgets for those that stay undecided. An explanation may use
+    /// the rest of its key's budget, and a full one would take minutes with a program's steps.
+    fn check(
+        &self,
+        model: &ProgramModel<'_>,
+        time: &dyn Fn(Position) -> Time,
+        budget: &Budget,
+    ) -> Linearizability {
+        let mut keys: BTreeSet<usize> = self.calls.iter().map(|call| call.op.key).collect();
+        let (start, mut states, mut verdicts) = (Instant::now(), FIRST_ROUND.0, BTreeMap::new());
+        loop {
+            let round = Budget {
+                states_max: states.min(budget.states_max),
+                wall_max: budget.wall_max.map(|it| it.saturating_sub(start.elapsed())),
+                ..*budget
+            };
+            let result = check(model, &self.history(&keys, time), &round);
+            verdicts.extend(keys.iter().copied().zip(result.keys));
+            keys.retain(|key| verdicts[key].validity() == Validity::Unknown);
+            let is_late = budget.wall_max.is_some_and(|it| start.elapsed() >= it);
+            if keys.is_empty() || states >= budget.states_max || is_late {
+                let keys = verdicts.into_values().collect();
+                return Linearizability { keys };
+            }
+            states = states.saturating_mul(FIRST_ROUND.1);
+        }
+    }
+
+    pub(super) fn finish(
+        mut self,
+        definition: &Definition,
+        budget: &Budget,
+    ) -> Result<CheckResult, CustomError> {
+        let has_effect = |call: &Call| !self.tables.inputs[call.op.input].is_read;
+        let counts =
+            |call: &Call| !call.has_failed && (call.returned.is_some() || has_effect(call));
+        self.calls.retain(counts);
+        self.calls.sort_by_key(|call| call.invoked.time);
+        let returns = self.calls.iter().filter_map(|call| Some(call.returned?.0));
+        let positions = self.calls.iter().map(|call| call.invoked).chain(returns);
+        let mut order: Vec<_> = positions.map(|at| (at.time, at.number)).collect();
+        order.sort_unstable();
+        // A file without times has the position of each event in their place.
+        let has_clock = order.iter().any(|(time, _)| *time != order[0].0)
+            && order.iter().any(|(time, number)| time.0 != *number);
+        let rank =
+            |at: Position| Time(order.partition_point(|it| *it < (at.time, at.number)) as u64);
+        let result = ProgramModel::search(definition, &self.tables, |model| {
+            let by_position = || self.check(model, &rank, budget);
+            if !has_clock {
+                return Some(by_position());
+            }
+            // Equal times are concurrent, which may lose the order of a process's own operations.
+            let result = self.check(model, &|at| at.time, budget);
+            let is_doubtful = self.is_coarse && result.validity() == Validity::Valid;
+            (!is_doubtful || by_position().validity() == Validity::Valid).then_some(result)
+        })?;
+        let unknown = |why| Finding::new("linearizability", Validity::Unknown, &why).into();
+        Ok(match result {
+            _ if self.tables.outputs.is_empty() => unknown(NoResult::NoSuccess),
+            None => unknown(NoResult::CoarseClock),
+            Some(result) => self.located(&result, has_clock),
+        })
+    }
+
+    /// Converts `result` to a finding that refers to the events and lines of the history.
+    fn located(&self, result: &Linearizability, has_clock: bool) -> CheckResult {
+        let interval = |operation: &OperationSummary| {
+            let (call, place) = (&self.calls[operation.operation.0], |at: Position| {
+                (at.line, at.time)
+            });
+            let returned = operation.returned.and(call.returned);
+            render::interval(
+                place(call.invoked),
+                returned.map(|it| place(it.0)),
+                has_clock,
+            )
+        };
+        let mut finding = result.to_finding_by(&interval);
+        finding
+            .anomalies
+            .iter_mut()
+            .for_each(|one| self.locate(one));
+        let mut located = CheckResult::from(finding);
+        located.explanation = result.explain_by(&interval);
+        located
+    }
+
+    fn call(&self, id: u64) -> &Call {
+        &self.calls[usize::try_from(id).expect("an operation's id is an index")]
+    }
+
+    /// Replaces the operation ids in `anomaly` by the indices of their events.
+    fn locate(&self, anomaly: &mut Anomaly) {
+        let calls = anomaly.events.iter().map(|id| self.call(*id));
+        let places = calls.map(|call| (call.index, call.invoked.line as u64));
+        (anomaly.events, anomaly.lines) = places.unzip();
+        let (mut fields, text) = (
+            anomaly.details.fields().clone(),
+            anomaly.details.to_string(),
+        );
+        self.locate_details(&mut fields);
+        let (fields, text) = (&fields, &*text);
+        anomaly.details = Details::new(&Worded { fields, text });
+    }
+
+    fn locate_details(&self, details: &mut Value) {
+        if let Some(id) = details["event"].as_u64() {
+            details["event"] = self.call(id).index.into();
+        }
+        match details {
+            Value::Array(all) => all.iter_mut().for_each(|one| self.locate_details(one)),
+            Value::Object(all) => all.values_mut().for_each(|one| self.locate_details(one)),
+            _ => {}
+        }
+    }
+}
