@@ -100,7 +100,7 @@ impl Replays<'_> {
 }
 
 /// The kinds of anomaly in which an acknowledged write is missing, permanently or temporarily.
-const MISSING: [&str; 3] = ["lost_write", "stale_read", "wrong_sum"];
+const MISSING: [&str; 4] = ["lost_write", "resurrected", "stale_read", "wrong_sum"];
 
 impl Signature {
     /// Returns true if `verdict` has the same kind of anomaly in the same check category. The cause

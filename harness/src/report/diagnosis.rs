@@ -36,7 +36,7 @@ pub(super) fn diagnose<'a>(
     let same_key = |other: &&Operation| other.invocation.key == operation.invocation.key;
     let on_key: Vec<&Operation> = history.iter().filter(same_key).collect();
     let has_only = |functions: &[&str]| on_key.iter().all(|one| functions.contains(&function(one)));
-    if has_only(&["read", "write", "cas"]) {
+    if has_only(&["read", "write", "cas", "delete"]) {
         diagnose_register(operation, witnesses, &on_key)
     } else if has_only(&["acquire", "release"]) {
         find_holder(operation, &on_key).map(Diagnosis::HeldTwice)
@@ -49,10 +49,10 @@ fn function(operation: &Operation) -> &str {
     &operation.invocation.f
 }
 
-/// Returns the value that `operation` attempted to write to a register.
+/// Returns the value that `operation` attempted to write to a register. A delete writes nil.
 pub(super) fn written(operation: &Operation) -> Option<&Value> {
     match function(operation) {
-        "write" => Some(&operation.invocation.value),
+        "write" | "delete" => Some(&operation.invocation.value),
         "cas" => operation.invocation.value.get(1),
         _ => None,
     }

@@ -72,6 +72,7 @@ pub(super) fn claim<'a>(
         ("lost_write" | "lost_lock" | "lost_release" | "forgotten_id" | "stale_read", _) => {
             return missing_write(&name, witnesses, kind != "stale_read", voice);
         }
+        ("resurrected", _) => return missing_write(&name, witnesses, true, voice),
         ("undecided", _) => return None,
         // Older verdicts list the operations of the other kinds in no particular order.
         _ if anomaly.details.fields().is_null() => return None,
@@ -126,7 +127,7 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice
             } else {
                 "Stale compare-and-set"
             };
-            let earlier = match written(newer) {
+            let earlier = match written(newer).filter(|value| !value.is_null()) {
                 Some(value) => {
                     let is_cas = newer.invocation.f == "cas";
                     let write = if is_cas {
@@ -201,6 +202,12 @@ fn missing_write<'a>(
     let read = format!("the read sent to {node} at {}", at(observer.invoked()));
     let omission = format!("{read} does not include it");
     let text = match (is_aggregate, is_acknowledged) {
+        _ if write.invocation.f == "remove" => {
+            format!(
+                "{}, but {read} still includes the element",
+                response(write, voice)
+            )
+        }
         (true, false) if result.is_array() => format!("{operation} had been read, but {omission}"),
         (true, true) if !is_loss => {
             format!(
@@ -304,6 +311,9 @@ mod tests {
             ("nonlinearizable", "acquire 10 1; acquire 20 2"),
             ("lost_write", "write 2 ok; read null 1"),
             ("lost_write", "add 2 ok; read-set null [1]"),
+            ("nonlinearizable", "write 1 ok; delete null ok; read null 1"),
+            ("resurrected", "delete null ok; read null 1"),
+            ("resurrected", "remove 2 ok; read-set null [2]"),
             ("lost_lock", "acquire 10 1; release 10 false"),
             ("denied_lock", "acquire 10 1; release 10 false"),
             ("stale_read", "add 2 ok; read-set null [1]"),

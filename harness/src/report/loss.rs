@@ -15,7 +15,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 /// The anomaly kinds that mean that an acknowledged write was lost.
-const LOST_KINDS: [&str; 3] = ["lost_write", "lost_lock", "forgotten_id"];
+const LOST_KINDS: [&str; 4] = ["lost_write", "resurrected", "lost_lock", "forgotten_id"];
 /// The number of groups that are shown, largest first.
 const GROUPS_MAX: usize = 12;
 /// The number of writes that are listed per group.

@@ -38,6 +38,7 @@ pub(super) fn invocation_text(operation: &Operation) -> String {
 pub(super) fn result_text(operation: &Operation) -> Option<String> {
     let invocation = &operation.invocation;
     match &operation.success()?.value {
+        _ if invocation.f == "delete" => None,
         Value::Null if invocation.value.is_null() => Some("nil".into()),
         Value::Bool(false) if invocation.f == "cas" => Some("not swapped".into()),
         Value::Null | Value::Bool(true) => None,

@@ -70,7 +70,7 @@ pub(super) fn operations(script: &str) -> Vec<Operation> {
         let time = (number + 1) * 1_000 * MS;
         let mut request = invocation(2 * number, number, f, time);
         request.value = argument.parse().unwrap();
-        if ["txn", "add", "read-set", "generate"].contains(&f) {
+        if ["txn", "add", "remove", "read-set", "generate"].contains(&f) {
             request.key = None;
         }
         let mut response = completion(2 * number + 1, number, kind, time + 10 * MS);

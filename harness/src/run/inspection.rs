@@ -18,6 +18,7 @@ use crate::target::{Client, ClientError, Reply, RequestContext, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::Node;
 use ordeal_workloads::internal::is_on_lists;
+use ordeal_workloads::mix::RequestSettings;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
@@ -49,7 +50,10 @@ pub(crate) async fn inspect(
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
-    let (start, has_cas) = (setting.clock.now(), plan.has_cas());
+    let (start, requests) = (
+        setting.clock.now(),
+        (plan.has_cas(), plan.request_settings()),
+    );
     let has_declared = !plan.schedule.faults.is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
@@ -64,13 +68,13 @@ pub(crate) async fn inspect(
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
-    run_examples(&*setting.parts.target, node, has_cas, report).await?;
+    run_examples(&*setting.parts.target, node, requests, report).await?;
     let status = runner.deployment().nodes.tasks.cluster.status(Node(1));
     report(status_result(&*setting.parts.target, status.as_ref()));
     broken::inspect(
         setting.parts.target.clone(),
         node,
-        has_cas,
+        requests,
         &*network,
         report,
     )
@@ -92,11 +96,11 @@ pub(crate) async fn inspect(
 async fn run_examples(
     target: &dyn Target,
     node: SocketAddr,
-    has_cas: bool,
+    (has_cas, settings): (bool, RequestSettings),
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let served = target.serves().into_iter();
-    let examples = served.flat_map(examples);
+    let examples = served.flat_map(|name| examples(name, settings));
     for (request, context, expected) in examples.filter(|(it, ..)| has_cas || it.f != "cas") {
         let result = run_example(target, node, (&request, context), &expected).await?;
         let name = request.to_string();
@@ -125,8 +129,11 @@ fn status_result(target: &dyn Target, status: Option<&Status>) -> InspectionResu
 }
 
 /// Returns the example requests of `name`, each with its context and its expected result.
-fn examples(name: WorkloadName) -> Vec<(Request, RequestContext, Value)> {
-    let workload = name.build(WORKERS);
+fn examples(
+    name: WorkloadName,
+    settings: RequestSettings,
+) -> Vec<(Request, RequestContext, Value)> {
+    let workload = name.build_with(WORKERS, settings);
     let with_context = |(request, expected)| {
         let context = context_of(&*workload, &request);
         (request, context, expected)
@@ -185,14 +192,17 @@ fn is_correct(request: &Request, outcome: &Outcome<Value>, expected: &Value) -> 
     }
 }
 
-/// Returns true if `result` matches `expected`. A list may have additional elements, and `"*"`
-/// matches any value except null.
+/// Returns true if `result` matches `expected`. A list may have additional elements, `"*"`
+/// matches any value except null, and `{"without": 8}` any list that lacks 8.
 fn is_expected(result: &Value, expected: &Value) -> bool {
     match (result, expected) {
         (result, Value::String(any)) if any == "*" => !result.is_null(),
         (Value::Array(all), Value::Array(expected)) => {
             let is_listed = |one| all.iter().any(|element| is_expected(element, one));
             expected.iter().all(is_listed)
+        }
+        (Value::Array(all), Value::Object(_)) if expected.get("without").is_some() => {
+            !all.contains(&expected["without"])
         }
         _ => result == expected,
     }
@@ -213,6 +223,13 @@ mod tests {
     use super::*;
     use ordeal_workloads::Key;
     use serde_json::json;
+
+    #[test]
+    fn removed_element_must_be_absent() {
+        let expected = json!({"without": 8});
+        assert!(is_expected(&json!([6, 7]), &expected));
+        assert!(!is_expected(&json!([6, 8]), &expected));
+    }
 
     #[test]
     fn only_a_mismatched_cas_may_fail() {

@@ -21,6 +21,7 @@ use ordeal_checker::history::Outcome;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::network::{Namespace, Network};
 use ordeal_workloads::internal::DECLINED;
+use ordeal_workloads::mix::RequestSettings;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{ObservableWrite, Request};
 use serde_json::Value;
@@ -49,7 +50,7 @@ const PARTS_MAX: usize = 32;
 pub(super) async fn inspect(
     target: Arc<dyn Target>,
     node: SocketAddr,
-    has_cas: bool,
+    requests: (bool, RequestSettings),
     network: &dyn Network,
     report: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
@@ -58,7 +59,7 @@ pub(super) async fn inspect(
         listening_addresses(network)?,
     );
     let (sender, mut results) = mpsc::unbounded_channel();
-    let operations = DisruptedOperation::all(&*target, has_cas);
+    let operations = DisruptedOperation::all(&*target, requests);
     let clients = DisruptedClients {
         target,
         node,
@@ -89,10 +90,10 @@ struct DisruptedOperation {
 
 impl DisruptedOperation {
     /// Returns each distinct kind of write in the workloads that `target` supports.
-    fn all(target: &dyn Target, has_cas: bool) -> Vec<Self> {
+    fn all(target: &dyn Target, (has_cas, settings): (bool, RequestSettings)) -> Vec<Self> {
         let (mut names, mut all) = (BTreeSet::new(), Vec::new());
         for workload in target.serves() {
-            let load: Arc<dyn Workload> = workload.build(WORKERS).into();
+            let load: Arc<dyn Workload> = workload.build_with(WORKERS, settings).into();
             for (index, write) in load.observable_writes(0).into_iter().enumerate() {
                 let name = write.request.operation();
                 let is_served = has_cas || write.request.f != "cas";

@@ -117,7 +117,7 @@ impl ProgramResponse {
         let (mut reply, mut foreign) = (self.reply, ForeignValues::default());
         let is_register_or_set = matches!(
             (request.f, request.key),
-            ("read" | "write" | "cas", Some(_)) | ("add" | "read-set", None)
+            ("read" | "write" | "cas" | "delete", Some(_)) | ("add" | "remove" | "read-set", None)
         );
         if is_register_or_set {
             reply.taken = None;
