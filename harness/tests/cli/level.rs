@@ -1,7 +1,9 @@
-//! `ordeal check --level`: the isolation levels that transaction histories satisfy.
+//! Levels and loss windows, in `ordeal check` and in runs.
 
 use crate::check::{Files, anomaly_kinds};
+use crate::{Results, cluster_slot, finding, ordeal, transcript};
 use serde_json::Value;
+use std::fs;
 
 /// Two read-only transactions observe two writes in different orders.
 const LONG_FORK: &str = "\
@@ -96,4 +98,91 @@ fn unsupported_level_is_rejected_with_alternatives() {
     let path = files.put("write-skew.edn", WRITE_SKEW);
     files.check(&["--level", "linearizable", path], 64);
     insta::assert_snapshot!(files.transcript());
+}
+
+/// Creates the starter target in `results`, applies `edits` to its server, and appends `table` to
+/// its description. Returns its directory.
+fn starter(results: &Results, edits: &[(&str, &str)], table: &str) -> String {
+    let directory = results.path().join("kv");
+    let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
+    assert!(created.status.success(), "{}", transcript(&created));
+    let (server, description) = (directory.join("server.py"), directory.join("target.toml"));
+    let mut text = fs::read_to_string(&server).unwrap();
+    for (old, new) in edits {
+        assert!(text.contains(old), "{old}");
+        text = text.replace(old, new);
+    }
+    fs::write(server, text).unwrap();
+    let text = fs::read_to_string(&description).unwrap();
+    fs::write(description, text + table).unwrap();
+    directory.to_str().unwrap().to_owned()
+}
+
+/// Checks the latest run again with `flags`, and returns its verdict.
+fn recheck(results: &Results, flags: &[&str]) -> Value {
+    let mut command = ordeal(&["check", "--json"]);
+    let output = command.args(flags).arg(results.latest("")).output().unwrap();
+    let files: Value = serde_json::from_slice(&output.stdout).expect(&transcript(&output));
+    files[0]["verdict"].clone()
+}
+
+/// Makes the followers lag by up to a second, so that some of their reads are stale.
+const LAG: (&str, &str) = ("time.sleep(0.02)", "time.sleep(1)");
+const NO_FAULTS: [&str; 6] = ["--nodes", "2", "--nemesis", "none", "--concurrency", "4"];
+
+#[test]
+fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let declared = "\n[options.reads.guarantees.local]\nregister = 'monotonic-reads'\n";
+    let target = starter(&results, &[LAG], declared);
+    let flags = ["--target", &target, "--time", "3s", "--stop-on-violation"];
+    let output = results.run(&[&flags[..], &NO_FAULTS].concat());
+    let (verdict, printed) = (results.verdict(), transcript(&output));
+    for axis in ["consistency", "durability", "progress"] {
+        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
+    }
+    assert_eq!(verdict["guarantees"]["register"], "monotonic-reads");
+    assert_eq!(verdict["convergence"]["differing_reads"], 0, "{printed}");
+    assert!(verdict["interrupted"].is_null(), "{printed}");
+    assert!(printed.contains("strongest level that holds"), "{printed}");
+    for (level, validity) in [("eventual", "valid"), ("linearizable", "invalid")] {
+        let checked = recheck(&results, &["--level", level]);
+        assert_eq!(checked["consistency"]["validity"], validity, "{level}");
+        assert_eq!(checked["progress"], verdict["progress"]);
+    }
+}
+
+#[test]
+fn run_stops_at_a_violation_of_a_session_level() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let target = starter(&results, &[LAG], "");
+    let flags = ["--target", &target, "--time", "60s", "--stop-on-violation"];
+    let level = ["--level", "read-your-writes"];
+    let output = results.run(&[&flags[..], &level, &NO_FAULTS].concat());
+    let (verdict, printed) = (results.verdict(), transcript(&output));
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(verdict["interrupted"].is_string(), "{printed}");
+    assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
+}
+
+#[test]
+fn only_losses_older_than_the_window_are_violations() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    // The server syncs only at its start, so the power loss takes every write since the warm-up.
+    let edits = [("os.fsync(file.fileno())", "pass")];
+    let table = "\n[guarantees]\nloss_window = '1m'\nloss_faults = ['power-loss']\n";
+    let target = starter(&results, &edits, table);
+    let plan = results.path().join("plan.toml");
+    let text = "nodes = 1\ntime = '4s'\nconcurrency = 3\nrate = 60\n\
+                fault = [{ id = 1, at_ms = 2000, for_ms = 100, fault = 'power-loss n1' }]";
+    fs::write(&plan, text).unwrap();
+    let output = results.run(&[plan.to_str().unwrap(), "--target", &target]);
+    let (verdict, printed) = (results.verdict(), transcript(&output));
+    assert_ne!(output.status.code(), Some(1), "{printed}");
+    let permitted = finding(&verdict, "loss_window")["details"]["lost"].as_u64();
+    assert!(permitted > Some(0), "{printed}");
+    for window in ["0s", "500ms"] {
+        let checked = recheck(&results, &["--loss-window", window]);
+        assert_eq!(checked["durability"]["validity"], "invalid", "{window}");
+    }
 }
