@@ -98,8 +98,18 @@ impl LevelTests {
             _ => (level, level),
         };
         let equivalent = Levels::only(weakest) | Levels::only(strongest);
-        let is_ruled_out = self.failed.iter().any(|(other, _)| level.implies(*other));
-        if is_ruled_out || (self.passed | self.tested | violations.violated).contains(level) {
+        let is_open = |tests: &Self| {
+            !(tests.passed | tests.tested | violations.violated).contains(level)
+                && !tests.failed.iter().any(|(other, _)| level.implies(*other))
+        };
+        // A search without real time is slow to refute what a linear test can.
+        if is_open(self)
+            && needs_search(objects, level)
+            && level.precedence() != Precedence::RealTime
+        {
+            self.test(objects, Level::ReadAtomic, effort, violations);
+        }
+        if !is_open(self) {
             return;
         }
         self.tested |= equivalent;

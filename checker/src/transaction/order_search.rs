@@ -21,6 +21,9 @@
 //! If all remaining transactions wait, some of them wait in a cycle. If that cycle has one choice,
 //! its alternative is certain. If it has several, one of them is wrong, and each is tried. The
 //! search is therefore complete: unless the budget runs out, it finds an order if there is one.
+//!
+//! Without real-time edges, a transaction that waits blocks few others. The search then follows its
+//! waits at once, instead of scheduling later transactions that it may have to undo.
 
 mod access;
 mod search;

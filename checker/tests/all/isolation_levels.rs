@@ -343,11 +343,11 @@ fn ten_thousand_correct_histories_are_valid_at_each_level() {
     check_correct_histories(10_000, Level::NAMED);
 }
 
-#[test]
-fn long_correct_histories_are_decided() {
+/// Checks one history of `count` transactions for each level and data type.
+fn check_long_histories(count: usize) {
     for kind in [Kind::ListAppend, Kind::RwRegister] {
         for &(_, level) in Level::NAMED {
-            let events = events(kind, &isolated::history(kind, level, 500, 1));
+            let events = events(kind, &isolated::history(kind, level, count, 1));
             let finding = check_events(kind, level, "nil", &events);
             assert_eq!(
                 finding.validity,
@@ -357,6 +357,17 @@ fn long_correct_histories_are_decided() {
             );
         }
     }
+}
+
+#[test]
+fn long_correct_histories_are_decided() {
+    check_long_histories(200);
+}
+
+#[test]
+#[ignore = "checks 28 histories of 20,000 transactions"]
+fn very_long_correct_histories_are_decided() {
+    check_long_histories(20_000);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::adjacency::Adjacency;
 use super::super::edges::{count_points, visit_point_edges};
 use super::super::effort::{BudgetExhausted, Effort};
-use super::super::level::Level;
+use super::super::level::{Level, Precedence};
 use super::super::object::{NONE, ObjectHistories};
 use super::super::points::Points;
 use super::access::{VersionAccess, VersionAccesses};
@@ -23,6 +23,9 @@ pub(super) struct OrderSearch<'a, 'h> {
     objects: &'a ObjectHistories<'h>,
     effort: &'a Effort,
     points: Points,
+    /// Whether a blocked point is resolved before later points are scheduled. Without real-time
+    /// edges, the schedule would otherwise run far ahead, only to be undone.
+    is_eager: bool,
     after: Adjacency,
     before: Adjacency,
     accesses: VersionAccesses,
@@ -81,6 +84,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             objects,
             effort,
             points,
+            is_eager: level.precedence() != Precedence::RealTime,
             in_degrees: after.in_degrees(),
             after,
             before,
@@ -114,7 +118,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     /// that cannot be ordered.
     pub(super) fn run(mut self) -> Result<Option<Vec<u32>>, BudgetExhausted> {
         loop {
-            while let Some((_, point)) = self.ready.pop_first() {
+            while let Some(point) = self.next_ready() {
                 if !self.effort.tick() {
                     return Err(BudgetExhausted);
                 }
@@ -134,6 +138,16 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
                 return Ok(Some(self.transactions(&cycle)));
             }
         }
+    }
+
+    /// Removes and returns the next candidate, unless a blocked point has to be resolved first.
+    fn next_ready(&mut self) -> Option<u32> {
+        let (priority, _) = *self.ready.first()?;
+        let is_overdue = |point: &u32| self.is_next(*point) && self.priority(*point) < priority;
+        if self.is_eager && self.waiting.values().flatten().any(is_overdue) {
+            return None;
+        }
+        self.ready.pop_first().map(|(_, point)| point)
     }
 
     fn transactions(&self, cycle: &[u32]) -> Vec<u32> {

@@ -38,7 +38,8 @@ pub(super) struct WaitChoice {
 pub(super) type PointCycle = Vec<u32>;
 
 impl OrderSearch<'_, '_> {
-    /// Unblocks the schedule by adding an inferred or chosen edge. Fails if no edge can unblock it.
+    /// Unblocks the schedule by scheduling a point that another waits for, or by adding an inferred
+    /// or chosen edge. Fails if no edge can unblock it.
     pub(super) fn learn(&mut self) -> Result<(), PointCycle> {
         let waiting: BTreeSet<(Time, u32)> = self
             .waiting
@@ -53,6 +54,9 @@ impl OrderSearch<'_, '_> {
             if let Some(edge) = self.infer_edge(*point, &mut roots)? {
                 return self.add(edge);
             }
+            if self.schedule_root(*point, &roots) {
+                return Ok(());
+            }
         }
         let Some((_, first)) = waiting.first() else {
             return Err(self.cycle());
@@ -64,6 +68,9 @@ impl OrderSearch<'_, '_> {
                 && let Some(edge) = self.infer_edge(at, &mut roots)?
             {
                 return self.add(edge);
+            }
+            if self.schedule_root(at, &roots) {
+                return Ok(());
             }
             let (wait, root) = roots[&at];
             path.push(wait);
@@ -85,6 +92,17 @@ impl OrderSearch<'_, '_> {
         }
     }
 
+    /// Schedules the point that `point` ultimately waits for, and returns true, unless that one is
+    /// blocked too.
+    fn schedule_root(&mut self, point: u32, roots: &BTreeMap<u32, (WaitsFor, u32)>) -> bool {
+        let root = roots.get(&point).map_or(point, |(_, root)| *root);
+        let is_free = self.obstacle(root).is_none();
+        if is_free {
+            self.schedule(root);
+        }
+        is_free
+    }
+
     /// Returns the edge that must hold if `point` waits for itself. Otherwise records in `roots`
     /// the point that it ultimately waits for.
     fn infer_edge(
@@ -100,7 +118,10 @@ impl OrderSearch<'_, '_> {
             }
             // If the blocker has no ancestor whose predecessors are all scheduled, the edges form a
             // cycle.
-            let Some(root) = found.first() else {
+            let Some(root) = found
+                .iter()
+                .min_by_key(|root| self.is_eager.then(|| self.priority(**root)))
+            else {
                 return Err(self.cycle());
             };
             roots.entry(point).or_insert((wait, *root));
