@@ -6,7 +6,9 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::hash::Hash;
+
+use rustc_hash::FxHashMap;
 
 /// Sorts a slice by computing and applying a permutation.
 pub(crate) trait SortIndirectly<T> {
@@ -21,6 +23,23 @@ impl<T> SortIndirectly<T> for [T] {
         }
         let sources = sorted_indices(self.len(), &|a, b| key(&self[a]).cmp(&key(&self[b])));
         permute(sources, &mut |a, b| self.swap(a, b));
+    }
+}
+
+/// Sorts `items` by distinct keys, in linear time if each is close to its place. The operations on
+/// a key usually are, because few of them overlap.
+pub(crate) fn sort_nearly_sorted<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+    let mut swaps = 0;
+    for end in 1..items.len() {
+        let mut at = end;
+        while at > 0 && key(&items[at]) < key(&items[at - 1]) {
+            items.swap(at - 1, at);
+            at -= 1;
+        }
+        swaps += end - at;
+        if swaps > end + 16 {
+            return items.sort_unstable_by_key(key);
+        }
     }
 }
 
@@ -45,27 +64,30 @@ fn permute(mut sources: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     }
 }
 
-/// An ordered map whose tree stores indices, so that it is shared by all value types.
+/// A map whose hash table stores indices, so that it is shared by all value types.
 pub(crate) struct IndirectMap<K, V> {
-    indices: BTreeMap<K, usize>,
+    indices: FxHashMap<K, usize>,
     values: Vec<Option<V>>,
     free: Vec<usize>,
 }
 
-impl<K: Ord, V> IndirectMap<K, V> {
+impl<K: Ord + Hash, V> IndirectMap<K, V> {
     pub(crate) fn new() -> Self {
         Self {
-            indices: BTreeMap::new(),
+            indices: FxHashMap::default(),
             values: Vec::new(),
             free: Vec::new(),
         }
     }
 
+    /// Returns the keys in ascending order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
-        self.indices.keys()
+        let mut keys = Vec::from_iter(self.indices.keys());
+        keys.sort_indirectly(|key| *key);
+        keys.into_iter()
     }
 
-    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub(crate) fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
@@ -94,7 +116,7 @@ impl<K: Ord, V> IndirectMap<K, V> {
             mut values,
             ..
         } = std::mem::replace(self, Self::new());
-        indices
+        in_key_order(indices)
             .into_iter()
             .filter_map(|(key, index)| Some((key, values[index].take()?)))
             .collect()
@@ -102,7 +124,14 @@ impl<K: Ord, V> IndirectMap<K, V> {
 }
 
 #[inline(never)]
-fn claim<K: Ord>(indices: &mut BTreeMap<K, usize>, free: &mut Vec<usize>, key: K) -> usize {
+fn in_key_order<K: Ord>(indices: FxHashMap<K, usize>) -> Vec<(K, usize)> {
+    let mut entries = Vec::from_iter(indices);
+    entries.sort_unstable();
+    entries
+}
+
+#[inline(never)]
+fn claim<K: Eq + Hash>(indices: &mut FxHashMap<K, usize>, free: &mut Vec<usize>, key: K) -> usize {
     let next = indices.len();
     *indices
         .entry(key)
@@ -111,6 +140,8 @@ fn claim<K: Ord>(indices: &mut BTreeMap<K, usize>, free: &mut Vec<usize>, key: K
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     /// Returns every sequence of six keys in `0..4`, each key paired with its position.
@@ -125,6 +156,15 @@ mod tests {
             expected.sort_unstable();
             items.sort_indirectly(|(key, _)| *key);
             assert_eq!(items, expected);
+        }
+    }
+
+    #[test]
+    fn nearly_sorted_and_reversed_items_are_sorted() {
+        let reversed = Vec::from_iter((0..100).rev().zip(0..));
+        for mut items in sequences().chain([reversed]) {
+            sort_nearly_sorted(&mut items, |item| *item);
+            assert!(items.is_sorted(), "{items:?}");
         }
     }
 

@@ -8,7 +8,7 @@ use super::facts::{Note, Undecided};
 use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
 use super::guess::{similar_models, weaker_model};
 use super::keys::ObjectKeys;
-use super::look_ahead::{LookAhead, next_event};
+use super::look_ahead::{LookAhead, events_of_lines, for_each_event};
 use super::mistakes::{ignored_times, possible_key, require_values, type_mismatch};
 use super::operations::OperationCollector;
 use super::{CheckError, CheckOptions, Checker, EventError, FileError, ModelName};
@@ -194,8 +194,12 @@ impl Input<'_> {
             alternative,
         });
         let mismatch = match kept {
+            // The keys of a log may be strings, while its offsets are numbers.
+            _ if layout.model == ModelName::Log => None,
             Some(events) => type_mismatch(events.iter().cloned()),
-            None => self.reread(layout).and_then(type_mismatch),
+            None => self
+                .reread(layout)
+                .and_then(|(start, _)| type_mismatch(start.into_iter())),
         };
         ambiguous.into_iter().chain(mismatch)
     }
@@ -224,9 +228,7 @@ impl Input<'_> {
         // Keep the events of a small file, and free a larger buffer before the search.
         let is_small = ahead.is_complete && layout.buffered < LOOK_AHEAD;
         let kept = Some(ahead.events).filter(|_| is_small);
-        while let Some(stamped) = &next_event(&mut lines).map_err(|e| self.format_error(e))? {
-            feed.push(stamped).map_err(rejected)?;
-        }
+        for_each_event(&mut lines, |stamped| feed.push(stamped)).map_err(rejected)?;
         let finished = feed.finish(&options.budget, lines.names());
         let (mut result, mut notes) = finished.map_err(rejected)?;
         notes.extend(times);
@@ -304,18 +306,20 @@ impl Input<'_> {
         let (has_invocations, anomalies) = (!layout.has_no_invocations, &mut finding.anomalies);
         if let Some(events) = kept {
             collector.collect(events.into_iter(), has_invocations, names, anomalies);
-        } else if let Some(events) = self.reread(layout) {
+        } else if let Some((start, lines)) = self.reread(layout) {
+            let wanted = anomalies.iter().flat_map(|anomaly| &anomaly.lines);
+            let events = events_of_lines(start, lines, wanted.copied().collect());
             collector.collect(events, has_invocations, names, anomalies);
         }
     }
 
-    /// Reads the file again, with each process's events in the same order as the first time.
-    fn reread(&self, layout: Layout) -> Option<impl Iterator<Item = StampedEvent>> {
+    /// Reads the start of the file again, with each process's events in the same order as the first
+    /// time. Also returns the reader of the rest.
+    fn reread(&self, layout: Layout) -> Option<(Vec<StampedEvent>, EventReader)> {
         let mut lines = self.path.is_file().then(|| self.open())?.ok()?;
         let mut ahead = LookAhead::default();
         ahead.read(&mut lines, layout.buffered).ok()?;
         ahead.sort_by_index(&mut lines).ok()?;
-        let rest = std::iter::from_fn(move || next_event(&mut lines).ok()?);
-        Some(ahead.events.into_iter().chain(rest))
+        Some((ahead.events, lines))
     }
 }

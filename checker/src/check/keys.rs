@@ -10,8 +10,8 @@
 //! value.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::model_name::ModelName;
@@ -84,8 +84,9 @@ impl KeyDetection {
 pub(super) struct ObjectKeys {
     /// True if `[a b]` is a key and its value.
     are_in_values: bool,
-    /// The key of each process's operation in flight.
-    in_flight: BTreeMap<Process, Value>,
+    /// The last key that each process invoked an operation on, and whether that is in flight. An
+    /// entry outlives its operation, so that the next key can reuse its memory.
+    last: FxHashMap<Process, (Value, bool)>,
 }
 
 /// The functions whose completion repeats the argument or is nil.
@@ -95,8 +96,14 @@ impl ObjectKeys {
     pub(super) fn new(are_in_values: bool) -> Self {
         ObjectKeys {
             are_in_values,
-            in_flight: BTreeMap::new(),
+            last: FxHashMap::default(),
         }
+    }
+
+    /// Returns the key of the operation that `process` has in flight.
+    fn in_flight(&self, process: Process) -> Option<&Value> {
+        let (key, is_in_flight) = self.last.get(&process)?;
+        is_in_flight.then_some(key)
     }
 
     /// Moves the key of `event` out of its value, if it is there.
@@ -126,7 +133,7 @@ impl ObjectKeys {
             return false;
         };
         let is_versioned = model == ModelName::VersionedRegister;
-        match (event.kind, self.in_flight.get(&event.process)) {
+        match (event.kind, self.in_flight(event.process)) {
             (EventKind::Invoke, _) => true,
             (_, Some(invoked)) if invoked == key => true,
             // The first element is either a different key, which is rejected later, or part of a
@@ -141,7 +148,7 @@ impl ObjectKeys {
     fn has_no_steps(&self, event: &Event) -> bool {
         match event.value.as_array().map(Vec::as_slice) {
             Some([_, Value::Array(steps)]) => steps.is_empty(),
-            Some([key, Value::Null]) => self.in_flight.get(&event.process) == Some(key),
+            Some([key, Value::Null]) => self.in_flight(event.process) == Some(key),
             _ => false,
         }
     }
@@ -149,7 +156,7 @@ impl ObjectKeys {
     /// Prefixes the object names in a keyed transaction with its key, so that different keys share
     /// no objects. For example, `x` under the key `1` becomes `1/x`.
     pub(super) fn qualify_names(&self, event: &mut Cow<'_, Event>) {
-        let invoked = || self.in_flight.get(&event.process);
+        let invoked = || self.in_flight(event.process);
         let Some(key) = event.key.as_ref().or_else(invoked).map(name_of) else {
             return;
         };
@@ -165,13 +172,20 @@ impl ObjectKeys {
     /// Remembers the key of an invocation until its process completes the operation. Call this
     /// after [`Self::lift`] has set `event.key` and the sink has accepted the event.
     pub(super) fn track(&mut self, event: &Event) {
-        match &event.key {
-            Some(key) if event.kind == EventKind::Invoke => {
-                self.in_flight.insert(event.process, key.clone());
+        let invoked = event
+            .key
+            .as_ref()
+            .filter(|_| event.kind == EventKind::Invoke);
+        match (invoked, self.last.get_mut(&event.process)) {
+            (Some(Value::String(key)), Some((Value::String(last), is_in_flight))) => {
+                last.clone_from(key);
+                *is_in_flight = true;
             }
-            _ => {
-                self.in_flight.remove(&event.process);
+            (Some(key), _) => {
+                self.last.insert(event.process, (key.clone(), true));
             }
+            (None, Some((_, is_in_flight))) => *is_in_flight = false,
+            (None, None) => {}
         }
     }
 }

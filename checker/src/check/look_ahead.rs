@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use rustc_hash::FxHashMap;
+use serde_json::Value;
+
 use super::FileError;
 use super::feed::{LOOK_AHEAD, StampedEvent};
 use super::guess::{failure_reason, guess};
@@ -14,13 +17,80 @@ use crate::indirect::SortIndirectly;
 
 /// Reads the next event.
 #[inline(always)] // Avoids copying the 200-byte event on return.
-pub(super) fn next_event(lines: &mut EventReader) -> Result<Option<StampedEvent>, FormatError> {
-    let Some(line) = lines.next() else {
-        return Ok(None);
+fn next_event(lines: &mut EventReader) -> Result<Option<StampedEvent>, FormatError> {
+    let mut event = Event {
+        index: 0,
+        process: Process(0),
+        kind: EventKind::Invoke,
+        f: String::new(),
+        key: None,
+        value: Value::Null,
+        time: Time(0),
+        node: None,
+        term: None,
+        log_index: None,
+        error: None,
+        phase: None,
     };
-    let (line, event) = line?;
+    let line = lines.read_into(&mut event)?;
     let stamp = lines.stamp();
-    Ok(Some(StampedEvent { line, event, stamp }))
+    Ok(line.map(|line| StampedEvent { line, event, stamp }))
+}
+
+/// Calls `visit` for each remaining event, until it fails. The events share their memory.
+pub(super) fn for_each_event<E: From<FormatError>>(
+    lines: &mut EventReader,
+    mut visit: impl FnMut(&StampedEvent) -> Result<(), E>,
+) -> Result<(), E> {
+    let Some(mut stamped) = next_event(lines)? else {
+        return Ok(());
+    };
+    loop {
+        visit(&stamped)?;
+        let Some(line) = lines.read_into(&mut stamped.event)? else {
+            return Ok(());
+        };
+        (stamped.line, stamped.stamp) = (line, lines.stamp());
+    }
+}
+
+/// Returns the `buffered` events and then the remaining ones, up to the first error. Omits the
+/// operations whose invocation is not on one of the `wanted` lines, if they are easy to pair.
+pub(super) fn events_of_lines(
+    buffered: Vec<StampedEvent>,
+    mut lines: EventReader,
+    wanted: BTreeSet<u64>,
+) -> impl Iterator<Item = StampedEvent> {
+    // For each process, the omitted invocations that have no completion yet, and the invocations
+    // minus the completions that were kept.
+    let mut processes: FxHashMap<Process, (usize, isize)> = FxHashMap::default();
+    let mut is_kept = move |line: usize, event: &Event| {
+        let (omitted, kept) = processes.entry(event.process).or_default();
+        match event.kind {
+            EventKind::Invoke if *kept == 0 && !wanted.contains(&(line as u64)) => *omitted += 1,
+            EventKind::Ok | EventKind::Fail | EventKind::Info if *omitted > 0 => *omitted -= 1,
+            kind => {
+                *kept += if kind == EventKind::Invoke { 1 } else { -1 };
+                return true;
+            }
+        }
+        false
+    };
+    let mut spare = buffered.first().map(|first| first.event.clone());
+    let mut buffered = buffered.into_iter();
+    std::iter::from_fn(move || {
+        if let Some(next) = buffered.find(|next| is_kept(next.line, &next.event)) {
+            return Some(next);
+        }
+        let event = spare.as_mut()?;
+        loop {
+            let line = lines.read_into(event).ok()??;
+            if is_kept(line, event) {
+                let (event, stamp) = (event.clone(), lines.stamp());
+                return Some(StampedEvent { line, event, stamp });
+            }
+        }
+    })
 }
 
 /// The maximum number of events to buffer if the first [`LOOK_AHEAD`] are inconclusive.

@@ -25,6 +25,7 @@ pub(super) fn key_of(event: &Event) -> String {
 pub(super) fn name_of(key: &Value) -> String {
     match key {
         Value::String(text) if !needs_quotes(text) => text.clone(),
+        Value::Number(number) if let Some(number) = number.as_u64() => number.to_string(),
         other => other.to_string(),
     }
 }

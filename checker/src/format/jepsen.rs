@@ -6,7 +6,7 @@ use super::client::ClientNumbers;
 use super::diagnosis::{KIND, TIME};
 use super::steps::is_steps;
 use super::{FieldSurvey, FormatError, Line};
-use crate::history::{Event, EventKind, Process, Time};
+use crate::history::{Event, EventKind, Time};
 use fields::Parsed;
 pub(super) use fields::{Field, Fields, is_no_time};
 
@@ -46,8 +46,8 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Updates the reader's state for an event that was parsed in ordeal's format, in case the file
-    /// turns out to be Jepsen's. Returns the process that the event would have in a Jepsen history.
-    pub(super) fn follow(&mut self, event: &Event) -> Process {
+    /// turns out to be Jepsen's. Gives the event the process that it has in a Jepsen history.
+    pub(super) fn follow(&mut self, event: &mut Event) {
         self.index += 1;
         self.is_timed = Some(true);
         self.latest = self.latest.max(event.time.0);
@@ -55,7 +55,10 @@ impl Reader {
             index: Some(event.index),
             is_timed: true,
         };
-        self.clients.alias(event.process.0, event.kind)
+        let process = self.clients.alias(event.process.0, event.kind);
+        // An ordeal process never continues after an indeterminate operation.
+        self.is_jepsen = process != event.process;
+        event.process = process;
     }
 
     /// Adds `line`, an event of the type `kind` in ordeal's format, to the survey if that is open.
@@ -142,6 +145,12 @@ impl Reader {
 pub(super) trait EventStream {
     /// Returns the next event. `reader` holds the state from the earlier events.
     fn next(&mut self, reader: &mut Reader) -> Option<Line>;
+
+    /// Overwrites `event` with the next one and returns its line, if the format has a fast path for
+    /// it. Otherwise consumes nothing, and leaves arbitrary contents in `event`.
+    fn next_in_place(&mut self, _reader: &mut Reader, _event: &mut Event) -> Option<usize> {
+        None
+    }
 
     /// Accepts an unterminated last line as complete, in formats in which that is ambiguous.
     fn accept_unterminated(&mut self) {}

@@ -1,5 +1,7 @@
 //! Parses JSON histories: ordeal's JSON Lines, and Jepsen's arrays or sequences of objects.
 
+mod plain;
+
 use std::io::BufRead;
 
 use serde_json::{Map, Value};
@@ -56,10 +58,7 @@ impl<R: BufRead> JsonlEvents<R> {
         let parse_error = match native {
             Ok(event) if !self.is_guessed => return Ok(Some((number, Some(event)))),
             Ok(mut event) if !reader.is_jepsen => {
-                let process = reader.follow(&event);
-                // An ordeal process never continues after an indeterminate operation.
-                reader.is_jepsen = process != event.process;
-                event.process = process;
+                reader.follow(&mut event);
                 event.phase = event.phase.or_else(|| jepsen_phase(line.text));
                 return Ok(Some((number, Some(event))));
             }
@@ -119,6 +118,19 @@ fn is_jepsen(map: &Map<String, Value>) -> bool {
 impl<R: BufRead> EventStream for JsonlEvents<R> {
     fn next(&mut self, reader: &mut Reader) -> Option<Line> {
         next_event(|| self.event(reader))
+    }
+
+    fn next_in_place(&mut self, reader: &mut Reader, event: &mut Event) -> Option<usize> {
+        if reader.is_jepsen || reader.survey.is_open() {
+            return None;
+        }
+        let number = self
+            .lines
+            .next_buffered(|text| plain::parse_line(text, event))?;
+        if self.is_guessed {
+            reader.follow(event);
+        }
+        Some(number)
     }
 }
 

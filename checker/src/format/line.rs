@@ -1,8 +1,8 @@
 //! Splits input into lines of bounded length, and detects an unterminated last line.
 
-use std::io::{BufRead, Read};
+use std::io::{self, BufRead, ErrorKind, Read};
 
-use super::{FormatError, Line, too_long};
+use super::{FormatError, Line, too_long, values_max};
 use crate::history::Event;
 
 /// A reader of lines.
@@ -12,6 +12,8 @@ pub(super) struct TextLines<R> {
     line_max: usize,
     number: usize,
     text: Vec<u8>,
+    /// An error that [`TextLines::next_buffered`] left for [`TextLines::next`] to return.
+    error: Option<io::Error>,
 }
 
 /// One line of input.
@@ -33,14 +35,37 @@ impl<R: BufRead> TextLines<R> {
             line_max,
             number: 0,
             text: Vec::new(),
+            error: None,
         }
+    }
+
+    /// Calls `parse` with the buffered input. If that returns the length of the next line, consumes
+    /// the line and returns its number. A line that may exceed a limit is never passed in full.
+    pub(super) fn next_buffered(
+        &mut self,
+        parse: impl FnOnce(&[u8]) -> Option<usize>,
+    ) -> Option<usize> {
+        let buffered = match self.input.fill_buf() {
+            Ok(buffered) => buffered,
+            Err(error) => {
+                self.error = Some(error).filter(|error| error.kind() != ErrorKind::Interrupted);
+                return None;
+            }
+        };
+        let length = parse(&buffered[..buffered.len().min(values_max(self.line_max))])?;
+        self.input.consume(length);
+        self.number += 1;
+        Some(self.number)
     }
 
     pub(super) fn next(&mut self) -> Result<Option<TextLine<'_>>, FormatError> {
         self.number += 1;
         self.text.clear();
         let mut input = self.input.by_ref().take(self.line_max as u64 + 1);
-        let bytes = input.read_until(b'\n', &mut self.text);
+        let bytes = match self.error.take() {
+            Some(error) => Err(error),
+            None => input.read_until(b'\n', &mut self.text),
+        };
         let bytes = bytes.map_err(|error| FormatError::new(self.number, error.to_string()))?;
         if bytes == 0 {
             return Ok(None);

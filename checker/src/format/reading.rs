@@ -5,7 +5,7 @@ use std::io::{self, BufRead};
 use super::decoded::{BEGINNING, decoded, is_plain};
 use super::jepsen::{EventStream, Reader, Stamp};
 use super::{EVENT_MAX, FieldSurvey, Format, FormatError, Line, json, source};
-use crate::history::Process;
+use crate::history::{Event, Process};
 
 /// An iterator over the events of a history file.
 ///
@@ -66,6 +66,19 @@ impl EventReader {
             events,
             reader: Reader::default(),
             torn: None,
+        }))
+    }
+
+    /// Overwrites `event` with the next one and returns its line, or returns `None` at the end of
+    /// the file. This is faster than [`Iterator::next`], because it reuses the event's memory.
+    pub(crate) fn read_into(&mut self, event: &mut Event) -> Result<Option<usize>, FormatError> {
+        if let Some(line) = self.events.next_in_place(&mut self.reader, event) {
+            return Ok(Some(line));
+        }
+        let next = self.next().transpose()?;
+        Ok(next.map(|(line, next)| {
+            *event = next;
+            line
         }))
     }
 

@@ -13,6 +13,7 @@ use std::ops::Range;
 
 use super::object::{ClassNumbers, Object};
 use crate::history::{Operation, OperationId, Outcome, Time};
+use crate::indirect::sort_nearly_sorted;
 use crate::model::{Mark, Model};
 
 /// The indices of operations that cannot be linearized together.
@@ -127,7 +128,7 @@ impl<'a> Problem<'a> {
         let mut returned: Vec<(Time, u32)> = (0..count)
             .filter_map(|index| Some((object.returned(index)?, index)))
             .collect();
-        returned.sort_unstable();
+        sort_nearly_sorted(&mut returned, |returned| *returned);
         let mut problem = Problem::empty(object, 0..count, count as usize + returned.len());
         let mut returned = returned.into_iter().peekable();
         for index in 0..count {

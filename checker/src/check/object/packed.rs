@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::check::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
-use crate::indirect::SortIndirectly;
+use crate::indirect::{SortIndirectly, sort_nearly_sorted};
 
 /// An invocation and its position in the file.
 #[derive(Clone)]
@@ -102,14 +102,21 @@ impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
             }),
         };
         self.count += 1;
-        let bytes = postcard::to_extend(&record, Vec::with_capacity(64));
-        let bytes = bytes.expect("postcard can encode integers, strings and lists");
+        let mut short = [0; 64];
+        let long;
+        let bytes = if let Ok(bytes) = postcard::to_slice(&record, &mut short) {
+            &*bytes
+        } else {
+            long = postcard::to_extend(&record, Vec::new());
+            long.as_ref()
+                .expect("postcard can encode integers, strings and lists")
+        };
         if self.bytes.capacity() - self.bytes.len() < bytes.len() {
             // Grow by an eighth, because doubling could leave half of the memory unused.
             self.bytes
                 .reserve_exact(bytes.len().max(self.bytes.len() / 8));
         }
-        self.bytes.extend_from_slice(&bytes);
+        self.bytes.extend_from_slice(bytes);
     }
 }
 
@@ -135,7 +142,9 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
     /// `before` come first, without overlap.
     pub(super) fn operations(&self, by: OrderBy, before: Vec<(O, R)>) -> Vec<Operation<O, R>> {
         let mut operations = self.delayed(by, setup_duration(before.len()));
-        operations.sort_unstable_by_key(|operation| (operation.invoked(), operation.id()));
+        sort_nearly_sorted(&mut operations, |operation| {
+            (operation.invoked(), operation.id())
+        });
         let first = (0..).zip(before).map(|(rank, (op, ret))| {
             let (invoked, completion) = (Time(2 * rank), Some((Time(2 * rank + 1), ret)));
             Operation::new(OperationId(0), Process::INITIAL, op, invoked, completion)
