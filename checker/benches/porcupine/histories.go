@@ -1,21 +1,24 @@
-// Histories as porcupine has them: made up, written as lines of JSON, and searched.
+// Generates histories and writes them as JSON Lines.
 package main
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
-	"hash/maphash"
-	"io"
 	"math/rand"
-	"reflect"
 	"sort"
-
-	"github.com/anishathalye/porcupine"
 )
 
-// What is asked of a register (read, write, cas) or of a string (get, put, append).
-type question struct {
+// A data type, its values and its number of keys.
+type workload struct {
+	name string
+	// "few" and "distinct" are registers with 5 values and with distinct ones. "kv" is a string.
+	kind string
+	// The number of keys, or 0 if the events have no key.
+	keys int
+}
+
+// An invocation on a register (read, write, cas) or on a string (get, put, append).
+type request struct {
 	f           string
 	key         int
 	value, with int
@@ -28,16 +31,23 @@ type result struct {
 	swapped bool
 }
 
-// No value was written yet.
+type operation struct {
+	process            int
+	request            request
+	result             result
+	invoked, completed int64
+}
+
+// The value of a register that has not been written.
 const nothing = -1
 
-// An object that does one thing at a time.
+// The state of one key.
 type object struct {
 	value int
 	text  string
 }
 
-func (o *object) do(q question) result {
+func (o *object) apply(q request) result {
 	switch q.f {
 	case "read", "get":
 		return result{value: o.value, text: o.text}
@@ -57,235 +67,140 @@ func (o *object) do(q question) result {
 	return result{}
 }
 
-// Asks for something, the number-th of all.
-func ask(kind string, number int, random *rand.Rand) question {
-	which := random.Intn(3)
-	if kind == "kv" {
-		f := []string{"get", "put", "append"}[which]
-		return question{f: f, key: random.Intn(10), text: fmt.Sprintf("x%d", number)}
+// next returns a random request. number is its position in the history.
+func (w workload) next(number int, random *rand.Rand) request {
+	which, key := random.Intn(3), 0
+	if w.keys > 0 {
+		key = random.Intn(w.keys)
 	}
-	q := question{f: []string{"read", "write", "cas"}[which], value: random.Intn(5), with: random.Intn(5)}
-	if kind == "distinct" {
-		// Somebody knows what was there not long ago.
+	if w.kind == "kv" {
+		f := []string{"get", "put", "append"}[which]
+		return request{f: f, key: key, text: fmt.Sprintf("x%d", number)}
+	}
+	f := []string{"read", "write", "cas"}[which]
+	q := request{f: f, key: key, value: random.Intn(5), with: random.Intn(5)}
+	if w.kind == "distinct" {
 		q.with = number
 		if q.f == "write" {
 			q.value = number
-		} else {
-			q.value = number - 1 - random.Intn(5)
-			if q.value < 0 {
-				q.value = 0
-			}
+		} else if q.value = number - 1 - random.Intn(5); q.value < 0 {
+			// A cas expects a recent value, and there is none yet.
+			q.value = 0
 		}
 	}
 	return q
 }
 
-// One of those who work at once, and what it is at.
+// A client and its pending operation.
 type client struct {
-	operation porcupine.Operation
-	isAsked   bool
-	isDone    bool
+	operation operation
+	isInvoked bool
+	isApplied bool
 }
 
-// generate lets so many clients work at once, each asking again as soon as it has its answer. With
-// a violation they all stop once, near the end, and somebody reads what was just overwritten.
-func generate(kind string, clients, count int, isViolated bool) []porcupine.Operation {
+// generate returns count operations of clients that are always busy. If isInvalid is true, they all
+// pause once near the end for a stale read.
+func (w workload) generate(clients, count int, isInvalid bool) []operation {
 	random := rand.New(rand.NewSource(int64(clients*count + 1)))
-	objects := make([]object, 10)
+	objects := make([]object, w.keys+1)
 	for key := range objects {
 		objects[key].value = nothing
 	}
 	all := make([]client, clients)
-	done := make([]porcupine.Operation, 0, count)
-	now, asked, planned := int64(0), 0, count
-	if isViolated {
-		planned -= len(staleRead(kind, count, 0))
+	done := make([]operation, 0, count)
+	now, invoked, planned := int64(0), 0, count
+	if isInvalid {
+		planned -= len(w.staleRead(count, 0))
 	}
-	stop := planned * 9 / 10
+	pause := planned * 9 / 10
 	for len(done) < count {
 		now++
-		if isViolated && len(done) == stop {
-			stale := staleRead(kind, count, now)
-			for _, operation := range stale {
-				q := operation.Input.(question)
-				objects[q.key].do(q)
+		if isInvalid && len(done) == pause {
+			stale := w.staleRead(count, now)
+			for _, op := range stale {
+				objects[op.request.key].apply(op.request)
 			}
 			done = append(done, stale...)
-			now = stale[len(stale)-1].Return
-			isViolated = false
+			now = stale[len(stale)-1].completed
+			isInvalid = false
 			continue
 		}
-		who := random.Intn(clients)
-		it := &all[who]
-		if it.isAsked && !it.isDone {
-			q := it.operation.Input.(question)
-			it.operation.Output = objects[q.key].do(q)
-			it.isDone = true
+		process := random.Intn(clients)
+		c := &all[process]
+		if c.isInvoked && !c.isApplied {
+			c.operation.result = objects[c.operation.request.key].apply(c.operation.request)
+			c.isApplied = true
 			continue
 		}
-		if it.isDone {
-			it.operation.Return = now
-			done = append(done, it.operation)
+		if c.isApplied {
+			c.operation.completed = now
+			done = append(done, c.operation)
 			now++
 		}
-		*it = client{}
-		if asked < planned && !(isViolated && asked == stop) {
-			asked++
-			q := ask(kind, asked, random)
-			it.operation = porcupine.Operation{ClientId: who, Input: q, Call: now}
-			it.isAsked = true
+		*c = client{}
+		if invoked < planned && !(isInvalid && invoked == pause) {
+			invoked++
+			c.operation = operation{process: process, request: w.next(invoked, random), invoked: now}
+			c.isInvoked = true
 		}
 	}
 	return done
 }
 
-// staleRead is one write after the other, and then a read of the first, with nobody else at work.
-func staleRead(kind string, count int, now int64) []porcupine.Operation {
-	first, second, read := question{f: "write", value: 1}, question{f: "write", value: 2}, question{f: "read"}
-	seen := result{value: 1}
-	switch kind {
+// staleRead returns two consecutive writes, followed by a read of the first.
+func (w workload) staleRead(count int, now int64) []operation {
+	first, second := request{f: "write", value: 1}, request{f: "write", value: 2}
+	read, seen := request{f: "read"}, result{value: 1}
+	switch w.kind {
 	case "distinct":
 		first.value, second.value, seen.value = count+1, count+2, count+1
 	case "kv":
-		first, second = question{f: "put", text: "a"}, question{f: "put", text: "b"}
-		read, seen = question{f: "get"}, result{value: nothing, text: "a"}
+		first, second = request{f: "put", text: "a"}, request{f: "put", text: "b"}
+		read, seen = request{f: "get"}, result{value: nothing, text: "a"}
 	}
-	at := func(rank int64, q question, r result) porcupine.Operation {
-		return porcupine.Operation{Input: q, Output: r, Call: now + 2*rank, Return: now + 2*rank + 1}
+	at := func(rank int64, q request, r result) operation {
+		return operation{request: q, result: r, invoked: now + 2*rank, completed: now + 2*rank + 1}
 	}
-	return []porcupine.Operation{at(0, first, result{}), at(1, second, result{}), at(2, read, seen)}
+	return []operation{at(0, first, result{}), at(1, second, result{}), at(2, read, seen)}
 }
 
-// search is what porcupine is for: 0 is valid, 1 invalid.
-func search(operations []porcupine.Operation) int {
-	model := porcupine.Model{
-		Partition: byKey,
-		Init:      func() interface{} { return object{value: nothing} },
-		Step: func(state, input, output interface{}) (bool, interface{}) {
-			now, seen := state.(object), output.(result)
-			return now.do(input.(question)) == seen, now
-		},
-	}
-	// Later versions find a state faster by its hash.
-	if field := reflect.ValueOf(&model).Elem().FieldByName("Hash"); field.IsValid() {
-		seed := maphash.MakeSeed()
-		field.Set(reflect.ValueOf(func(state interface{}) uint64 {
-			var hash maphash.Hash
-			hash.SetSeed(seed)
-			hash.WriteString(state.(object).text)
-			return hash.Sum64() + uint64(state.(object).value)*0x9e3779b97f4a7c15
-		}))
-	}
-	if porcupine.CheckOperations(model, operations) {
-		return 0
-	}
-	return 1
-}
-
-func byKey(operations []porcupine.Operation) [][]porcupine.Operation {
-	keys := make([][]porcupine.Operation, 10)
-	for _, operation := range operations {
-		key := operation.Input.(question).key
-		keys[key] = append(keys[key], operation)
-	}
-	return keys
-}
-
-// write has an event a line, in order of time, as `docs/reference/run-directory.md` says.
-func write(out *bufio.Writer, operations []porcupine.Operation) {
+// write writes one event per line in order of time, as docs/reference/run-directory.md describes.
+func (w workload) write(out *bufio.Writer, operations []operation) {
 	type event struct {
 		at   int64
 		line string
 	}
 	events := make([]event, 0, 2*len(operations))
-	add := func(operation porcupine.Operation, at int64, kind, value string) {
-		q := operation.Input.(question)
+	add := func(op operation, at int64, kind, value string) {
 		line := fmt.Sprintf(`"process":%d,"type":"%s","f":"%s","time":%d,"value":%s`,
-			operation.ClientId, kind, q.f, at, value)
-		if q.f == "get" || q.f == "put" || q.f == "append" {
-			line += fmt.Sprintf(`,"key":"k%d"`, q.key)
+			op.process, kind, op.request.f, at, value)
+		if w.keys > 0 {
+			line += fmt.Sprintf(`,"key":"k%d"`, op.request.key)
 		}
 		events = append(events, event{at, line})
 	}
-	for _, operation := range operations {
-		q, r := operation.Input.(question), operation.Output.(result)
-		asked, told := "null", "null"
+	for _, op := range operations {
+		q, r := op.request, op.result
+		argument, returned := "null", "null"
 		switch q.f {
 		case "read":
 			if r.value != nothing {
-				told = fmt.Sprint(r.value)
+				returned = fmt.Sprint(r.value)
 			}
 		case "get":
-			told = fmt.Sprintf("%q", r.text)
+			returned = fmt.Sprintf("%q", r.text)
 		case "write":
-			asked = fmt.Sprint(q.value)
+			argument = fmt.Sprint(q.value)
 		case "cas":
-			asked, told = fmt.Sprintf("[%d,%d]", q.value, q.with), fmt.Sprint(r.swapped)
+			argument, returned = fmt.Sprintf("[%d,%d]", q.value, q.with), fmt.Sprint(r.swapped)
 		default:
-			asked = fmt.Sprintf("%q", q.text)
+			argument = fmt.Sprintf("%q", q.text)
 		}
-		add(operation, operation.Call, "invoke", asked)
-		add(operation, operation.Return, "ok", told)
+		add(op, op.invoked, "invoke", argument)
+		add(op, op.completed, "ok", returned)
 	}
 	sort.Slice(events, func(i, j int) bool { return events[i].at < events[j].at })
 	for index, event := range events {
 		fmt.Fprintf(out, "{\"index\":%d,%s}\n", index, event.line)
 	}
-}
-
-// read is the other way round.
-func read(in io.Reader) ([]porcupine.Operation, error) {
-	type event struct {
-		Process int
-		Type, F string
-		Key     string
-		Time    int64
-		Value   json.RawMessage
-	}
-	var operations []porcupine.Operation
-	asked := map[int]porcupine.Operation{}
-	for lines := json.NewDecoder(in); lines.More(); {
-		var e event
-		if err := lines.Decode(&e); err != nil {
-			return nil, err
-		}
-		if e.Type == "invoke" {
-			q := question{f: e.F}
-			var err error
-			switch e.F {
-			case "write":
-				err = json.Unmarshal(e.Value, &q.value)
-			case "cas":
-				err = json.Unmarshal(e.Value, &[]interface{}{&q.value, &q.with})
-			case "put", "append":
-				err = json.Unmarshal(e.Value, &q.text)
-			}
-			if err == nil && e.Key != "" {
-				_, err = fmt.Sscanf(e.Key, "k%d", &q.key)
-			}
-			if err != nil {
-				return nil, err
-			}
-			asked[e.Process] = porcupine.Operation{ClientId: e.Process, Input: q, Call: e.Time}
-			continue
-		}
-		operation := asked[e.Process]
-		r, err := result{}, error(nil)
-		switch e.F {
-		case "read":
-			r.value = nothing
-			err = json.Unmarshal(e.Value, &r.value)
-		case "get":
-			r.value = nothing
-			err = json.Unmarshal(e.Value, &r.text)
-		case "cas":
-			err = json.Unmarshal(e.Value, &r.swapped)
-		}
-		if err != nil {
-			return nil, err
-		}
-		operation.Output, operation.Return = r, e.Time
-		operations = append(operations, operation)
-	}
-	return operations, nil
 }

@@ -1,11 +1,9 @@
-// Made-up histories, judged by porcupine and by this project's checker: what each takes.
+// Gives the same generated histories to two checkers, and prints their CPU time and peak memory.
 //
-//	main compare CHECKER      all of them, as a table; CHECKER is told the name of a file
-//	main write KIND CLIENTS OPERATIONS HISTORY FILE      one of them, as lines of JSON
-//	main judge FILE           by porcupine
+//	compare keys|cells PEER ORDEAL
+//	compare write KIND KEYS CLIENTS OPERATIONS valid|invalid FILE
 //
-// Both are processes that read the same file; the checker also looks for the smallest explanation
-// of a violation, and for a first value that would explain it.
+// ../README.md describes the interface of PEER.
 package main
 
 import (
@@ -18,185 +16,179 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 )
 
-// A run that takes more processor time or memory is ended.
 const (
-	secondsMax   = 5.0
-	megabytesMax = 4096.0
+	// The limits on the CPU time of one check, in seconds.
+	cellSecondsMax = 5
+	keysSecondsMax = 120
+	// The number of times that each checker gets a history with many keys.
+	rounds = 5
 )
 
-// Exit codes of who was ended so.
-const (
-	late  = 10
-	large = 11
-)
+var validities = []string{"valid", "invalid"}
 
-var (
-	kinds     = []string{"few", "distinct", "kv"}
-	words     = map[string]string{"few": "register, 5 values", "distinct": "register, distinct values", "kv": "kv, 10 keys"}
-	clients   = []int{5, 10, 20, 50}
-	counts    = []int{50, 1000, 10000, 100000}
-	histories = []string{"valid", "invalid"}
-)
-
-// What became of one history.
-type answer struct {
-	verdict   string // valid, invalid, or why there is none
+// The outcome of one check.
+type measurement struct {
+	// "valid", "invalid", or the reason that there is no verdict.
+	verdict   string
 	seconds   float64
 	megabytes float64
 }
 
-func (a answer) isDecided() bool { return a.verdict == "valid" || a.verdict == "invalid" }
+func (m measurement) isDecided() bool { return m.verdict == "valid" || m.verdict == "invalid" }
 
-func (a answer) String() string {
-	if !a.isDecided() {
-		return a.verdict
+func (m measurement) String() string {
+	if !m.isDecided() {
+		return m.verdict
 	}
-	return fmt.Sprintf("%.2f s %.0f MB", a.seconds, a.megabytes)
+	return fmt.Sprintf("%.2f s %.0f MB", m.seconds, m.megabytes)
 }
 
-func fail(err error) {
+func exitOn(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func spent(usage *syscall.Rusage) float64 {
-	at := func(t syscall.Timeval) float64 { return float64(t.Sec) + float64(t.Usec)/1e6 }
-	return at(usage.Utime) + at(usage.Stime)
+// The two commands, and the file that they check.
+type comparison struct {
+	peer, ordeal []string
+	path         string
+	// The histories on which a checker returned the wrong verdict.
+	wrong []string
 }
 
-// What this process has taken so far.
-func self() answer {
-	var usage syscall.Rusage
-	fail(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return answer{seconds: spent(&usage), megabytes: float64(usage.Maxrss) / 1024}
+// prepare writes a history to the file. Another process does that, because a child process inherits
+// the peak memory of its parent.
+func (c *comparison) prepare(w workload, clients, count int, validity string) {
+	program, err := os.Executable()
+	exitOn(err)
+	command := exec.Command(program, "write", w.kind, strconv.Itoa(w.keys), strconv.Itoa(clients),
+		strconv.Itoa(count), validity, c.path)
+	command.Stderr = os.Stderr
+	exitOn(command.Run())
 }
 
-// judge prints what porcupine says of a file.
-func judge(path string) {
-	file, err := os.Open(path)
-	fail(err)
-	operations, err := read(bufio.NewReader(file))
-	fail(err)
-	go func() {
-		for {
-			time.Sleep(10 * time.Millisecond)
-			now := self()
-			if now.seconds > secondsMax {
-				os.Exit(late)
-			}
-			if now.megabytes > megabytesMax {
-				os.Exit(large)
-			}
-		}
-	}()
-	os.Exit(search(operations))
-}
-
-// What a command makes of a file, and what that takes, by its exit code: 0 is valid, 1 invalid.
-func asked(command *exec.Cmd) answer {
-	said, err := command.CombinedOutput()
+// measure runs a checker on the file, which has the given validity.
+func (c *comparison) measure(checker []string, secondsMax int, validity, name string) measurement {
+	limited := []string{"-c", fmt.Sprintf(`ulimit -t %d; exec "$@"`, secondsMax), "sh"}
+	command := exec.Command("sh", append(append(limited, checker...), c.path)...)
+	output, err := command.CombinedOutput()
 	state := command.ProcessState
 	if state == nil {
-		fail(err)
+		exitOn(err)
 	}
-	verdicts := map[int]string{0: "valid", 1: "invalid", 2: "unknown", late: "time", large: "memory", -1: "time"}
-	verdict, isKnown := verdicts[state.ExitCode()]
-	if !isKnown {
-		fail(fmt.Errorf("%s ended with %d: %s", command, state.ExitCode(), said))
+	seconds := (state.UserTime() + state.SystemTime()).Seconds()
+	verdict := map[int]string{0: "valid", 1: "invalid", 2: "unknown"}[state.ExitCode()]
+	if state.ExitCode() == -1 && seconds > 0.9*float64(secondsMax) {
+		verdict = "time"
 	}
-	usage := state.SysUsage().(*syscall.Rusage)
-	return answer{verdict, spent(usage), float64(usage.Maxrss) / 1024}
+	if verdict == "" {
+		exitOn(fmt.Errorf("%s failed on %s with %s: %s", checker[0], name, state, output))
+	}
+	m := measurement{verdict, seconds, float64(state.SysUsage().(*syscall.Rusage).Maxrss) / 1024}
+	if m.isDecided() && verdict != validity {
+		c.wrong = append(c.wrong, checker[0]+" on "+name)
+	}
+	return m
 }
 
-// both judges one history: porcupine if it still can, and the checker.
-func both(checker, folder, kind string, clients, count int, history string, isAble bool) (answer, answer) {
-	program, err := os.Executable()
-	fail(err)
-	// What a process has taken counts as taken by those it starts: so the first one has to stay small.
-	path := filepath.Join(folder, "history.jsonl")
-	number, most := strconv.Itoa(clients), strconv.Itoa(count)
-	fail(exec.Command(program, "write", kind, number, most, history, path).Run())
-	theirs := answer{verdict: "–"}
-	if isAble {
-		theirs = asked(exec.Command(program, "judge", path))
-	}
-	limits := fmt.Sprintf("ulimit -t %.0f; ulimit -v %.0f; exec \"$0\" \"$1\"", secondsMax, 1024*megabytesMax)
-	return theirs, asked(exec.Command("sh", "-c", limits, checker, path))
+func median(all []measurement) measurement {
+	sort.Slice(all, func(i, j int) bool { return all[i].seconds < all[j].seconds })
+	return all[len(all)/2]
 }
 
-// All comparisons so far.
+// keys compares the checkers on 100 registers. They take turns, so that other load affects both.
+func (c *comparison) keys() {
+	fmt.Println("| values | history | operations | peer | ordeal | ratio |\n|---|---|---|---|---|---|")
+	for _, w := range []workload{{"5", "few", 100}, {"distinct", "distinct", 100}} {
+		for _, validity := range validities {
+			for _, count := range []int{100000, 1000000} {
+				c.prepare(w, 10, count, validity)
+				name := fmt.Sprintf("%s | %s | %d", w.name, validity, count)
+				var theirs, ours []measurement
+				for round := 0; round < rounds; round++ {
+					theirs = append(theirs, c.measure(c.peer, keysSecondsMax, validity, name))
+					ours = append(ours, c.measure(c.ordeal, keysSecondsMax, validity, name))
+				}
+				peer, ordeal := median(theirs), median(ours)
+				fmt.Printf("| %s | %v | %v | %.2f |\n", name, peer, ordeal, ordeal.seconds/peer.seconds)
+			}
+		}
+	}
+}
+
+// The results of all cells so far.
 type totals struct {
-	least, median         []float64
-	both, onlyUs, onlyOne int
-	disagreed             []string
+	// The peer's time divided by ordeal's, for slow cells and for long histories.
+	slow, long                 []float64
+	both, onlyOrdeal, onlyPeer int
 }
 
-func (t *totals) add(name string, count int, theirs, ours answer) {
+func (t *totals) add(count int, theirs, ours measurement) {
 	switch {
 	case theirs.isDecided() && ours.isDecided():
 		t.both++
-		if theirs.verdict != ours.verdict {
-			t.disagreed = append(t.disagreed, name)
-		}
-		ratio := theirs.seconds / ours.seconds
 		if theirs.seconds > 0.05 {
-			t.least = append(t.least, ratio)
-		}
-		if count >= 10000 {
-			t.median = append(t.median, ratio)
+			t.slow = append(t.slow, theirs.seconds/ours.seconds)
 		}
 	case ours.isDecided():
-		t.onlyUs++
-		// At least: it was ended.
-		if count >= 10000 {
-			t.median = append(t.median, secondsMax/ours.seconds)
-		}
+		t.onlyOrdeal++
+		theirs.seconds = cellSecondsMax
 	case theirs.isDecided():
-		t.onlyOne++
-		fmt.Fprintln(os.Stderr, "only porcupine decides", name)
+		t.onlyPeer++
+	}
+	if ours.isDecided() && count >= 10000 {
+		t.long = append(t.long, theirs.seconds/ours.seconds)
 	}
 }
 
 func (t *totals) print() {
-	sort.Float64s(t.least)
-	sort.Float64s(t.median)
-	fmt.Printf("\nBoth decide %d, only this checker %d, only porcupine %d; they disagree on %d %v.\n",
-		t.both, t.onlyUs, t.onlyOne, len(t.disagreed), t.disagreed)
-	if len(t.least) > 0 {
-		fmt.Printf("Where porcupine takes more than 0.05 s: at least %.2f times as fast.\n", t.least[0])
+	sort.Float64s(t.slow)
+	sort.Float64s(t.long)
+	fmt.Printf("\nBoth decide %d cells, only ordeal %d, and only the peer %d.\n",
+		t.both, t.onlyOrdeal, t.onlyPeer)
+	if len(t.slow) > 0 {
+		fmt.Printf("If the peer takes more than 0.05 s, ordeal is at least %.2f times as fast.\n",
+			t.slow[0])
 	}
-	if len(t.median) > 0 {
-		fmt.Printf("From 10000 operations on: %.0f times as fast in the median.\n", t.median[len(t.median)/2])
+	if len(t.long) > 0 {
+		fmt.Printf("From 10000 operations on, the median ratio is %.0f.\n", t.long[len(t.long)/2])
 	}
 }
 
-func compare(checker string) {
-	folder, err := os.MkdirTemp("", "porcupine")
-	fail(err)
-	defer os.RemoveAll(folder)
+// cells compares the checkers on few keys with many concurrent operations.
+func (c *comparison) cells() {
+	counts := []int{50, 1000, 10000, 100000}
 	fmt.Print("| object | history | clients |")
 	for _, count := range counts {
 		fmt.Printf(" %d operations |", count)
 	}
 	fmt.Println("\n|---|---|---|" + strings.Repeat("---|", len(counts)))
 	var all totals
-	for _, kind := range kinds {
-		for _, history := range histories {
-			for _, number := range clients {
-				fmt.Printf("| %s | %s | %d |", words[kind], history, number)
-				theirs := answer{verdict: "valid"}
+	for _, w := range []workload{
+		{"register, 5 values", "few", 0},
+		{"register, distinct values", "distinct", 0},
+		{"kv, 10 keys", "kv", 10},
+	} {
+		for _, validity := range validities {
+			for _, clients := range []int{5, 10, 20, 50} {
+				row := fmt.Sprintf("%s | %s | %d", w.name, validity, clients)
+				fmt.Printf("| %s |", row)
+				isFeasible := true
 				for _, count := range counts {
-					// What it could not do with fewer operations it cannot with more.
-					var ours answer
-					theirs, ours = both(checker, folder, kind, number, count, history, theirs.isDecided())
+					c.prepare(w, clients, count, validity)
+					name, theirs := fmt.Sprintf("%s | %d", row, count), measurement{verdict: "–"}
+					// If the peer cannot decide a history, it cannot decide a longer one.
+					if isFeasible {
+						theirs = c.measure(c.peer, cellSecondsMax, validity, name)
+						isFeasible = theirs.isDecided()
+					}
+					ours := c.measure(c.ordeal, cellSecondsMax, validity, name)
 					fmt.Printf(" %v / %v |", theirs, ours)
-					name := fmt.Sprint(kind, " ", history, " ", number, " ", count)
-					all.add(name, count, theirs, ours)
+					all.add(count, theirs, ours)
 				}
 				fmt.Println()
 			}
@@ -205,25 +197,36 @@ func compare(checker string) {
 	all.print()
 }
 
+func number(text string) int {
+	number, err := strconv.Atoi(text)
+	exitOn(err)
+	return number
+}
+
 func main() {
 	arguments := os.Args[1:]
+	tables := map[string]func(*comparison){"keys": (*comparison).keys, "cells": (*comparison).cells}
 	switch {
-	case len(arguments) == 2 && arguments[0] == "compare":
-		compare(arguments[1])
-	case len(arguments) == 2 && arguments[0] == "judge":
-		judge(arguments[1])
-	case len(arguments) == 6 && arguments[0] == "write":
-		clients, err := strconv.Atoi(arguments[2])
-		fail(err)
-		count, err := strconv.Atoi(arguments[3])
-		fail(err)
-		file, err := os.Create(arguments[5])
-		fail(err)
+	case len(arguments) == 3 && tables[arguments[0]] != nil:
+		c := comparison{
+			peer:   []string{arguments[1]},
+			ordeal: []string{arguments[2], "check"},
+			path:   filepath.Join(os.TempDir(), fmt.Sprintf("history-%d.jsonl", os.Getpid())),
+		}
+		tables[arguments[0]](&c)
+		exitOn(os.Remove(c.path))
+		if len(c.wrong) > 0 {
+			exitOn(fmt.Errorf("wrong verdicts:\n%s", strings.Join(c.wrong, "\n")))
+		}
+	case len(arguments) == 7 && arguments[0] == "write":
+		w := workload{kind: arguments[1], keys: number(arguments[2])}
+		file, err := os.Create(arguments[6])
+		exitOn(err)
 		out := bufio.NewWriter(file)
-		write(out, generate(arguments[1], clients, count, arguments[4] == "invalid"))
-		fail(out.Flush())
-		fail(file.Close())
+		w.write(out, w.generate(number(arguments[3]), number(arguments[4]), arguments[5] == "invalid"))
+		exitOn(out.Flush())
+		exitOn(file.Close())
 	default:
-		fail(fmt.Errorf("usage: main compare CHECKER"))
+		exitOn(fmt.Errorf("usage: compare keys|cells PEER ORDEAL"))
 	}
 }
