@@ -69,7 +69,7 @@ impl From<PlanError> for Failure {
 impl From<CustomError> for Failure {
     fn from(error: CustomError) -> Self {
         Failure {
-            meaning: Some("a program of the workload failed, so the target was not tested"),
+            meaning: Some("a program of the workload failed, not the target"),
             ..Failure::harness(error)
         }
     }

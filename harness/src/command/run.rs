@@ -231,7 +231,7 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
     error.map_or(Ok(()), |error| Err(CustomError::Program(error)))
 }
 
-/// Returns the plan and the first `operations` requests of each worker, without probing the machine.
+/// Returns the plan and the first `operations` requests of each worker. Probes no backend.
 fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations: u32) -> String {
     if is_generated && plan.nemesis.is_combined() {
         print_error_line(format_args!(

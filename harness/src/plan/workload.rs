@@ -19,8 +19,7 @@ impl Draft {
         &mut self,
         target: &dyn Target,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
-        let is_valid = check_custom(self.workload.as_deref(), self.custom.as_ref());
-        is_valid.map_err(PlanError::Invalid)?;
+        check_custom(self.workload.as_deref(), self.custom.as_ref()).map_err(PlanError::Invalid)?;
         if let Some(definition) = &self.custom {
             return self.select_custom(definition);
         }
@@ -87,8 +86,8 @@ impl Draft {
         }
     }
 
-    /// Returns the rule for replacing keys. A stored plan that names none keeps its requests, and so
-    /// does a scenario, whose steps may rely on keys that outlive its faults.
+    /// Returns the rule for replacing keys. A stored plan that names none keeps its requests, and
+    /// so does a scenario, whose steps may rely on keys that outlive its faults.
     pub(super) fn key_lifetimes(&self) -> KeyLifetimes {
         let is_stored = self.format.is_some() && self.workload.is_some();
         let is_fixed = is_stored || self.has_released_defaults || self.scenario.is_some();

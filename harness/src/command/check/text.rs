@@ -46,7 +46,7 @@ impl FileOutcome {
         match self.exit() {
             Exit::Valid => valid,
             Exit::Violated | Exit::NoProgress => failed,
-            Exit::Usage => rejected,
+            Exit::Usage | Exit::Harness => rejected,
             _ => undecided,
         }
     }
