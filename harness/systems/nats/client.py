@@ -1,12 +1,14 @@
 """A client of NATS JetStream: one JSON object a line in, one a line out.
 
     client.py IP:PORT --name=NAME --nodes=COUNT [--reads=confirmed|leader]
+              [--commits=stream|consumer]
 
 All is in one stream. An element of the set is a message, and an id the number of one. A register or
 a lock is what the last message about it says; who changes one that it has looked at names that
 message, and the stream takes nothing else in between. Who takes an element of the queue deletes it.
 
-A log is a subject of the stream, and its offsets are the stream's sequence numbers.
+A log is a subject of the stream, and its offsets are the stream's sequence numbers. Its committed
+offset is a register, or with --commits=consumer the acknowledgment floor of a durable consumer.
 
 A leader that is cut off answers reads for some seconds more, and does not know what has changed. So
 who looks at a register or a lock says the same again in a message that must follow the one that it
@@ -29,7 +31,7 @@ import socket
 import sys
 import time
 from collections.abc import Iterator
-from itertools import islice
+from itertools import islice, takewhile
 
 STREAM, SUBJECT = "ORDEAL", "ordeal"
 # err_code of server/errors.json
@@ -144,6 +146,19 @@ class Nats(Connection):
             if to in left:
                 left.remove(to)
                 yield json.loads(body[int(head) :])
+
+    def exchange(self, subject: str, payload: str) -> str | None:
+        """Sends one request whose response is not JSON. Returns the response's reply subject."""
+        self.sent += 1
+        inbox = f"{self.inbox}.{self.sent}"
+        self.send(f"PUB {subject} {inbox} {len(payload)}\r\n{payload}\r\n".encode())
+        while True:
+            match self.word():
+                case [b"MSG", _, _, *reply, size]:
+                    self.read(int(size) + 2)
+                    return reply[0].decode() if reply else None
+                case [b"HMSG", *_, size]:
+                    raise ValueError(self.read(int(size) + 2).decode().strip())
 
 
 def number(data):
@@ -397,14 +412,48 @@ class JetStream:
         return {} if head.split()[1] == b"404" else json.loads(body)
 
 
+class DurableConsumers(JetStream):
+    """Keeps the committed offset of each log in a durable consumer with its own Raft group."""
+
+    def floor(self, key: int) -> int:
+        """Creates the consumer if necessary. Returns its last acknowledged offset, or 0."""
+        config = {"durable_name": f"c{key}", "filter_subject": f"{SUBJECT}.m.{key}"}
+        request = json.dumps({"stream_name": STREAM, "config": config | {"ack_policy": "all"}})
+        [answer] = self.nats.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.{STREAM}.c{key}", request)
+        if "error" in answer:
+            raise ValueError(answer["error"])
+        return answer["ack_floor"]["stream_seq"]
+
+    def do_commit(self, key: int, offset: int) -> None:
+        """Receives the messages up to `offset`, and acknowledges the last one."""
+        offsets = (own for own, _ in self.records(key, self.floor(key) + 1))
+        last = max(takewhile(lambda own: own <= offset, offsets), default=None)
+        if last is None:
+            raise ValueError(f"no unacknowledged message up to offset {offset}")
+        while True:
+            ack = self.nats.exchange(f"$JS.API.CONSUMER.MSG.NEXT.{STREAM}.c{key}", '{"batch":1}')
+            # $JS.ACK.stream.consumer.deliveries.stream_seq.consumer_seq.time.pending
+            delivered = int(ack.split(".")[5])
+            if delivered > last:
+                raise ValueError(f"the consumer is already past offset {last}")
+            if delivered == last:
+                self.nats.exchange(ack, "+ACK")
+                return
+
+    def do_committed(self, key: int, _: None) -> object:
+        return self.floor(key) or None
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("node")
     parser.add_argument("--name", required=True, help="server name of the node")
     parser.add_argument("--nodes", type=int, required=True, help="cluster size")
     parser.add_argument("--reads", choices=["confirmed", "leader"], default="confirmed")
+    parser.add_argument("--commits", choices=["stream", "consumer"], default="stream")
     args = parser.parse_args()
-    stream = JetStream(args.node, args.name, args.nodes, args.reads)
+    kind = DurableConsumers if args.commits == "consumer" else JetStream
+    stream = kind(args.node, args.name, args.nodes, args.reads)
     print("ready", flush=True)
     for line in sys.stdin:
         asked = json.loads(line)
