@@ -15,12 +15,17 @@ use rand::RngExt;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The entry in [`Consumer::commits`] after an indeterminate commit.
+const STOPPED: u64 = u64::MAX;
+
 /// The request stream of one worker.
 pub(super) struct Consumer {
     window: KeyWindow,
     /// The number of the worker, or `None` if it only reads.
     writer: Option<u32>,
     workers: u32,
+    /// The number of keys in a window.
+    keys: u64,
     sends: u64,
     /// The offset of the last message that the worker has processed in each log.
     positions: BTreeMap<Key, u64>,
@@ -36,6 +41,7 @@ impl Consumer {
             window: windows.begin(seed, "log", worker),
             writer: None,
             workers: windows.workers.max(1),
+            keys: windows.keys,
             sends: 0,
             positions: BTreeMap::new(),
             commits: BTreeMap::new(),
@@ -52,6 +58,22 @@ impl Consumer {
 
     fn is_committer(&self, key: Key) -> bool {
         self.writer.map(u64::from) == Some(key.0 % u64::from(self.workers))
+    }
+
+    /// Returns a key of the current window whose offsets this worker may still commit, if any.
+    fn own_key(&self) -> Option<Key> {
+        let keys = self.window.first..self.window.first + self.keys;
+        let is_open = |key: &Key| self.commits.get(key) != Some(&STOPPED);
+        keys.map(Key)
+            .find(|key| self.is_committer(*key) && is_open(key))
+    }
+
+    fn poll(&self, key: Key) -> Request {
+        let start = self
+            .positions
+            .get(&key)
+            .map_or(0, |last| last.saturating_add(1));
+        Request::of("poll", key, start.min(i64::MAX.unsigned_abs()))
     }
 
     /// Returns a commit of the position that the last poll reached, if one is due.
@@ -71,11 +93,16 @@ impl Consumer {
 
 impl Generator for Consumer {
     /// Generates five sends, four polls and one read of the committed offset in ten requests, on
-    /// average, in addition to the commits.
+    /// average. In addition, a worker polls and commits the key that it is responsible for.
     fn next_request(&mut self) -> Request {
         self.window.advance();
         if let Some(commit) = self.commit() {
             return commit;
+        }
+        if let Some(key) = self.own_key()
+            && self.window.rng.random_ratio(1, 2)
+        {
+            return self.poll(key);
         }
         let roll = self.window.rng.random_range(0..10);
         if let Some(worker) = self.writer.filter(|_| roll < 5) {
@@ -86,11 +113,7 @@ impl Generator for Consumer {
         if roll == 9 {
             return committed(key);
         }
-        let start = self
-            .positions
-            .get(&key)
-            .map_or(0, |last| last.saturating_add(1));
-        Request::of("poll", key, start.min(i64::MAX.unsigned_abs()))
+        self.poll(key)
     }
 
     fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
@@ -110,7 +133,7 @@ impl Generator for Consumer {
                 self.positions
                     .extend(offset.as_u64().map(|offset| (key, offset)));
             }
-            ("commit", Outcome::Info(_)) => _ = self.commits.insert(key, u64::MAX),
+            ("commit", Outcome::Info(_)) => _ = self.commits.insert(key, STOPPED),
             _ => {}
         }
     }
