@@ -94,8 +94,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
              clients sometimes resume from the offset that `committed` returns. A poll may lag, \
              but it must not skip, repeat or reorder messages, and each offset has one message. \
              The committed offset must never go back. In the final phase, `read-log` and \
-             `committed` must reflect every acknowledged send and commit. [Logs](histories.md#logs) \
-             lists the anomalies.",
+             `committed` must reflect every acknowledged send and commit. \
+             [Logs](histories.md#logs) lists the anomalies.",
         valid: || sample(json!([[0, 5], [1, 6]])),
         violation: "message 5 is lost.",
         invalid: || sample(json!([[1, 6]])),
