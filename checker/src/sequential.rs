@@ -41,6 +41,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+pub(crate) mod counter;
 pub(crate) mod schedule;
 mod search;
 mod values;

@@ -39,7 +39,7 @@ const LOAD: Load = Load {
     timeouts: 50,
     lag: 500,
     has_deletes: false,
-    is_set: false,
+    model: ModelName::Register,
     is_roaming: false,
 };
 
@@ -137,12 +137,7 @@ fn eventual_consistency_matches_exhaustive_search() {
 
 /// Checks a simulated run, and the `extra` events after it.
 fn check_run(load: Load, seed: u64, level: Level, extra: &[Event]) -> Finding {
-    let model = if load.is_set {
-        ModelName::Set
-    } else {
-        ModelName::Register
-    };
-    let (mut checker, mut line) = (checker(model, Some(level)), 0);
+    let (mut checker, mut line) = (checker(load.model, Some(level)), 0);
     let mut record = |event: &Event| {
         line += 1;
         checker.record(line, event).unwrap();
@@ -154,10 +149,10 @@ fn check_run(load: Load, seed: u64, level: Level, extra: &[Event]) -> Finding {
 
 #[test]
 fn runs_with_local_reads_are_sequential() {
-    for seed in seeds(0..30) {
+    for seed in seeds(0..40) {
         let load = Load {
-            has_deletes: seed % 3 == 1,
-            is_set: seed % 3 == 2,
+            has_deletes: seed % 4 == 1,
+            model: EVENTUAL_MODELS[usize::try_from(seed % 4).unwrap().saturating_sub(1)],
             ..LOAD
         };
         let finding = check_run(load, seed, Level::Sequential, &[]);
@@ -201,6 +196,20 @@ fn assert_violations_are_found(load: Load) {
 #[test]
 fn violations_in_long_runs_are_found_and_minimized() {
     assert_violations_are_found(LOAD);
+}
+
+#[test]
+fn counter_that_goes_back_is_not_sequential() {
+    let load = Load {
+        operations: 400,
+        model: ModelName::Counter,
+        is_roaming: true,
+        ..LOAD
+    };
+    let finding = check_run(load, 1, Level::Sequential, &[]);
+    assert_eq!(finding.validity, Validity::Invalid);
+    let details = &finding.anomalies[0].details;
+    assert_eq!(details["read"]["process"], details["previous"]["process"]);
 }
 
 #[test]

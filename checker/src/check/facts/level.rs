@@ -129,6 +129,14 @@ pub(crate) struct Unorderable {
     pub(crate) count: usize,
 }
 
+/// The details of a `nonsequential` anomaly in which a counter that only grows went back.
+#[derive(Debug, Serialize)]
+pub(crate) struct Regression {
+    pub(crate) read: Citation,
+    /// The previous operation of the same process on that counter.
+    pub(crate) previous: Citation,
+}
+
 /// The details of a finding about eventual consistency.
 #[derive(Debug, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]

@@ -20,9 +20,10 @@ use crate::check::facts::level::{Kind, Leveled, Sessions};
 use crate::check::level::Level;
 use crate::eventual::{Convergence, stale_counter_reads};
 use crate::finding::{Anomaly, Details, Finding, Validity};
+use crate::model::Counter;
 use crate::sequential::schedule::Outcome;
 use crate::session::Report;
-use crate::trace::{Object, Origin, Trace};
+use crate::trace::{KeyHistory, Object, Origin, Trace};
 use session::GUARANTEES;
 
 /// The number of states for a level that was not requested. The checks of registers and sets add an
@@ -120,11 +121,21 @@ impl<'a> Levels<'a> {
         *(self.is_linearizable).get_or_init(|| self.objects.is_linearizable(&budget))
     }
 
+    fn build_trace(&self, object: &dyn Fn(usize) -> Option<Object>) -> Option<Trace> {
+        let client = |process| self.objects.file().clients.client(process);
+        Trace::new(self.objects.keys(), object, &client, self.budget)
+    }
+
+    /// Decodes a key if the objects are counters.
+    fn counter(&self, key: usize) -> Option<KeyHistory<Counter>> {
+        match self.objects.object(key)? {
+            Object::Counter(counter) => Some(counter),
+            _ => None,
+        }
+    }
+
     fn trace(&self) -> Option<&Trace> {
-        let objects = self.objects;
-        let clients = &objects.file().clients;
-        let (object, client) = (|key| objects.object(key), |one| clients.client(one));
-        let build = || Trace::new(objects.keys(), &object, &client, self.budget);
+        let build = || self.build_trace(&|key| self.objects.object(key));
         self.trace.get_or_init(build).as_ref()
     }
 
@@ -159,10 +170,7 @@ impl<'a> Levels<'a> {
         if self.is_linearizable() {
             return permitted;
         }
-        let of_counter = |key| match self.objects.object(key)? {
-            Object::Counter(counter) => Some(stale_counter_reads(&counter)),
-            _ => None,
-        };
+        let of_counter = |key| Some(stale_counter_reads(&self.counter(key)?));
         let of_counters = || (0..self.objects.keys()).map_while(of_counter).sum();
         let stale = self.trace().map_or_else(of_counters, Trace::stale_reads);
         permitted.insert(Kind::StaleRead, stale);

@@ -6,7 +6,7 @@ use super::duration;
 use crate::check::Level;
 use crate::check::facts::level::{
     Citation, Eventual, InvalidFinalRead, InvalidRead, Kind, Leveled, Observed, ReadCause,
-    Sessions, Unorderable,
+    Regression, Sessions, Unorderable,
 };
 use crate::render::{counted, grouped};
 
@@ -149,7 +149,7 @@ impl Display for InvalidRead {
                     "{name} violation: {read} does not reflect {missed}, which {relation}. "
                 )?;
                 match source {
-                    Some(source) => write!(f, "It observed the older {source}.")?,
+                    Some(source) => write!(f, "It observed {source}, which is older.")?,
                     None => f.write_str("It observed the initial state.")?,
                 }
             }
@@ -173,6 +173,17 @@ impl Display for Unorderable {
             0 => Ok(()),
             others => write!(f, "\nand {}", counted(others, "other")),
         }
+    }
+}
+
+impl Display for Regression {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "Sequential consistency violation: {} is less than that process had read and added up \
+             to {}, although no addition is negative.",
+            self.read, self.previous
+        )
     }
 }
 

@@ -1,8 +1,9 @@
-//! Simulates ordeal's register and set workloads on a store with one log and lagging replicas, like
+//! Simulates ordeal's register, set and counter workloads on a store with one log and lagging replicas, like
 //! ZooKeeper with local reads. Its histories are sequentially consistent.
 
 use std::collections::BTreeMap;
 
+use ordeal_checker::check::ModelName;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
 use serde_json::{Value, json};
 
@@ -19,7 +20,8 @@ pub(crate) struct Load {
     /// A replica catches up once in this many steps of the simulation.
     pub(crate) lag: u64,
     pub(crate) has_deletes: bool,
-    pub(crate) is_set: bool,
+    /// A register, a set or a counter.
+    pub(crate) model: ModelName,
     /// If this is set, clients read from any replica, regardless of what they have seen.
     pub(crate) is_roaming: bool,
 }
@@ -66,7 +68,10 @@ impl Store {
         let (f, key, value) = match self.random.below(20) {
             0 => ("read", self.random.below(first + 5), Value::Null),
             1..8 => ("read", key, Value::Null),
-            _ if self.load.is_set => ("add", key, json!(number)),
+            _ if self.load.model == ModelName::Set => ("add", key, json!(number)),
+            _ if self.load.model == ModelName::Counter => {
+                ("add", key, json!(1 + self.random.below(1_000_000)))
+            }
             8 | 9 if self.load.has_deletes => ("write", key, Value::Null),
             8..14 => ("write", key, json!(number)),
             _ => ("cas", key, json!([client.last_read.get(&key), number])),
@@ -81,7 +86,12 @@ impl Store {
         let value = |writes: &[(usize, Value)]| writes.last().map_or(Value::Null, |w| w.1.clone());
         let visible = &writes[..writes.partition_point(|(at, _)| *at < prefix)];
         let (written, result) = match request.f.as_str() {
-            "read" if self.load.is_set => return visible.iter().map(|w| w.1.clone()).collect(),
+            "read" if self.load.model == ModelName::Set => {
+                return visible.iter().map(|w| w.1.clone()).collect();
+            }
+            "read" if self.load.model == ModelName::Counter => {
+                return json!(visible.iter().filter_map(|w| w.1.as_u64()).sum::<u64>());
+            }
             "read" => return value(visible),
             "cas" if value(writes) != request.value[0] => return json!(false),
             "cas" => (request.value[1].clone(), json!(true)),

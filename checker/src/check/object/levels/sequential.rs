@@ -1,19 +1,20 @@
 //! Decides sequential consistency with the cheapest method that applies, and builds its finding.
 //!
 //! For registers and sets these are, in order: a linearization, a schedule whose writes respect
-//! real time, a violation of causal consistency, and any schedule. The general search decides the
-//! other models, and short histories that remain unknown.
+//! real time, a violation of causal consistency, and any schedule. Counters have two shortcuts. The
+//! general search decides the other models, and short histories that remain unknown.
 
 use super::Levels;
 use crate::check::facts::Sequential;
-use crate::check::facts::level::Unorderable;
+use crate::check::facts::level::{Regression, Unorderable};
 use crate::check::level::Level;
 use crate::check::object::case::HYPOTHESIS_BUDGET;
 use crate::finding::{Anomaly, Details, Finding, Validity};
 use crate::linearizability::facts::Totals;
+use crate::sequential::counter;
 use crate::sequential::schedule::{self, Outcome};
 use crate::session::Cause;
-use crate::trace::Trace;
+use crate::trace::{Object, Origin, Trace};
 
 /// The number of operations up to which the general search is cheap, and its longest valid order is
 /// a useful explanation.
@@ -55,8 +56,25 @@ impl Levels<'_> {
         match self.trace().map(|trace| self.schedule(trace)) {
             Some(Outcome::Valid) => Validity::Valid,
             Some(Outcome::Conflict(_)) => Validity::Invalid,
+            None if self.regression().is_some() => Validity::Invalid,
+            None if self.are_counters_timely() => Validity::Valid,
             Some(Outcome::Unknown) | None => Validity::Unknown,
         }
+    }
+
+    /// Returns a read of a counter that went back, and the previous operation of its process.
+    fn regression(&self) -> Option<[Origin; 2]> {
+        let mut counters = (0..self.objects.keys()).map_while(|at| Some((at, self.counter(at)?)));
+        counters.find_map(|(key, history)| {
+            Some(counter::regression(&history)?.map(|event| Origin { key, event }))
+        })
+    }
+
+    fn are_counters_timely(&self) -> bool {
+        let as_set = |key| counter::as_set(&self.counter(key)?).map(Object::Set);
+        let budget = self.budget(Level::Sequential);
+        (self.build_trace(&as_set))
+            .is_some_and(|trace| schedule::with_timely_writes(&trace, &budget) == Outcome::Valid)
     }
 
     pub(super) fn sequential_validity(&self) -> Validity {
@@ -78,7 +96,8 @@ impl Levels<'_> {
             }
             Validity::Invalid => {
                 // The search suggests an initial value for a value that was never written.
-                let violations = &self.report(Level::Causal)?.violations;
+                let report = self.report(Level::Causal);
+                let violations = report.map_or(&[][..], |report| &report.violations);
                 let is_unwritten = (violations.iter()).any(|v| matches!(v.cause, Cause::Unwritten));
                 let longest = if is_unwritten {
                     SEARCHED_MAX
@@ -100,6 +119,7 @@ impl Levels<'_> {
             let _ = self.sequential.set(finding.validity);
             return finding;
         }
+        let _ = self.sequential.set(validity);
         let facts = match validity {
             Validity::Valid if self.is_linearizable() => Sequential::Linearizable(Totals {
                 validity,
@@ -121,13 +141,21 @@ impl Levels<'_> {
         if validity == Validity::Invalid {
             finding.anomalies = match self.trace().zip(self.schedule.get()) {
                 Some((trace, Outcome::Conflict(steps))) => vec![self.conflict(trace, steps)],
-                _ => self.session_anomalies(Level::Causal),
+                _ if self.trace().is_some() => self.session_anomalies(Level::Causal),
+                _ => Vec::from_iter(self.regression().map(|pair| self.regression_anomaly(pair))),
             };
             for anomaly in &mut finding.anomalies {
                 "nonsequential".clone_into(&mut anomaly.kind);
             }
         }
         finding
+    }
+
+    fn regression_anomaly(&self, origins: [Origin; 2]) -> Anomaly {
+        self.anomaly("nonsequential", &origins, &|cited| {
+            let [read, previous] = origins.map(|origin| cited[&origin].0.clone());
+            Details::new(&Regression { read, previous })
+        })
     }
 
     fn conflict(&self, trace: &Trace, steps: &[usize]) -> Anomaly {
