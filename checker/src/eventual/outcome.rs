@@ -24,7 +24,8 @@ pub(crate) enum Explanation {
     Lost(Vec<usize>),
     /// No order of the writes produces the value.
     Impossible,
-    /// No subset of the indeterminate additions to a counter leads from `acknowledged` to the value.
+    /// No subset of the indeterminate additions to a counter leads from `acknowledged` to the
+    /// value.
     WrongSum {
         acknowledged: i128,
         indeterminate: usize,
@@ -198,8 +199,9 @@ pub(super) fn text(
     Explanation::Impossible
 }
 
-/// Returns whether `text` is a concatenation of `parts`, or `None` if that takes more than `states`.
-/// Each part has a minimum count, which applies if `needs_all` is true, and a maximum count.
+/// Returns whether `text` is a concatenation of `parts`, or `None` if that takes more than
+/// `states`. Each part has a minimum count, which applies if `needs_all` is true, and a maximum
+/// count.
 fn is_concatenation(
     text: &[u8],
     parts: &BTreeMap<&[u8], (usize, usize)>,

@@ -3,7 +3,7 @@
 //! The schedule places steps one at a time. Reads are placed as soon as they are valid, which can
 //! never hurt. Otherwise the goal is the step that completed first, and if it cannot be placed, the
 //! steps that it waits for come first (see `wait.rs`). A write also waits for the remaining reads
-//! of the value that it would overwrite.
+//! of the value that it would overwrite, unless that value can be written again.
 //!
 //! ```text
 //!   placed: write 1      write 2 ──waits for──▶ read → 1 ──▶ read → 2 ──▶ write 2

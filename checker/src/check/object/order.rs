@@ -34,8 +34,8 @@ impl<M: FileModel> ObjectRecord<'_, M> {
         }
     }
 
-    /// Checks all keys at `level`, or else for linearizability. `finals` are the sorted event numbers
-    /// of the final reads, and `duplicates` are violations in any order.
+    /// Checks all keys at `level`, or else for linearizability. `finals` are the sorted event
+    /// numbers of the final reads, and `duplicates` are violations in any order.
     pub(super) fn check(
         &self,
         level: Option<Level>,

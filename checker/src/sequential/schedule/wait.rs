@@ -49,8 +49,8 @@ enum Wait<'t> {
     Step(usize),
     /// A write must make this condition true.
     Condition(&'t Condition),
-    /// `reader` needs the value that the step would overwrite, which `write` wrote.
-    Reader { reader: usize, write: Option<usize> },
+    /// `reader` needs the value that the step would overwrite. All its `writers` are placed.
+    Reader { reader: usize, writers: &'t [usize] },
     /// Placing the step would complete the nogood with this index.
     Nogood(usize),
 }
@@ -123,11 +123,11 @@ impl<'t> Schedule<'t> {
         let is_pending = |reader: &&usize| {
             **reader != index && !self.is_placed(**reader) && self.trace.steps[**reader].is_certain
         };
-        if !held.is_ambiguous()
+        let writers = &held.writers[..];
+        if writers.iter().rev().all(|writer| self.is_placed(*writer))
             && let Some(&reader) = held.readers.iter().rev().find(is_pending)
         {
-            let write = self.written[register].last().copied();
-            return Some(Wait::Reader { reader, write });
+            return Some(Wait::Reader { reader, writers });
         }
         let is_made = |(first, second): &Choice| {
             let first = if *first == index {
@@ -214,7 +214,7 @@ impl<'t> Schedule<'t> {
             match *wait {
                 Wait::Step(_) => {}
                 Wait::Condition(condition) => self.blame(condition, &mut choices),
-                Wait::Reader { write, .. } => choices.extend(write.map(|write| (write, *step))),
+                Wait::Reader { writers, .. } => choices.extend(writers.iter().map(|w| (*w, *step))),
                 Wait::Nogood(at) => {
                     choices.extend(self.nogoods[at].choices.iter().filter(|one| one.0 != *step));
                     premises.push(at);

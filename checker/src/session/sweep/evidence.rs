@@ -13,8 +13,8 @@ const REPORTED_MAX: usize = 8;
 const ANALYZED_MAX: usize = 1_024;
 
 impl<'t> Sweep<'t> {
-    /// Records that `condition` is invalid. If no version is `forbidden`, then either no step writes
-    /// its value, or its write is on `cycle`.
+    /// Records that `condition` is invalid. If no version is `forbidden`, then either no step
+    /// writes its value, or its write is on `cycle`.
     pub(super) fn report(
         &mut self,
         condition: &Condition,

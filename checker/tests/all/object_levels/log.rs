@@ -1,5 +1,5 @@
-//! Simulates ordeal's register, set and counter workloads on a store with one log and lagging replicas, like
-//! ZooKeeper with local reads. Its histories are sequentially consistent.
+//! Simulates ordeal's register, set and counter workloads on a store with one log and lagging
+//! replicas, like ZooKeeper with local reads. Its histories are sequentially consistent.
 
 use std::collections::BTreeMap;
 

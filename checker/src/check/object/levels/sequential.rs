@@ -30,7 +30,8 @@ impl Levels<'_> {
         (self.timely).get_or_init(|| schedule::with_timely_writes(trace, &budget))
     }
 
-    /// Returns true if the history has a valid order in which at least the writes respect real time.
+    /// Returns true if the history has a valid order in which at least the writes respect real
+    /// time.
     pub(super) fn is_timely(&self) -> bool {
         self.is_linearizable()
             || (self.trace()).is_some_and(|trace| *self.timely(trace) == Outcome::Valid)
