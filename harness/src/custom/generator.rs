@@ -152,7 +152,8 @@ impl Workload for CustomWorkload {
         let (shared, mut all) = (self.0.clone(), self.generator(seed, worker));
         let reads = move || {
             let Definition { name, reads, .. } = &shared.definition;
-            let mut requests = std::iter::repeat_with(|| all.next_request()).take(WRITES_MAX);
+            let requests = std::iter::repeat_with(|| all.next_request()).take(WRITES_MAX);
+            let mut requests = requests.take_while(|_| shared.error.get().is_none());
             requests
                 .find(|one| reads.contains(one.f))
                 .unwrap_or_else(|| {
