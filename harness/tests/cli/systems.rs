@@ -239,6 +239,13 @@ fn postgres_keeps_flushed_writes_on_power_loss() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
+fn current_postgres_is_serializable() {
+    let (plan, expected) = ("postgres-serializable", ["valid", "valid", "valid", "_"]);
+    assert_validities("postgres", plan, "isolation=serializable", None, expected);
+}
+
+#[test]
 #[ignore = "takes 40 s"]
 fn zookeeper_cannot_restart_without_its_first_snapshot() {
     let expected = ["valid", "valid", "invalid", "_"];
