@@ -16,6 +16,7 @@
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Reason, Time};
 use ordeal_workloads::check::{DEFAULT_BUDGET, HistoryError, check_all};
+use ordeal_workloads::mix::{KeyLifetimes, RequestSettings};
 use ordeal_workloads::workload::{Generator, Workload};
 use ordeal_workloads::{Request, WorkloadName};
 use serde_json::{Value, json};
@@ -61,7 +62,7 @@ fn main() {
     };
     let path = std::env::temp_dir().join(format!("ordeal-long-run-{}", std::process::id()));
     let file = File::create(&path).unwrap_or_else(|error| fail(&format!("{error}: {path:?}")));
-    let written = write(&*name.build(WORKERS), seconds, rate, BufWriter::new(file));
+    let written = write(&*build(name), seconds, rate, BufWriter::new(file));
     println!("{name}: {seconds} s at {rate} operations per second");
     let this = std::env::current_exe().unwrap();
     let args = ["--check", name.as_str(), path.to_str().unwrap()];
@@ -72,6 +73,13 @@ fn main() {
         Ok(_) => exit(1),
         Err(error) => fail(&error.to_string()),
     }
+}
+
+/// Creates the workload as a new plan does. The reference model of `set` takes linear time for each
+/// removal, so only registers have deletes.
+fn build(name: WorkloadName) -> Box<dyn Workload> {
+    let settings = RequestSettings::default().with_key_lifetimes(KeyLifetimes::Zipf);
+    name.build_with(WORKERS, settings.with_deletes(name != WorkloadName::SET))
 }
 
 fn fail(error: &str) -> ! {
@@ -199,7 +207,7 @@ fn write(workload: &dyn Workload, seconds: u64, rate: u64, file: impl Write) -> 
 fn check_file(name: WorkloadName, path: &Path) {
     let start = Instant::now();
     let lines = || BufReader::new(File::open(path).unwrap()).lines();
-    let (events, worst) = check_lines(&*name.build(WORKERS), lines);
+    let (events, worst) = check_lines(&*build(name), lines);
     let took = start.elapsed().as_secs_f64();
     println!(
         "{events} events, {worst}: {took:.1} s, peak {} MB",
@@ -240,7 +248,7 @@ mod tests {
     #[test]
     fn generated_history_is_valid_for_every_workload() {
         for name in WorkloadName::all() {
-            let (workload, mut file) = (name.build(WORKERS), Vec::new());
+            let (workload, mut file) = (build(name), Vec::new());
             write(&*workload, 2, 2_000, &mut file).unwrap();
             let (events, worst) = check_lines(&*workload, || file.lines());
             assert!(events > 8_000, "{name}");
