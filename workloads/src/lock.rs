@@ -113,8 +113,8 @@ fn lock_request(f: &'static str, holder: i64) -> Request {
     Request::of(f, Key(1), holder)
 }
 
-/// The maximum number of attempts to acquire a lock with a random lifetime. It is low because a lock
-/// may stay held forever after an indeterminate operation, and refuses every later attempt.
+/// The maximum number of attempts to acquire a lock with a random lifetime. It is low because a
+/// lock may stay held forever after an indeterminate operation, and refuses every later attempt.
 const ATTEMPTS_MAX: u32 = 8;
 
 struct Lock(Keys);

@@ -4,8 +4,8 @@
 //! long enough to have contention: 70 to 80 operations on average.
 //!
 //! Every written value is unique, so a read identifies its write and the checker can decide
-//! linearizability in near-linear time. A delete writes nil, which is not unique, and can explain an
-//! empty register that has in fact lost its writes. Only odd keys are therefore deleted.
+//! linearizability in near-linear time. A delete writes nil, which is not unique, and can explain
+//! an empty register that has in fact lost its writes. Only odd keys are therefore deleted.
 
 mod linearizable;
 mod monitor;

@@ -173,8 +173,8 @@ impl KeyWindow {
         }
     }
 
-    /// Returns a key of the shared pool and counts a write to it, in one atomic step. Returns `None`
-    /// if there is no pool.
+    /// Returns a key of the shared pool and counts a write to it, in one atomic step. Returns
+    /// `None` if there is no pool.
     pub(crate) fn take_key(&self) -> Option<Key> {
         let mut pool = locked(self.pool.as_ref()?);
         let key = pool.key(0);

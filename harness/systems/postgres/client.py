@@ -18,8 +18,8 @@ fail  it surely did not happen and never will: no connection came about, so noth
 info  nobody knows: the statement went out, and no such answer came back in time; or it came with a
       warning, as that of a commit does which no longer waits for the standbys.
 
-Every statement is sent once. After an error other than those in DECLINED the connection is given up,
-and the next request has a new one.
+Every statement is sent once. After an error other than those in DECLINED the connection is given
+up, and the next request has a new one.
 """
 import argparse
 import json
