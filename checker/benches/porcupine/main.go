@@ -23,7 +23,7 @@ const (
 	cellSecondsMax = 5
 	keysSecondsMax = 120
 	// The number of times that each checker gets a history with many keys.
-	rounds = 5
+	rounds = 3
 )
 
 var validities = []string{"valid", "invalid"}

@@ -90,7 +90,17 @@ pub(super) struct ObjectKeys {
 }
 
 /// The functions whose completion repeats the argument or is nil.
-const WRITES: [&str; 7] = ["add", "append", "enqueue", "push", "put", "remove", "write"];
+const WRITES: [&str; 9] = [
+    "add",
+    "append",
+    "broadcast",
+    "delete",
+    "enqueue",
+    "push",
+    "put",
+    "remove",
+    "write",
+];
 
 impl ObjectKeys {
     pub(super) fn new(are_in_values: bool) -> Self {

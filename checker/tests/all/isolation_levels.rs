@@ -312,7 +312,7 @@ fn levels_with_initial_values_match_exhaustive_search() {
     compare_from(Kind::RwRegister);
 }
 
-/// Checks `count` histories for each level and data type. Each must be valid at its level, and some
+/// Checks `count` histories for each level and data type. None may violate its level, and some
 /// must violate each of `others` that it does not imply.
 fn check_correct_histories(count: u64, others: &[(&str, Level)]) {
     for kind in [Kind::ListAppend, Kind::RwRegister] {
@@ -321,8 +321,18 @@ fn check_correct_histories(count: u64, others: &[(&str, Level)]) {
             for seed in 0..count {
                 let history = isolated::history(kind, level, 20, seed);
                 let analysis = analyze(kind, &history, &Budget::default());
-                let validity = analysis.validity(level);
-                assert_eq!(validity, Validity::Valid, "{kind:?}, {level}, seed {seed}");
+                // Without a declared initial value, a read that seems to precede its write may have
+                // returned the initial value.
+                let is_ambiguous = || {
+                    let finding = analysis.finding(level);
+                    finding.details["undecided"][0]["involves_initial_value"] == true
+                };
+                let is_expected = match analysis.validity(level) {
+                    Validity::Valid => true,
+                    Validity::Unknown => is_ambiguous(),
+                    Validity::Invalid => false,
+                };
+                assert!(is_expected, "{kind:?}, {level}, seed {seed}: {analysis:#?}");
                 unviolated.retain(|other| analysis.validity(*other) != Validity::Invalid);
             }
             // Repeatable read is equivalent to serializability.
