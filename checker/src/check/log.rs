@@ -110,7 +110,7 @@ impl LogSink {
 
 impl EventSink for LogSink {
     fn set_initial(&mut self, initial: &Initial) -> Result<(), InputError> {
-        let mut values = initial.values().into_iter();
+        let mut values = initial.values();
         if values.all(|value| value.is_null() || value.as_array().is_some_and(Vec::is_empty)) {
             return Ok(());
         }

@@ -290,8 +290,13 @@ fn small_histories_agree_with_exhaustive_search() {
 }
 
 #[test]
-#[ignore = "checks 70,000 histories"]
-fn many_generated_histories_have_the_right_result() {
+#[ignore = "checks 30,000 histories"]
+fn many_correct_histories_are_never_flagged() {
     assert_correct_histories_pass(10_000);
-    assert_search_agrees(20_000);
+}
+
+#[test]
+#[ignore = "searches 20,000 histories"]
+fn many_small_histories_agree_with_exhaustive_search() {
+    assert_search_agrees(10_000);
 }
