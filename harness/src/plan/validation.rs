@@ -15,7 +15,7 @@ use crate::names;
 use crate::span::Span;
 use crate::target::system::Description;
 use crate::target::{System, Target, Targets, system};
-use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, Topology};
+use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
 use std::collections::BTreeSet;
@@ -87,7 +87,7 @@ impl Draft {
         let is_random = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
         let random_flags = schedule::random_flags(target, seed, is_random);
         let directories = || schedule::default_directories(target, is_random);
-        let mut plan = Plan {
+        let plan = Plan {
             format: FORMAT,
             target: target.name().to_owned(),
             workload,
@@ -131,13 +131,8 @@ impl Draft {
             has_released_defaults: self.has_released_defaults,
         };
         plan.check_stop_on_violation(&*load)?;
-        if let Some(scenario) = self.scenario {
-            plan.scenario = Some(scenario.check(&plan, self.fault.iter().flatten().count())?);
-        } else {
-            let given = self.fault.map(|faults| (faults, self.excluded_faults));
-            schedule::assign(&mut plan, target, given)?;
-        }
-        check_admin_commands(plan.check_disk()?, target)
+        let given = self.fault.map(|faults| (faults, self.excluded_faults));
+        with_faults(plan, target, self.scenario, given)
     }
 
     /// Resolves the target: the draft's own description, one of `targets`, or a built-in system.
@@ -228,6 +223,22 @@ impl Draft {
             None => Ok(()),
         }
     }
+}
+
+/// Returns `plan` with its scenario, or else with the `given` or a generated schedule.
+fn with_faults(
+    mut plan: Plan,
+    target: &dyn Target,
+    scenario: Option<ScenarioDraft>,
+    given: Option<(Vec<ScheduledFault<String>>, Option<ExcludedFaults>)>,
+) -> Result<Plan, PlanError> {
+    if let Some(scenario) = scenario {
+        let listed = given.map_or(0, |(faults, _)| faults.len());
+        plan.scenario = Some(scenario.check(&plan, listed)?);
+    } else {
+        schedule::assign(&mut plan, target, given)?;
+    }
+    check_admin_commands(plan.check_disk()?, target)
 }
 
 /// Returns `plan` if the target supports every admin command that its faults use.

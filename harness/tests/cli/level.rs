@@ -122,7 +122,8 @@ fn starter(results: &Results, edits: &[(&str, &str)], table: &str) -> String {
 fn recheck(results: &Results, flags: &[&str]) -> Value {
     let mut command = ordeal(&["check", "--json"]);
     let output = command.args(flags).arg(results.latest("")).output().unwrap();
-    let files: Value = serde_json::from_slice(&output.stdout).expect(&transcript(&output));
+    let files = serde_json::from_slice::<Value>(&output.stdout);
+    let files = files.unwrap_or_else(|_| panic!("{}", transcript(&output)));
     files[0]["verdict"].clone()
 }
 

@@ -40,13 +40,11 @@ impl Runner<'_> {
                 let (reads, index) = (pending.clone(), usize::from(session.node().0) - 1);
                 let is_asked = serving.get(index) == Some(&true) && !has_died();
                 async move {
-                    let results = match is_asked {
-                        true => read_until_failure(&mut session, &reads, end)
-                            .await
-                            .map(Some),
-                        false => Ok(None),
-                    };
-                    (session, results)
+                    if !is_asked {
+                        return (session, Ok(None));
+                    }
+                    let results = read_until_failure(&mut session, &reads, end).await;
+                    (session, results.map(Some))
                 }
             });
             let results = results.await?;
