@@ -25,6 +25,7 @@ fn operations(model: ModelName) -> &'static [&'static str] {
         ModelName::Stack => &["pop", "push"],
         ModelName::Bank | ModelName::OverdraftBank => &["read", "transfer"],
         ModelName::UniqueIds => &["generate"],
+        ModelName::Log => &["send", "poll", "read-log"],
         ModelName::Mutex
         | ModelName::OwnerAwareMutex
         | ModelName::ReentrantLock
@@ -98,7 +99,8 @@ impl Object {
             ("write", ModelName::VersionedRegister) => json!([null, number]),
             ("cas", _) if self.random.chance(3) => json!([self.value(number), 5]),
             ("cas", _) => json!([self.state.held.last(), self.value(number)]),
-            ("add", ModelName::Counter) => json!(number),
+            ("add", ModelName::Counter) | ("send", _) => json!(number),
+            ("poll", _) => json!(0),
             ("remove" | "contains", _) => self.state.held.last().cloned().unwrap_or(json!(0)),
             ("put" | "append", _) => json!(format!("{number} ")),
             ("transfer", _) => json!({"from": 0, "to": 1, "amount": 1}),
@@ -137,6 +139,12 @@ impl Object {
             ("transfer" | "acquire" | "generate", _) => self.state.count += 1,
             ("put", _) => self.state.text = argument.as_str().unwrap().to_owned(),
             ("append", _) => self.state.text += argument.as_str().unwrap(),
+            ("send", _) => {
+                let offset = self.state.held.len();
+                self.state.held.push(json!([offset, argument]));
+                return json!(offset);
+            }
+            ("poll" | "read-log", _) => return json!(self.state.held),
             ("get", _) => return json!(self.state.text),
             ("pop", _) => return json!(self.state.held.pop()),
             ("dequeue", _) if self.state.held.is_empty() => return Value::Null,

@@ -354,6 +354,7 @@ fn every_model_accepts_an_empty_initial_value() {
                 ["0 invoke read nil", "0 ok read {0 10, 1 10}"]
             }
             ModelName::UniqueIds => ["0 invoke generate nil", "0 ok generate 5"],
+            ModelName::Log => ["0 invoke poll 0", "0 ok poll []"],
             ModelName::FencedLock => ["0 invoke acquire nil", "0 ok acquire 5"],
             ModelName::Mutex | ModelName::OwnerAwareMutex | ModelName::ReentrantLock => {
                 ["0 invoke acquire nil", "0 ok acquire nil"]

@@ -26,7 +26,7 @@ pub(super) fn is_possible(form: Form, calls: &[Call]) -> bool {
             committed: committed.map(|at| &calls[at]).collect(),
         };
         let sends = Vec::from_iter(search.committed.iter().flat_map(|call| sends(call)));
-        search.can_place(&sends, &mut Logs::default())
+        search.can_order(0, None) && search.can_place(&sends, &mut Logs::default())
     })
 }
 
@@ -68,7 +68,7 @@ impl Search<'_> {
     /// Returns true if `sends` can be added to `logs` so that they explain the history.
     fn can_place(&self, sends: &[(usize, u64, Option<u64>)], logs: &mut Logs) -> bool {
         let Some((&(key, message, receipt), rest)) = sends.split_first() else {
-            return self.explains(logs) && self.can_order(0, None);
+            return self.explains(logs);
         };
         let polled = self
             .calls
