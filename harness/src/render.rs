@@ -11,8 +11,8 @@ mod tests;
 mod trace;
 
 use crate::facts::{
-    CacheLoss, Convergence, FailedFsyncs, FailedStep, FaultRef, FinalReads, Overload,
-    PermittedLosses, Unhealed,
+    CacheLoss, Convergence, CrashPointCoverage, FailedFsyncs, FailedStep, FaultRef, FinalReads,
+    Overload, PermittedLosses, Unhealed,
 };
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
@@ -54,6 +54,14 @@ fn timestamp(time: Time) -> String {
 impl Display for FaultRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "fault {} ({})", self.id, self.fault)
+    }
+}
+
+impl Display for CrashPointCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let tested = self.points.iter().filter(|one| !one.faults.is_empty());
+        let seen = counted(self.points.len(), "crash point");
+        write!(f, "{} of the {seen} seen were tested", tested.count())
     }
 }
 

@@ -93,6 +93,9 @@ pub(crate) const RECOVERY: &str = "recovery";
 /// The name of the check that counts log events and reached assertions.
 pub(crate) const EVENTS: &str = "events";
 
+/// The name of the check that lists the crash points.
+pub(crate) const CRASH_POINTS: &str = "crash_points";
+
 /// The version of the `verdict.json` format that this program writes.
 pub(crate) const FORMAT: u32 = 1;
 

@@ -9,6 +9,7 @@
 mod backend;
 mod change;
 mod content;
+pub(crate) mod crash_points;
 mod damage;
 mod delayed_reply;
 mod disk_state;
@@ -98,6 +99,12 @@ pub trait Disks: Send + Sync {
     /// Returns false if the nodes' calls to sync(2) and syncfs(2) have made nothing durable.
     fn honors_sync(&self) -> bool {
         true
+    }
+
+    /// Returns the crash points of the disks, if they are watched.
+    #[doc(hidden)]
+    fn crash_points(&self) -> Option<&crash_points::CrashPoints> {
+        None
     }
 
     /// Installs the disk fault `kind` on `node`, in addition to any other faults.

@@ -5,6 +5,8 @@
 
 pub use crate::{
     backend::declared::{CustomStep, DeclaredFaults},
+    crash_point::{CrashPoint, DiskOperation, PointTrigger},
+    disk::crash_points::CrashPoints,
     fault::{
         actions::{FaultAction, FaultKind},
         declared::{CustomFault, VersionChange},

@@ -39,6 +39,7 @@ pub mod allocator;
 pub mod backend;
 pub mod clock;
 mod compat;
+mod crash_point;
 pub mod disk;
 pub mod doctor;
 pub mod fault;

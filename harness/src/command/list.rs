@@ -34,7 +34,12 @@ fn all(targets: &Targets) -> String {
         (name, names.join(", "))
     });
     out += &section("workloads supported by each target", served);
-    out += &section("nemeses", Nemesis::ALL.map(|n| (n.name(), n.description())));
+    let nemeses = Nemesis::ALL.map(|n| (n.name(), n.description()));
+    let sweep = "kill or cut power at each kind of disk operation, on one node and on all";
+    out += &section(
+        "nemeses",
+        nemeses.into_iter().chain([("crash-points", sweep)]),
+    );
     out += &section("scenarios", plan::summaries());
     for target in targets.iter() {
         let commands = target.orders(&[]).into_iter();

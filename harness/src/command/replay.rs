@@ -24,6 +24,13 @@ fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
     if let Some(system) = &mut opened.evidence.plan.system {
         system.resolve_programs(opened.directory.path())?;
     }
+    // Repeat the crash points that the run reached, instead of choosing new ones.
+    let (plan, record) = (&mut opened.evidence.plan, &opened.evidence.record);
+    for planned in &mut plan.schedule.faults {
+        if let Some(report) = record.faults.iter().find(|it| it.planned == *planned) {
+            planned.fault = report.fault_as_injected();
+        }
+    }
     match Signature::of(&verdict, &opened.evidence)? {
         None => Err(Failure::usage(format!(
             "run {} is valid, so there is no violation to reproduce",

@@ -345,7 +345,7 @@ type DiskChoice = (DiskKind, String);
 fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
     match plan.disk {
         DiskSetting::Backend(preference) => {
-            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().basic());
+            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().disk_needs());
             Ok((
                 choice.map(|choice| (choice.backend.into(), choice.to_string())),
                 rows,

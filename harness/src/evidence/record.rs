@@ -5,7 +5,7 @@ use crate::facts::{ActiveFaults, Convergence, LostFiles, MemberDoubt, StalledGro
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::internal::{CrashPoint, FaultReport};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
@@ -92,6 +92,9 @@ pub(crate) struct RunRecord {
     /// record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) responders_known: Option<bool>,
+    /// The crash points that the nodes passed and how often, if a fault waited for one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) crash_points: Vec<(CrashPoint, u64)>,
     /// Whether each process used one client throughout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_sessions: bool,

@@ -209,3 +209,19 @@ pub(crate) enum ScenarioOutcome {
         first: FailedStep,
     },
 }
+
+/// The crash points that the nodes passed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CrashPointCoverage {
+    pub(crate) points: Vec<TestedPoint>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TestedPoint {
+    /// The point in fault notation, such as `after rename snap/*.tmp`.
+    pub(crate) point: String,
+    /// The number of times that a node passed it.
+    pub(crate) passes: u64,
+    /// The ids of the faults that happened at it.
+    pub(crate) faults: Vec<u32>,
+}

@@ -49,6 +49,7 @@ impl DiskSetting {
     pub(crate) fn lacks(self, fault: &FaultSpec) -> bool {
         matches!(self, DiskSetting::Real(_))
             && match fault.basic() {
+                _ if fault.trigger.is_some() => true,
                 Some(Fault::Disk(fault)) => !LoopDisks::supports(fault.ailment),
                 Some(Fault::Damage(_)) => true,
                 _ => false,

@@ -74,7 +74,7 @@ impl FaultView {
             None => Vec::new(),
         };
         FaultView {
-            what: planned.fault.clone(),
+            what: record.fault_as_injected(),
             restarted: restarted.iter().map(ToString::to_string).collect(),
             nodes: affected_nodes(record)
                 .iter()

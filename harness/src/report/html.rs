@@ -11,8 +11,9 @@ use super::table::{
     TableRow, facts_section, faults_section, figure, nodes_section, steps_section, table,
 };
 use super::timeline::timeline_section;
+use crate::facts::CrashPointCoverage;
 use crate::printable;
-use crate::verdict::Verdict;
+use crate::verdict::{CRASH_POINTS, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::render::grouped;
@@ -40,6 +41,7 @@ pub(crate) fn html(report: &Report<'_>) -> String {
             (checks_section(verdict))
             (steps_section(run.steps))
             (faults_section(run.faults))
+            (crash_points_section(verdict))
             (nodes_section(run))
             (facts_section(run))
         }
@@ -127,6 +129,29 @@ fn results(summary: &Summary) -> Markup {
 
 fn badge(validity: Validity) -> Markup {
     html! { span class={ "answer " (validity) } { (status(validity)) } }
+}
+
+/// Renders the crash points that the nodes passed, if the run watched them.
+fn crash_points_section(verdict: &Verdict) -> Markup {
+    let mut findings = verdict.coverage.findings.iter();
+    let finding = findings.find(|finding| finding.check == CRASH_POINTS);
+    let Some(seen) = finding.and_then(|it| it.details.get::<CrashPointCoverage>()) else {
+        return html! {};
+    };
+    let rows = seen.points.iter().map(|one| {
+        let faults = Vec::from_iter(one.faults.iter().map(u32::to_string));
+        TableRow::from(vec![
+            html! { code { (one.point) } },
+            figure(grouped(one.passes)),
+            html! { (faults.join(", ")) },
+        ])
+    });
+    html! {
+        section #crash-points {
+            h2 { "Crash points" }
+            details { summary { (seen) } (table(&["point", "passes", "tested by faults"], rows)) }
+        }
+    }
 }
 
 /// Renders the operation totals, and every finding with its statistics.

@@ -7,7 +7,7 @@ use super::lost_files::lost_files;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
 use crate::facts::ShortTime;
-use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
+use crate::verdict::{AxisVerdict, CRASH_POINTS, EVENTS, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
@@ -360,6 +360,7 @@ fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     let (label, text) = match (finding.check.as_str(), finding.validity) {
         ("faults", _) => ("faults", faults_text(finding)),
         (EVENTS, _) => ("events", finding.details.to_string()),
+        (CRASH_POINTS, _) => ("points", finding.details.to_string()),
         ("rate", _) => ("rate", finding.details.to_string()),
         (_, Validity::Valid) => return None,
         _ => ("coverage", finding.details.to_string()),

@@ -2,6 +2,7 @@
 //! completed operations during them.
 
 mod activity;
+mod crash_points;
 mod majority;
 mod rate;
 mod request;
@@ -90,6 +91,7 @@ impl<'a> Coverage<'a> {
         findings.extend(rate.clone());
         findings.extend(self.activity.finding());
         findings.extend(events);
+        findings.extend(crash_points::finding(record));
         let axis = AxisVerdict::of(findings);
         match rate {
             // The summary mentions a missed rate even if another finding is worse.

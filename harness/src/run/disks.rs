@@ -55,7 +55,8 @@ impl DiskKind {
         }
         Ok(match self {
             DiskKind::Fuse => {
-                let disks = FuseDisks::mount(sandbox, paths, plan.directories)?;
+                let points = plan.faults().has_crash_points().then(Arc::default);
+                let disks = FuseDisks::mount_with(sandbox, paths, plan.directories, points)?;
                 let disks = Arc::new(disks.with_capacity(plan.disk_bytes()));
                 let shared = disks.clone();
                 let prepare = move |node, command: &mut Command| {

@@ -27,6 +27,7 @@ use crate::evidence::{FaultLine, RunRecord};
 use crate::plan::Plan;
 use crate::target::ClientError;
 use ordeal_checker::history::Process;
+use ordeal_nemesis::internal::CrashPoints;
 use ordeal_workloads::{Key, Request};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -182,6 +183,8 @@ impl<'a> Runner<'a> {
         let (mut record, deployment, observers) = (self.record, self.deployment, self.observers);
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployment.unplanned_packet_loss());
+        let points = deployment.disks.as_ref().and_then(|it| it.crash_points());
+        record.crash_points = points.map(CrashPoints::seen).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
             let stopped = deployment.stop();

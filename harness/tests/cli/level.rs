@@ -121,7 +121,11 @@ fn starter(results: &Results, edits: &[(&str, &str)], table: &str) -> String {
 /// Checks the latest run again with `flags`, and returns its verdict.
 fn recheck(results: &Results, flags: &[&str]) -> Value {
     let mut command = ordeal(&["check", "--json"]);
-    let output = command.args(flags).arg(results.latest("")).output().unwrap();
+    let output = command
+        .args(flags)
+        .arg(results.latest(""))
+        .output()
+        .unwrap();
     let files = serde_json::from_slice::<Value>(&output.stdout);
     let files = files.unwrap_or_else(|_| panic!("{}", transcript(&output)));
     files[0]["verdict"].clone()

@@ -15,6 +15,7 @@ mod campaign;
 mod check;
 mod checked_target;
 mod clean;
+mod crash_points;
 mod disk_space;
 mod documented;
 mod evidence;

@@ -24,7 +24,9 @@ use std::{
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
-    Damage, Directories, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep, damage,
+    Damage, Directories, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep,
+    crash_points::CrashPoints,
+    damage,
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     fuse_server,
@@ -47,6 +49,7 @@ use crate::{
 pub struct FuseDisks {
     disks: BTreeMap<Node, Disk>,
     next: AtomicU64,
+    points: Option<Arc<CrashPoints>>,
 }
 
 struct Disk {
@@ -60,6 +63,8 @@ struct Disk {
     sync_calls: Arc<SyncCalls>,
     /// The files that the last power loss changed.
     lost_files: Mutex<Vec<PathBuf>>,
+    /// The disk's node and the cluster's crash points, if they are watched.
+    points: Option<(Node, Arc<CrashPoints>)>,
 }
 
 impl FuseDisks {
@@ -69,16 +74,32 @@ impl FuseDisks {
     ///
     /// Fails if FUSE is unavailable. The error suggests a fix.
     pub fn mount(
-        _sandbox: &Sandbox,
+        sandbox: &Sandbox,
         paths: BTreeMap<Node, PathBuf>,
         directories: Directories,
     ) -> Result<Self, DiskError> {
+        Self::mount_with(sandbox, paths, directories, None)
+    }
+
+    /// Mounts disks like [`FuseDisks::mount`], whose operations pass through `points`.
+    #[doc(hidden)]
+    pub fn mount_with(
+        _sandbox: &Sandbox,
+        paths: BTreeMap<Node, PathBuf>,
+        directories: Directories,
+        points: Option<Arc<CrashPoints>>,
+    ) -> Result<Self, DiskError> {
         let mut disks = BTreeMap::new();
         for (node, path) in paths {
-            disks.insert(node, Disk::mount(path, directories)?);
+            let points = points.clone().map(|points| (node, points));
+            disks.insert(node, Disk::mount(path, directories, points)?);
         }
         let next = AtomicU64::new(1);
-        Ok(Self { disks, next })
+        Ok(Self {
+            disks,
+            next,
+            points,
+        })
     }
 
     /// Sets the capacity of each disk in bytes. The default is
@@ -158,6 +179,10 @@ impl Disks for FuseDisks {
         self.disks.values().all(|disk| disk.sync_calls.is_served())
     }
 
+    fn crash_points(&self) -> Option<&CrashPoints> {
+        self.points.as_deref()
+    }
+
     fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
         let disk = self.disk(node)?;
         let id = DiskFaultId(self.next.fetch_add(1, Relaxed));
@@ -217,7 +242,11 @@ impl Disks for FuseDisks {
 }
 
 impl Disk {
-    fn mount(path: PathBuf, directories: Directories) -> Result<Self, DiskError> {
+    fn mount(
+        path: PathBuf,
+        directories: Directories,
+        points: Option<(Node, Arc<CrashPoints>)>,
+    ) -> Result<Self, DiskError> {
         let call = |call| DiskError::call(&path, call);
         let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
         let root = Attributes {
@@ -237,6 +266,7 @@ impl Disk {
             delayed_replies: Arc::new(DelayedReplies::start().map_err(call("start a thread"))?),
             mount: Mutex::new(None),
             undo: Mutex::new(None),
+            points,
             path,
         };
         disk.remount()?;
@@ -257,11 +287,12 @@ impl Disk {
     }
 
     fn remount(&self) -> Result<(), DiskError> {
-        let power = self.state().power;
+        let (power, points) = (self.state().power, self.points.clone());
         let server = fuse_server::FuseServer::new(
             Arc::clone(&self.state),
             power,
             Arc::clone(&self.delayed_replies),
+            points.map(|(node, points)| fuse_server::MountPoints::new(node, points)),
         );
         *lock(&self.mount) = Some(Mount::new(&self.path, server)?);
         Ok(())

@@ -9,6 +9,7 @@
 )]
 
 mod extended_attributes;
+mod points;
 mod reply;
 mod requests;
 
@@ -20,20 +21,23 @@ use std::{
 
 use fuser::{
     FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, RenameFlags, ReplyCreate,
-    ReplyEmpty,
+    ReplyEmpty, Request,
 };
 use nix::errno::Errno;
 
+pub(super) use self::points::MountPoints;
+use self::points::Passage;
 use self::reply::{CACHE_FOREVER, file_attr, file_type, fuse_errno, now, reply_empty};
 use super::{
     change::FileChange,
+    crash_points::is_killed,
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     file::File,
     page_store::PAGE,
     volume::{Attributes, NewInode, Volume},
 };
-use crate::sync::lock;
+use crate::{crash_point::DiskOperation, sync::lock};
 
 /// The server for one mount of a disk. It is valid until the next power loss.
 pub(super) struct FuseServer {
@@ -41,6 +45,7 @@ pub(super) struct FuseServer {
     power: u64,
     delayed_replies: Arc<DelayedReplies>,
     handles: Mutex<Handles>,
+    points: Option<MountPoints>,
 }
 
 /// Locks the disk, or fails with EIO if it has been power-cycled since cycle `power`.
@@ -48,15 +53,6 @@ fn powered(state: &Mutex<DiskState>, power: u64) -> Result<MutexGuard<'_, DiskSt
     let mut state = lock(state);
     state.advance();
     (state.power == power).then_some(state).ok_or(Errno::EIO)
-}
-
-/// Returns true if `thread` has a pending SIGKILL, so that it will never return from its system
-/// call.
-fn is_killed(thread: u32) -> bool {
-    let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
-    let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
-    let pending = pending.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    pending.is_some_and(|mask| mask & 1 << (libc::SIGKILL - 1) != 0)
 }
 
 /// The open files and directories.
@@ -74,18 +70,53 @@ impl FuseServer {
         state: Arc<Mutex<DiskState>>,
         power: u64,
         delayed_replies: Arc<DelayedReplies>,
+        points: Option<MountPoints>,
     ) -> Self {
         Self {
             state,
             power,
             delayed_replies,
             handles: Mutex::default(),
+            points,
         }
     }
 
     /// Locks the disk, or fails with EIO if this mount predates the last power loss.
     fn state(&self) -> Result<MutexGuard<'_, DiskState>, Errno> {
         powered(&self.state, self.power)
+    }
+
+    /// Passes the crash point before an operation on `subject`: an inode, or one of its entries.
+    fn passage(
+        &self,
+        caller: u32,
+        operation: DiskOperation,
+        subject: (u64, Option<&OsStr>),
+    ) -> Result<Option<Passage>, Errno> {
+        let points = self.points.as_ref();
+        let passage = points.map(|points| points.enter(caller, operation, subject));
+        passage.transpose()
+    }
+
+    /// Runs `work` between the two crash points of an operation.
+    fn change<T>(
+        &self,
+        request: &Request,
+        operation: DiskOperation,
+        (number, name): (INodeNo, Option<&OsStr>),
+        work: impl FnOnce() -> Result<T, Errno>,
+    ) -> Result<T, Errno> {
+        let passage = self.passage(request.pid(), operation, (number.0, name))?;
+        Passage::leave(passage, work())
+    }
+
+    /// Records the name of the inode that the entry `name` refers to, for its crash points.
+    fn note_name(&self, volume: &Volume, (parent, name): (u64, &OsStr)) {
+        if let Some(points) = &self.points
+            && let Ok(number) = volume.find(parent, name)
+        {
+            points.name(number, parent, name);
+        }
     }
 
     /// Runs `find`, increments the lookup count of the inode that it returns, and returns its
@@ -103,14 +134,23 @@ impl FuseServer {
     /// Creates a file, directory or symbolic link, unless the disk is full.
     fn make(
         &self,
-        parent: INodeNo,
-        name: &OsStr,
+        request: &Request,
+        (parent, name): (INodeNo, &OsStr),
         new: NewInode<'_>,
         with: Attributes,
     ) -> Result<FileAttr, Errno> {
-        self.enter(|state| {
+        let operation = match new {
+            NewInode::Directory => DiskOperation::Mkdir,
+            _ => DiskOperation::Create,
+        };
+        let make = |state: &mut DiskState| {
             state.make()?;
-            state.volume.make(parent.0, name, new, with)
+            let number = state.volume.make(parent.0, name, new, with)?;
+            self.note_name(&state.volume, (parent.0, name));
+            Ok(number)
+        };
+        self.change(request, operation, (parent, Some(name)), || {
+            self.enter(make)
         })
     }
 
@@ -163,13 +203,18 @@ impl FuseServer {
     ) -> Result<(), Errno> {
         let mut state = self.state()?;
         if flags.contains(RenameFlags::RENAME_EXCHANGE) {
-            return state.volume.exchange(from, to, now());
+            state.volume.exchange(from, to, now())?;
+            self.note_name(&state.volume, from);
+            self.note_name(&state.volume, to);
+            return Ok(());
         }
         let exists = state.volume.find(to.0, to.1).is_ok();
         if flags.contains(RenameFlags::RENAME_NOREPLACE) && exists {
             return Err(Errno::EEXIST);
         }
-        state.volume.rename(from, to, now())
+        state.volume.rename(from, to, now())?;
+        self.note_name(&state.volume, to);
+        Ok(())
     }
 
     /// Returns the capacity and the used space in pages, and the number of inodes.
@@ -237,8 +282,9 @@ impl FuseServer {
         reply: ReplyEmpty,
         make_durable: impl FnOnce(&mut Volume) -> Result<(), Errno> + Send + 'static,
     ) {
-        let mut state = match self.state() {
-            Ok(state) => state,
+        let passage = self.passage(caller, DiskOperation::Fsync, (number, None));
+        let (passage, mut state) = match passage.and_then(|it| Ok((it, self.state()?))) {
+            Ok(entered) => entered,
             Err(errno) => return reply_empty(Err(errno), reply),
         };
         let verdict = state.sync();
@@ -270,7 +316,7 @@ impl FuseServer {
                 })
             };
             let earlier = has_earlier_failure.then_some(Errno::EIO);
-            reply_empty(earlier.map_or(result, Err), reply);
+            reply_empty(Passage::leave(passage, earlier.map_or(result, Err)), reply);
         });
     }
 

@@ -4,6 +4,7 @@ mod cause;
 mod driver;
 pub(crate) mod election;
 mod outcome;
+mod point;
 mod record;
 mod report;
 mod reservation;
@@ -74,6 +75,8 @@ pub(crate) struct Injection<'a> {
     /// The node and pid of each process that was affected by the fault. Recorded only for faults
     /// that can make a process exit, so that such an exit can be attributed to them.
     pub(crate) met_by: Vec<(Node, u32)>,
+    /// The crash point at which the fault is injected, once it has been reached.
+    reached: Option<point::Reached>,
 }
 
 impl<'a> Injection<'a> {
@@ -98,6 +101,7 @@ impl<'a> Injection<'a> {
             window_ns: None,
             is_installed: false,
             met_by: Vec::new(),
+            reached: None,
         }
     }
 
@@ -274,7 +278,10 @@ impl<'a> Injection<'a> {
 
     /// Starts the fault's active window at `time_ns` on the harness's clock.
     pub(crate) fn mark_active_since(&mut self, time_ns: u64) {
-        self.window_ns = Some((time_ns, time_ns));
+        // The window of a fault that restarted its nodes to reach a crash point is already open.
+        let earlier = self.window_ns.filter(|_| self.reached.is_some());
+        self.window_ns = Some((earlier.map_or(time_ns, |(start, _)| start), time_ns));
+        self.release_point();
     }
 
     /// Emits the `installed` event with `proof`. Later calls do nothing.
@@ -287,6 +294,7 @@ impl<'a> Injection<'a> {
         if std::mem::replace(&mut self.is_installed, true) {
             return;
         }
+        let proof = self.with_point(proof);
         let message = self.annotate(&proof.to_string());
         self.emit(FaultPhase::Installed, Some(proof), message);
     }

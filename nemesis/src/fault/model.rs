@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Fault, FaultAction, FaultSpec, Targets, target::is_selector};
 use crate::{
     backend::AdminCommandKind,
+    crash_point::PointTrigger,
     node::Node,
     text::{joined, spaced},
     topology::Topology,
@@ -69,7 +70,8 @@ impl ClusterModel {
     ///
     /// Fails if the notation is invalid, or names something that the target does not declare.
     pub fn parse(&self, text: &str) -> Result<FaultSpec, String> {
-        let fault = self.expand(text).parse::<FaultSpec>();
+        let (fault, trigger) = PointTrigger::split(text);
+        let fault = (self.expand(fault) + trigger).parse::<FaultSpec>();
         let fault = fault.map_err(|error| format!("{error}{}", self.names_hint()))?;
         self.qualify(fault)
             .map_err(|problem| format!("invalid fault `{text}`: {problem}"))

@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, ops::RangeInclusive, str::FromStr};
 
 use crate::{
+    crash_point::DiskOperation,
     node::{Endpoint, NameError, Node},
     shaping::ShapingTextError,
 };
@@ -15,6 +16,17 @@ pub(super) enum NotationError {
     Kind(String, &'static [&'static str]),
     #[error("expected a form like `{0}`")]
     Form(&'static str),
+    #[error(
+        "expected a crash point like `after rename snap/*.tmp`, `before fsync wal/* #3` or `at \
+         new-point`, with a relative path and one of the operations {}",
+        listed(&DiskOperation::ALL.map(DiskOperation::name))
+    )]
+    Point,
+    #[error(
+        "only kill, power-loss and the disk faults write-error, fsync-error and full can wait for \
+         a crash point"
+    )]
+    Untriggered,
     #[error("{0} is listed twice")]
     Repeated(String),
     #[error(transparent)]

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     DiskFaultKind, Fault, FaultAction, FaultKind, FaultTextError, InvalidFault, PlannedFault,
-    Targets,
+    Targets, notation::NotationError,
 };
-use crate::{node::Node, text::stored_as_text};
+use crate::{crash_point::PointTrigger, node::Node, text::stored_as_text};
 
 /// Any fault that a plan can contain. It extends the released [`Fault`], which cannot grow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +20,8 @@ pub struct FaultSpec {
     /// The role or group to which words such as `leader` and `all` refer, or `None` for the whole
     /// cluster.
     pub scope: Option<String>,
+    /// The crash point that the fault waits for, if any.
+    pub trigger: Option<PointTrigger>,
 }
 
 impl FaultSpec {
@@ -72,6 +74,7 @@ impl FaultSpec {
     /// `None` if the remaining nodes do not make a fault.
     pub(crate) fn renamed(&self, rename: impl Fn(Node) -> Option<Node>) -> Option<Self> {
         let text = self.to_string();
+        let (text, trigger) = PointTrigger::split(&text);
         let words = text.split(' ').map(|word| {
             let name = word.trim_end_matches([':', ',']);
             match name.parse().map(&rename) {
@@ -81,7 +84,7 @@ impl FaultSpec {
             }
         });
         let text = words.collect::<Vec<_>>().join(" ");
-        text.replace(" :", ":").parse().ok()
+        (text.replace(" :", ":") + trigger).parse().ok()
     }
 }
 
@@ -90,6 +93,7 @@ impl From<Fault> for FaultSpec {
         Self {
             action: FaultAction::Basic(fault),
             scope: None,
+            trigger: None,
         }
     }
 }
@@ -97,12 +101,11 @@ impl From<Fault> for FaultSpec {
 impl fmt::Display for FaultSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = self.action.to_string();
-        let Some(scope) = &self.scope else {
-            return f.write_str(&text);
-        };
         let end = text.find(" ->").or_else(|| text.find(':'));
         let (nodes, rest) = text.split_at(end.unwrap_or(text.len()));
-        write!(f, "{nodes} of {scope}{rest}")
+        let scope = self.scope.as_ref().map(|scope| format!(" of {scope}"));
+        write!(f, "{nodes}{}{rest}", scope.unwrap_or_default())?;
+        self.trigger.iter().try_for_each(|it| write!(f, " {it}"))
     }
 }
 
@@ -110,20 +113,37 @@ impl FromStr for FaultSpec {
     type Err = FaultTextError;
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
-        let Some((before, after)) = text.split_once(" of ") else {
-            let action = text.parse()?;
-            return Ok(Self {
-                action,
-                scope: None,
-            });
+        let (fault, trigger) = PointTrigger::split(text);
+        let (action, scope) = match fault.split_once(" of ") {
+            None => (fault.parse()?, None),
+            Some((before, after)) => {
+                let after = after.trim_start();
+                let (scope, rest) = after.split_at(after.find([' ', ':']).unwrap_or(after.len()));
+                (format!("{before}{rest}").parse()?, Some(scope.to_owned()))
+            }
         };
-        let after = after.trim_start();
-        let (scope, rest) = after.split_at(after.find([' ', ':']).unwrap_or(after.len()));
+        let trigger = (!trigger.is_empty()).then(|| parse_trigger(&action, trigger));
+        let trigger = trigger.transpose().map_err(|problem| FaultTextError {
+            text: text.to_owned(),
+            problem,
+        })?;
         Ok(Self {
-            action: format!("{before}{rest}").parse()?,
-            scope: Some(scope.to_owned()),
+            action,
+            scope,
+            trigger,
         })
     }
+}
+
+fn parse_trigger(action: &FaultAction, text: &str) -> Result<PointTrigger, NotationError> {
+    use DiskFaultKind::{FsyncError, Full, WriteError};
+    match action {
+        FaultAction::Basic(Fault::Kill(_) | Fault::PowerLoss(_)) => {}
+        FaultAction::Basic(Fault::Disk(fault))
+            if matches!(fault.ailment, WriteError | FsyncError | Full) => {}
+        _ => return Err(NotationError::Untriggered),
+    }
+    PointTrigger::parse(text).ok_or(NotationError::Point)
 }
 
 stored_as_text!(FaultSpec);
@@ -194,8 +214,27 @@ mod tests {
             "custom vacuum n1 n2",
             "custom crash leader of db: may-stop",
             "downgrade one",
+            "power-loss all of db: torn before fsync wal/* #3",
+            "kill one at new-point",
+            "disk n1: full after 64kb",
+            "disk n1: full after write n1",
         ] {
             assert_eq!(text.parse::<FaultSpec>().unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
+    fn invalid_crash_points_are_rejected() {
+        for (text, problem) in [
+            ("kill n1 after", None),
+            ("kill n1 after sync wal", Some(NotationError::Point)),
+            ("kill n1 after fsync /wal", Some(NotationError::Point)),
+            ("kill n1 after fsync wal #0", Some(NotationError::Point)),
+            ("kill n1 at random", Some(NotationError::Point)),
+            ("pause n1 after fsync wal", Some(NotationError::Untriggered)),
+        ] {
+            let error = text.parse::<FaultSpec>().unwrap_err();
+            assert!(problem.is_none_or(|it| it == error.problem), "{error}");
         }
     }
 

@@ -8,10 +8,11 @@ use std::{
 use crate::{
     fault::{
         AdminFault, Fault, Scope, Shape, Targets,
-        injection::{Abort, FaultReport, Injection, ReservationGuard, ReservedNode},
+        injection::{Abort, FaultReport, FaultResult, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
     process::State,
+    proof::FaultEffect,
 };
 
 /// If resolving the targets takes longer than this, the fault's duration starts when they are
@@ -22,11 +23,18 @@ impl<'a> Injection<'a> {
     /// Waits for the fault's targets, injects the fault, keeps it for its duration, and heals it.
     pub(super) fn run(mut self) -> FaultReport {
         match self.acquire_targets() {
-            Ok((nodes, _reserved)) => match self.inject(&nodes) {
+            Ok((nodes, _reserved)) => match self.inject_when_due(&nodes) {
                 Ok((effect, healed)) => self.finish(effect, healed),
                 Err(abort) => self.abort(abort),
             },
             Err(reason) => self.abort(Abort::skipped(reason)),
+        }
+    }
+
+    fn inject_when_due(&mut self, nodes: &BTreeSet<Node>) -> FaultResult<FaultEffect> {
+        match &self.planned.fault.trigger {
+            Some(trigger) => self.at_point(nodes, trigger, Self::inject),
+            None => self.inject(nodes),
         }
     }
 

@@ -19,6 +19,8 @@ use crate::{
 const FAULT_MS: u64 = 2000;
 /// The duration of an admin command's fault window.
 const COMMAND_MS: u64 = 1000;
+/// The time for which a sweep waits for a crash point before it restarts the nodes.
+const POINT_MS: u64 = 600;
 /// The fault-free time after each declared fault.
 const REST_MS: u64 = 500;
 
@@ -30,14 +32,26 @@ struct AddedNemesis {
     steps: fn(&ClusterModel) -> Vec<Episode>,
     /// Whether `--nemesis` starts over after the last step.
     repeats: bool,
+    /// Whether it tests many cases in quick succession. It is then not part of default runs, and
+    /// ignores the interval between faults.
+    is_sweep: bool,
 }
 
-/// The added nemeses. Default runs include the steps of all of them.
-const ADDED: &[AddedNemesis] = &[AddedNemesis {
-    name: "upgrade",
-    steps: upgrades,
-    repeats: false,
-}];
+/// The added nemeses. Default runs include the steps of all but the sweeps.
+const ADDED: &[AddedNemesis] = &[
+    AddedNemesis {
+        name: "upgrade",
+        steps: upgrades,
+        repeats: false,
+        is_sweep: false,
+    },
+    AddedNemesis {
+        name: "crash-points",
+        steps: crash_points,
+        repeats: true,
+        is_sweep: true,
+    },
+];
 
 /// Returns the names of the added nemeses and custom faults that `model` supports.
 pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
@@ -50,7 +64,7 @@ pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
 /// that interrupt them. Includes admin operations if `with_admin` is true.
 pub fn default_episodes(model: &ClusterModel, seed: u64, with_admin: bool) -> [Vec<Episode>; 2] {
     let (mut early, mut late) = (Vec::new(), Vec::new());
-    for nemesis in ADDED {
+    for nemesis in ADDED.iter().filter(|it| !it.is_sweep) {
         let mut steps = (nemesis.steps)(model).into_iter();
         early.extend(steps.next());
         late.extend(steps);
@@ -94,9 +108,10 @@ pub fn named_episodes(
                 None => custom(model, name, rng.random_range(duration_ms.clone())),
             };
             if let Some(mut episode) = next {
-                episode.length_ms += rng
-                    .random_range(interval_ms.clone())
-                    .saturating_sub(REST_MS);
+                if !ADDED.iter().any(|it| it.name == name && it.is_sweep) {
+                    let interval_ms = rng.random_range(interval_ms.clone());
+                    episode.length_ms += interval_ms.saturating_sub(REST_MS);
+                }
                 total_ms += episode.length_ms;
                 episodes.push(episode);
             }
@@ -123,6 +138,13 @@ fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Episode> {
     // A small role may have no minority and no followers.
     let chosen = |nodes: &str| episode(model, &format!("custom {name} {nodes}"), for_ms);
     chosen(nodes).or_else(|| chosen("one"))
+}
+
+/// Returns a kill and a power loss at a new crash point, of one node and of all.
+fn crash_points(model: &ClusterModel) -> Vec<Episode> {
+    let faults = ["kill one", "power-loss one", "kill all", "power-loss all"];
+    let at_point = |fault| episode(model, &format!("{fault} at new-point"), POINT_MS);
+    faults.into_iter().filter_map(at_point).collect()
 }
 
 fn upgrades(model: &ClusterModel) -> Vec<Episode> {

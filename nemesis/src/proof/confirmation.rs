@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Effect, Proof};
-use crate::{node::Node, text::joined};
+use crate::{crash_point::CrashPoint, node::Node, text::joined};
 
 /// The outcome of a fault. The variants are those of [`Effect`].
 #[must_use = "an unconfirmed fault must not be counted as injected"]
@@ -34,6 +34,15 @@ pub enum Confirmation {
         /// The nodes for which it succeeded, each with the last line of its output.
         nodes: Vec<(Node, String)>,
     },
+    /// The fault happened while nodes were held at a crash point.
+    CrashPoint {
+        /// The point.
+        point: CrashPoint,
+        /// The nodes that were held, each with the path of its operation.
+        paths: Vec<(Node, String)>,
+        /// The measurement of the fault itself.
+        proof: Proof,
+    },
     /// A backend measured the effect.
     #[serde(untagged)]
     Measured(Proof),
@@ -45,10 +54,29 @@ impl FaultEffect {
         matches!(self, Self::Installed(_))
     }
 
+    /// Returns the crash point at which the fault is confirmed to have happened, if any.
+    pub fn point(&self) -> Option<&CrashPoint> {
+        match self {
+            Self::Installed(Confirmation::CrashPoint { point, .. }) => Some(point),
+            _ => None,
+        }
+    }
+
+    /// Returns true if the fault is confirmed to have happened at the discovered point `seen`.
+    pub fn reached(&self, seen: &CrashPoint) -> bool {
+        let Self::Installed(Confirmation::CrashPoint { point, paths, .. }) = self else {
+            return false;
+        };
+        let mut paths = paths.iter();
+        paths.any(|(_, path)| CrashPoint::of(point.operation, path, point.is_after) == *seen)
+    }
+
     /// Returns the measurement that confirmed the fault, if there is one.
     pub fn proof(&self) -> Option<&Proof> {
         match self {
-            Self::Installed(Confirmation::Measured(proof)) => Some(proof),
+            Self::Installed(
+                Confirmation::Measured(proof) | Confirmation::CrashPoint { proof, .. },
+            ) => Some(proof),
             _ => None,
         }
     }
@@ -86,6 +114,14 @@ impl fmt::Display for Confirmation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Measured(proof) => proof.fmt(f),
+            Self::CrashPoint {
+                point,
+                paths,
+                proof,
+            } => {
+                let paths = paths.iter().map(|(node, path)| format!("{node} {path:?}"));
+                write!(f, "{point} ({}): {proof}", joined(paths, ", "))
+            }
             Self::Command { command, nodes } => {
                 let nodes = nodes.iter().map(|(node, output)| match output.as_str() {
                     "" => node.to_string(),

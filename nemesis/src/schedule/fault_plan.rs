@@ -35,6 +35,23 @@ impl FaultPlan {
         self.schedule(|fault| fault.basic().cloned())
     }
 
+    /// Returns true if a fault waits for a crash point.
+    pub fn has_crash_points(&self) -> bool {
+        self.faults.iter().any(|one| one.fault.trigger.is_some())
+    }
+
+    /// Returns a schedule that needs the same disk backend as this plan. A crash point needs the
+    /// simulated disk, as a power loss does.
+    pub fn disk_needs(&self) -> Schedule {
+        let power_loss = || "power-loss all".parse().expect("the notation is valid");
+        let mut schedule = self.basic();
+        let triggered = self.faults.iter().filter(|one| one.fault.trigger.is_some());
+        schedule
+            .faults
+            .extend(triggered.map(|one| one.planned(power_loss())));
+        schedule
+    }
+
     /// Returns a schedule that hinders the cluster as much as this plan may. It names the nodes
     /// that each scoped fault can affect.
     pub fn footprint(&self, topology: &Topology) -> Schedule {

@@ -15,6 +15,7 @@ use super::{
     lock,
     reply::{file_attr, fuse_errno, new_attributes, now, reply_empty, reply_entry, time},
 };
+use crate::crash_point::DiskOperation::{Create, Fallocate, Rename, Truncate, Unlink, Write};
 use crate::disk::{
     change::FileChange,
     disk_state::DiskState,
@@ -31,13 +32,21 @@ impl Filesystem for FuseServer {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        reply_entry(self.enter(|state| state.volume.find(parent.0, name)), reply);
+        let find = |state: &mut DiskState| {
+            self.note_name(&state.volume, (parent.0, name));
+            state.volume.find(parent.0, name)
+        };
+        reply_entry(self.enter(find), reply);
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
         // After a power loss, the lookup counts have already been reset.
         if let Ok(mut state) = self.state() {
             state.volume.forget(number.0, times);
+            let is_known = state.volume.inode(number.0).is_ok_and(|it| it.lookups > 0);
+            if let Some(points) = self.points.as_ref().filter(|_| !is_known) {
+                points.forget(number.0);
+            }
         }
     }
 
@@ -51,7 +60,7 @@ impl Filesystem for FuseServer {
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -89,7 +98,11 @@ impl Filesystem for FuseServer {
             attributes.modified = modified.map_or(attributes.modified, time);
             Ok(file_attr(number.0, inode))
         };
-        match set() {
+        let result = match size {
+            Some(_) => self.change(request, Truncate, (number, None), set),
+            None => set(),
+        };
+        match result {
             Ok(attributes) => reply.attr(&CACHE_FOREVER, &attributes),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -108,7 +121,7 @@ impl Filesystem for FuseServer {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -125,14 +138,14 @@ impl Filesystem for FuseServer {
             _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),
         };
         reply_entry(
-            self.make(parent, name, new, new_attributes(owner, mode)),
+            self.make(request, (parent, name), new, new_attributes(owner, mode)),
             reply,
         );
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -141,12 +154,15 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         let with = new_attributes(owner, mode);
-        reply_entry(self.make(parent, name, NewInode::Directory, with), reply);
+        reply_entry(
+            self.make(request, (parent, name), NewInode::Directory, with),
+            reply,
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
@@ -154,31 +170,48 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         let (new, with) = (NewInode::Symlink(target), new_attributes(owner, 0o777));
-        reply_entry(self.make(parent, name, new, with), reply);
+        reply_entry(self.make(request, (parent, name), new, with), reply);
     }
 
-    fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+    fn link(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        parent: INodeNo,
+        name: &OsStr,
+        reply: ReplyEntry,
+    ) {
         let make = |state: &mut DiskState| {
             state.make()?;
             state.volume.link(number.0, parent.0, name, now())?;
             Ok(number.0)
         };
-        reply_entry(self.enter(make), reply);
+        let link = || self.enter(make);
+        reply_entry(
+            self.change(request, Create, (parent, Some(name)), link),
+            reply,
+        );
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || self.state()?.volume.unlink(parent.0, name, now());
-        reply_empty(remove(), reply);
+        reply_empty(
+            self.change(request, Unlink, (parent, Some(name)), remove),
+            reply,
+        );
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || self.state()?.volume.rmdir(parent.0, name, now());
-        reply_empty(remove(), reply);
+        reply_empty(
+            self.change(request, Unlink, (parent, Some(name)), remove),
+            reply,
+        );
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         to_parent: INodeNo,
@@ -188,12 +221,16 @@ impl Filesystem for FuseServer {
         reply: ReplyEmpty,
     ) {
         let (from, to) = ((parent.0, name), (to_parent.0, to_name));
-        reply_empty(self.move_entry(from, to, flags), reply);
+        let rename = || self.move_entry(from, to, flags);
+        reply_empty(
+            self.change(request, Rename, (parent, Some(name)), rename),
+            reply,
+        );
     }
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -204,7 +241,10 @@ impl Filesystem for FuseServer {
         reply: ReplyCreate,
     ) {
         let with = new_attributes(owner, mode);
-        self.reply_created(self.make(parent, name, NewInode::File, with), reply);
+        self.reply_created(
+            self.make(request, (parent, name), NewInode::File, with),
+            reply,
+        );
     }
 
     fn tmpfile(
@@ -268,17 +308,23 @@ impl Filesystem for FuseServer {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         _: FileHandle,
         at: u64,
         bytes: &[u8],
-        _: WriteFlags,
+        write_flags: WriteFlags,
         flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        match self.write_at(number.0, at, bytes, flags.0 & libc::O_DIRECT != 0) {
+        let write = || self.write_at(number.0, at, bytes, flags.0 & libc::O_DIRECT != 0);
+        // The kernel writes mapped pages back on behalf of no thread.
+        let result = match write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            true => write(),
+            false => self.change(request, Write, (number, None), write),
+        };
+        match result {
             Ok(count) => reply.written(u32::try_from(count).expect("a request is small")),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -360,7 +406,7 @@ impl Filesystem for FuseServer {
 
     fn fallocate(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         _: FileHandle,
         at: u64,
@@ -368,7 +414,11 @@ impl Filesystem for FuseServer {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        reply_empty(self.fallocate_at(number.0, at, length, mode), reply);
+        let allocate = || self.fallocate_at(number.0, at, length, mode);
+        reply_empty(
+            self.change(request, Fallocate, (number, None), allocate),
+            reply,
+        );
     }
 
     fn getxattr(&self, _: &Request, inode: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::FaultPhase;
 use crate::{
-    fault::{FaultKind, ScheduledFault},
+    crash_point::PointTrigger,
+    fault::{FaultKind, FaultSpec, ScheduledFault},
     node::{Edge, Node},
     proof::{Confirmation, FaultEffect},
 };
@@ -51,4 +52,15 @@ pub struct FaultReport {
     /// The node and pid of each process that the fault may have made exit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
+}
+
+impl FaultReport {
+    /// Returns the planned fault, with the crash point that it reached in place of `new-point`.
+    pub fn fault_as_injected(&self) -> FaultSpec {
+        let mut fault = self.planned.fault.clone();
+        if let (Some(PointTrigger::New), Some(point)) = (&fault.trigger, self.effect.point()) {
+            fault.trigger = Some(PointTrigger::Nth(point.clone(), 1));
+        }
+        fault
+    }
 }

@@ -1,0 +1,23 @@
+//! Lists the crash points that a run saw and tested.
+
+use crate::evidence::RunRecord;
+use crate::facts::{CrashPointCoverage, TestedPoint};
+use crate::verdict::CRASH_POINTS;
+use ordeal_checker::finding::{Finding, Validity};
+
+/// Returns the finding, if the run watched crash points. It is always valid, because no run can
+/// know which points it has not seen.
+pub(super) fn finding(record: &RunRecord) -> Option<Finding> {
+    let points = record.crash_points.iter().map(|(point, passes)| {
+        let faults = record.faults.iter().filter(|one| one.effect.reached(point));
+        TestedPoint {
+            point: point.to_string(),
+            passes: *passes,
+            faults: faults.map(|one| one.planned.id).collect(),
+        }
+    });
+    let facts = CrashPointCoverage {
+        points: points.collect(),
+    };
+    (!facts.points.is_empty()).then(|| Finding::new(CRASH_POINTS, Validity::Valid, &facts))
+}

@@ -1,0 +1,91 @@
+//! Faults at crash points, on a server that rewrites a file in place whenever it starts.
+
+use crate::{Results, cluster_slot, finding, ordeal, transcript};
+use std::fs;
+use std::process::Output;
+
+/// Runs before the starter's server. It cannot start again if it dies between the truncation of
+/// `meta` and the write.
+const REWRITE: &str = r#"
+meta = os.path.join(data, "meta")
+assert not os.path.exists(meta) or open(meta).read() == "intact", "meta is corrupt"
+with open(meta, "w") as new:
+    new.write("intact")
+    new.flush()
+    os.fsync(new.fileno())
+"#;
+
+/// Runs one node of that server with the plan `text`.
+fn run(results: &Results, text: &str) -> Output {
+    let directory = results.path().join("kv");
+    let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
+    assert!(created.status.success(), "{}", transcript(&created));
+    let (server, plan) = (
+        directory.join("server.py"),
+        results.path().join("plan.toml"),
+    );
+    let source = fs::read_to_string(&server).unwrap();
+    let source = source.replacen("\nis_primary =", &format!("{REWRITE}is_primary ="), 1);
+    fs::write(server, source).unwrap();
+    let settings = "nodes = 1\nconcurrency = 2\nrate = 40\nseed = 1\nrecovery_bound = '5s'";
+    fs::write(&plan, format!("{settings}\n{text}")).unwrap();
+    results.run(&[
+        plan.to_str().unwrap(),
+        "--target",
+        directory.to_str().unwrap(),
+    ])
+}
+
+fn plan(fault: &str) -> String {
+    format!("time = '3s'\nfault = [{{ id = 1, at_ms = 200, for_ms = 500, fault = '{fault}' }}]")
+}
+
+#[test]
+fn crash_is_exact_to_one_operation() {
+    let _slot = cluster_slot();
+    for (fault, progress) in [
+        ("kill n1 before truncate meta", "valid"),
+        ("kill n1 after truncate meta", "invalid"),
+        ("kill n1 before write meta", "invalid"),
+        ("kill n1 after write meta", "valid"),
+        ("power-loss n1 after fsync log #3", "valid"),
+    ] {
+        let results = Results::new();
+        let printed = transcript(&run(&results, &plan(fault)));
+        let verdict = results.verdict();
+        assert!(results.has_proof("crash-point"), "{printed}");
+        assert_eq!(verdict["progress"]["validity"], progress, "{printed}");
+        assert_eq!(
+            verdict["durability"]["validity"] == "valid",
+            progress == "valid"
+        );
+    }
+}
+
+#[test]
+fn point_that_is_never_reached_does_not_count() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let output = run(&results, &plan("kill n1 after rename *.tmp"));
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert!(
+        printed.contains("after rename *.tmp was not reached"),
+        "{printed}"
+    );
+    assert_eq!(results.verdict()["progress"]["validity"], "valid");
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn sweep_finds_the_point_and_replay_repeats_it() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let output = run(&results, "time = '30s'\nnemesis = 'crash-points'");
+    assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
+    let verdict = results.verdict();
+    let points = finding(&verdict, "crash_points")["details"]["points"].to_string();
+    assert!(points.contains("after truncate meta"), "{points}");
+    let mut replay = ordeal(&["replay", "--times", "1", "--results"]);
+    let again = replay.arg(results.path()).arg(results.latest("")).output();
+    let again = again.unwrap();
+    assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
+}

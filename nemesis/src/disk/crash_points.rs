@@ -1,0 +1,244 @@
+//! Counts the crash points that nodes pass, and holds a node at the one that a fault waits for.
+//!
+//! A disk has one FUSE thread. It waits here without replying, so the calling thread stays in its
+//! system call and the node's later requests queue up in the kernel. A thread with an unanswered
+//! request cannot exit, so the wait ends as soon as the caller has a pending SIGKILL.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::{Condvar, Mutex, PoisonError},
+    thread,
+    time::{Duration, Instant},
+};
+
+use nix::errno::Errno;
+
+use crate::{
+    crash_point::{CrashPoint, DiskOperation, PointTrigger},
+    node::Node,
+    sync::lock,
+};
+
+/// The number of points that are recorded. Random file names can make their number unbounded.
+const POINTS_MAX: usize = 2000;
+/// The longest time for which a node is held.
+const HOLD_MAX: Duration = Duration::from_secs(3);
+/// The interval at which a held request checks whether it may continue.
+const HOLD_POLL: Duration = Duration::from_millis(1);
+/// The expected number of untested points that one fault accepts. If it accepted all, every seed
+/// would test the points of a startup in the same order.
+const ACCEPTED: u64 = 6;
+/// The number of passes up to which a point counts as rare.
+const RARE_MAX: u64 = 20;
+
+/// The crash points of all disks of a cluster.
+#[derive(Debug, Default)]
+pub struct CrashPoints {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The number of times that each point was passed.
+    seen: BTreeMap<CrashPoint, u64>,
+    /// The points at which each variety of fault has happened.
+    tested: BTreeMap<String, BTreeSet<CrashPoint>>,
+    /// The waiting faults, by id.
+    traps: BTreeMap<u32, Trap>,
+}
+
+/// A fault that waits for a crash point.
+#[derive(Debug)]
+pub(crate) struct Trap {
+    pub(crate) trigger: PointTrigger,
+    /// For each node that may be held, the number of matching operations so far.
+    pub(crate) nodes: BTreeMap<Node, u32>,
+    /// Faults of the same variety do not repeat each other's points.
+    pub(crate) variety: String,
+    pub(crate) seed: u64,
+    /// Until this time, [`PointTrigger::New`] accepts only rare points.
+    pub(crate) rare_until: Instant,
+    /// The nodes that are held, each with the path of its operation.
+    pub(crate) held: BTreeMap<Node, String>,
+}
+
+/// Returns true if `thread` has a pending SIGKILL, so that it will never return from its system
+/// call.
+pub(super) fn is_killed(thread: u32) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
+    let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
+    let pending = pending.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    pending.is_some_and(|mask| mask & 1 << (libc::SIGKILL - 1) != 0)
+}
+
+impl CrashPoints {
+    /// Returns the points that nodes have passed, and how often.
+    pub fn seen(&self) -> Vec<(CrashPoint, u64)> {
+        lock(&self.state).seen.clone().into_iter().collect()
+    }
+
+    /// Starts holding nodes for the fault `id`.
+    pub(crate) fn arm(&self, id: u32, trap: Trap) {
+        lock(&self.state).traps.insert(id, trap);
+    }
+
+    /// Releases the nodes of the fault `id`, and holds no more.
+    pub(crate) fn disarm(&self, id: u32) {
+        lock(&self.state).traps.remove(&id);
+    }
+
+    /// Starts counting again for the fault `id`, whose nodes were killed.
+    pub(crate) fn forget_held(&self, id: u32) {
+        if let Some(trap) = lock(&self.state).traps.get_mut(&id) {
+            trap.held.clear();
+            trap.nodes.values_mut().for_each(|count| *count = 0);
+        }
+    }
+
+    /// Waits until the fault `id` holds `count` nodes, or for `timeout`. Returns its point and the
+    /// nodes with their paths, unless it holds none.
+    pub(crate) fn await_held(
+        &self,
+        id: u32,
+        count: usize,
+        timeout: Duration,
+    ) -> Option<(CrashPoint, Vec<(Node, String)>)> {
+        let is_short =
+            |state: &mut State| state.traps.get(&id).is_some_and(|it| it.held.len() < count);
+        let waited = self
+            .changed
+            .wait_timeout_while(lock(&self.state), timeout, is_short);
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let trap = state.traps.get(&id).filter(|trap| !trap.held.is_empty())?;
+        let PointTrigger::Nth(point, _) = &trap.trigger else {
+            return None;
+        };
+        Some((point.clone(), trap.held.clone().into_iter().collect()))
+    }
+
+    /// Records that the thread `caller` of `node` passes a point, and holds it if a fault waits for
+    /// that. The disk must not be locked.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the caller was killed before its operation, which must then not take effect.
+    pub(super) fn pass(
+        &self,
+        (node, caller): (Node, u32),
+        operation: DiskOperation,
+        path: &str,
+        is_after: bool,
+    ) -> Result<(), Errno> {
+        let point = CrashPoint::of(operation, path, is_after);
+        let Some(id) = lock(&self.state).pass(node, &point, path) else {
+            return Ok(());
+        };
+        self.changed.notify_all();
+        let until = Instant::now() + HOLD_MAX;
+        loop {
+            let is_armed = lock(&self.state).traps.contains_key(&id);
+            if is_killed(caller) {
+                // The node's other threads withdraw their queued requests as they die.
+                thread::sleep(HOLD_POLL);
+                // The kernel caches the result, so a completed operation must not report an error.
+                return if is_after { Ok(()) } else { Err(Errno::EIO) };
+            }
+            if !is_armed || Instant::now() >= until {
+                let mut state = lock(&self.state);
+                drop(state.traps.get_mut(&id).map(|trap| trap.held.remove(&node)));
+                return Ok(());
+            }
+            thread::sleep(HOLD_POLL);
+        }
+    }
+}
+
+impl State {
+    /// Counts one pass. Returns the id of the fault that holds `node` at it, if any.
+    fn pass(&mut self, node: Node, point: &CrashPoint, path: &str) -> Option<u32> {
+        let is_recorded = self.seen.len() < POINTS_MAX || self.seen.contains_key(point);
+        if is_recorded {
+            *self.seen.entry(point.clone()).or_default() += 1;
+        }
+        for (id, trap) in &mut self.traps {
+            let Some(count) = trap.nodes.get_mut(&node) else {
+                continue;
+            };
+            let tested = self.tested.entry(trap.variety.clone()).or_default();
+            if trap.trigger == PointTrigger::New && is_recorded && !tested.contains(point) {
+                let untested = self.seen.len().saturating_sub(tested.len()).max(1) as u64;
+                let mut hasher = DefaultHasher::new();
+                (trap.seed, point).hash(&mut hasher);
+                let is_due = self.seen[point] <= RARE_MAX || Instant::now() >= trap.rare_until;
+                if is_due && hasher.finish() % untested < ACCEPTED {
+                    // The fault's other nodes now wait for the same point.
+                    trap.trigger = PointTrigger::Nth(point.clone(), 1);
+                }
+            }
+            if let PointTrigger::Nth(wanted, nth) = &trap.trigger
+                && wanted.matches(point, path)
+            {
+                *count = count.saturating_add(1);
+                if count == nth {
+                    tested.insert(point.clone());
+                    trap.held.insert(node, path.to_owned());
+                    return Some(*id);
+                }
+            }
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn armed(state: &mut State, trigger: &str, variety: &str, rare_for: Duration) {
+        let trap = Trap {
+            trigger: PointTrigger::parse(trigger).unwrap(),
+            nodes: [(Node(1), 0), (Node(2), 0)].into(),
+            variety: variety.to_owned(),
+            seed: 1,
+            rare_until: Instant::now() + rare_for,
+            held: BTreeMap::new(),
+        };
+        state.traps.insert(7, trap);
+    }
+
+    fn holds(state: &mut State, node: u16, path: &str) -> bool {
+        let point = CrashPoint::of(DiskOperation::Fsync, path, false);
+        state.pass(Node(node), &point, path).is_some()
+    }
+
+    #[test]
+    fn each_node_is_held_at_its_nth_match() {
+        let state = &mut State::default();
+        armed(state, "before fsync wal/* #2", "kill", Duration::ZERO);
+        let passes = [
+            (1, "wal/1"),
+            (1, "db"),
+            (2, "wal/1"),
+            (3, "wal/1"),
+            (1, "wal/2"),
+        ];
+        let held = passes.map(|(node, path)| holds(state, node, path));
+        assert_eq!(held, [false, false, false, false, true]);
+        assert!(holds(state, 2, "wal/2") && !holds(state, 3, "wal/2"));
+    }
+
+    #[test]
+    fn new_point_is_rare_untested_and_shared_by_all_nodes() {
+        let state = &mut State::default();
+        (0..RARE_MAX).for_each(|_| assert!(!holds(state, 1, "wal/1")));
+        armed(state, "at new-point", "kill", Duration::from_hours(1));
+        assert!(!holds(state, 1, "wal/1") && holds(state, 1, "snap/1"));
+        assert!(!holds(state, 2, "db") && holds(state, 2, "snap/2"));
+        armed(state, "at new-point", "kill", Duration::ZERO);
+        assert!(!holds(state, 1, "snap/3") && holds(state, 1, "wal/1"));
+        armed(state, "at new-point", "power-loss", Duration::ZERO);
+        assert!(holds(state, 1, "snap/3"));
+    }
+}
