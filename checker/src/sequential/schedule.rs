@@ -31,6 +31,8 @@ use wait::{Nogood, Progress};
 const VISITS_PER_STEP: u64 = 64;
 /// The largest set of conflicting steps that is minimized.
 const MINIMIZED_MAX: usize = 1_000;
+/// The numbers of steps around each suspect that are searched before the whole trace is.
+const RADII: [usize; 4] = [0, 8, 64, 512];
 /// The budget for a part of a trace.
 const PART_STATES: u64 = 20_000;
 
@@ -66,11 +68,14 @@ pub(crate) fn with_timely_writes(trace: &Trace, budget: &Budget) -> Outcome {
 /// Decides `trace`, starting with the `suspects` that [`with_timely_writes`] returned. A conflict
 /// is minimal unless it is large.
 pub(crate) fn decide(trace: &Trace, suspects: &[usize], budget: &Budget) -> Outcome {
-    let mut outcome = refute_part(trace, &with_sources(trace, suspects));
-    if !matches!(outcome, Outcome::Conflict(_)) {
-        outcome = search(trace, budget);
-    }
-    match outcome {
+    let mut parts = RADII.iter().map(|radius| {
+        let end = |step: usize| trace.steps.len().min(step + radius + 1);
+        let around = |step: &usize| step.saturating_sub(*radius)..end(*step);
+        let part = Vec::from_iter(BTreeSet::from_iter(suspects.iter().flat_map(around)));
+        refute_part(trace, &with_sources(trace, &part))
+    });
+    let conflict = parts.find(|outcome| *outcome != Outcome::Unknown);
+    match conflict.unwrap_or_else(|| search(trace, budget)) {
         Outcome::Conflict(steps) => Outcome::Conflict(minimized(trace, steps)),
         Outcome::Valid if trace.omits_future => Outcome::Unknown,
         outcome => outcome,
