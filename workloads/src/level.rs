@@ -5,6 +5,7 @@ mod prefix;
 use crate::catalogue::WorkloadName;
 use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError, Monitor};
 use crate::model_check::model_checker_at;
+use crate::workload::Workload;
 use crate::{counter, register};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{Level, ModelName};
@@ -96,8 +97,18 @@ fn selected(workload: &str, levels: &Levels) -> Option<(Scale, Level)> {
     Some((scale(workload)?, *level))
 }
 
+/// Returns the checks of `workload` for a system that guarantees only `levels`.
+pub fn checks_at(workload: &dyn Workload, levels: &Levels) -> Vec<HistoryCheck> {
+    workload.checks_with(&|check| check_at(check, levels))
+}
+
+/// Returns the monitor of `workload` for a system that guarantees only `levels`.
+pub fn monitor_at(workload: &dyn Workload, levels: &Levels) -> Option<Box<dyn Monitor>> {
+    workload.monitor_with(&|strictest, checks| choose_monitor(strictest, checks, levels))
+}
+
 /// Returns the check that replaces `check` at `levels`.
-pub(crate) fn check_at(check: HistoryCheck, levels: &Levels) -> HistoryCheck {
+fn check_at(check: HistoryCheck, levels: &Levels) -> HistoryCheck {
     let (workload, axis) = (check.workload(), check.axis());
     let snapshots = Level::Isolation(Isolation::SnapshotIsolation);
     match selected(workload, levels) {
@@ -118,7 +129,7 @@ pub(crate) fn check_at(check: HistoryCheck, levels: &Levels) -> HistoryCheck {
 
 /// Returns the monitor for the workload of `checks` at `levels`. `strictest` is the workload's own
 /// monitor, which applies only at its strictest level.
-pub(crate) fn monitor_at(
+fn choose_monitor(
     strictest: Option<Box<dyn Monitor>>,
     checks: Vec<HistoryCheck>,
     levels: &Levels,
@@ -130,7 +141,7 @@ pub(crate) fn monitor_at(
     match selected(check.workload(), levels) {
         Some((_, Level::Eventual)) => None,
         Some((_, Level::Linearizable)) if strictest.is_some() => strictest,
-        Some((Scale::Model(..), _)) => Some(Box::new(PrefixMonitor::new(check))),
+        Some((Scale::Model(..), _)) => Some(Box::new(PrefixMonitor::new(check_at(check, levels)))),
         _ => strictest,
     }
 }

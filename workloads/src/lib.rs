@@ -76,7 +76,9 @@ pub use request::Request;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::declined::{DECLINED, is_declined};
-    pub use crate::level::{Levels, closest_level, levels_of, needs_sessions, respects_real_time};
+    pub use crate::level::{
+        Levels, checks_at, closest_level, levels_of, monitor_at, needs_sessions, respects_real_time,
+    };
     pub use crate::mixed::{is_on_lists, mix_of_all};
     pub use crate::placeholder::{Placeholders, placeholder_note};
     pub use crate::window::PROBE_KEY;

@@ -4,7 +4,6 @@
 use crate::catalogue::WorkloadName;
 use crate::check::{CheckResult, Checker, HistoryCheck, HistoryError, Monitor};
 use crate::facts::Inconclusive;
-use crate::level::Levels;
 use crate::lock;
 use crate::mix::{Mix, RequestSettings};
 use crate::operation::{InvalidEvent, Key, Problem};
@@ -15,7 +14,7 @@ use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::line;
 use crate::window::PROBE_KEY;
-use crate::workload::{Generator, Workload};
+use crate::workload::{ChooseMonitor, Generator, Workload};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Details, Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Outcome};
@@ -303,26 +302,26 @@ impl Workload for MixedWorkload {
     }
 
     fn monitor(&self) -> Option<Box<dyn Monitor>> {
-        self.monitor_at(&Levels::new())
+        self.monitor_with(&|own, _| own)
     }
 
-    fn monitor_at(&self, levels: &Levels) -> Option<Box<dyn Monitor>> {
+    fn monitor_with(&self, choose: ChooseMonitor<'_>) -> Option<Box<dyn Monitor>> {
         let workloads = self.workloads.iter().enumerate();
         let monitors = workloads.filter_map(|(index, workload)| {
-            Some((self.filter(index), workload.monitor_at(levels)?))
+            Some((self.filter(index), workload.monitor_with(choose)?))
         });
         let monitors: Vec<_> = monitors.collect();
         (!monitors.is_empty()).then(|| Box::new(MixedMonitor(monitors)) as Box<dyn Monitor>)
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
-        self.checks_at(&Levels::new())
+        self.checks_with(&|check| check)
     }
 
-    fn checks_at(&self, levels: &Levels) -> Vec<HistoryCheck> {
+    fn checks_with(&self, replace: &dyn Fn(HistoryCheck) -> HistoryCheck) -> Vec<HistoryCheck> {
         let workloads = self.workloads.iter().enumerate();
         let checks = workloads.flat_map(|(index, workload)| {
-            let checks = workload.checks_at(levels).into_iter();
+            let checks = workload.checks_with(replace).into_iter();
             checks.map(move |check| part_check(self.filter(index), check))
         });
         checks.collect()

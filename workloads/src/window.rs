@@ -214,7 +214,7 @@ mod tests {
         let keys = windows.with_lifetimes(64);
         let mut workers = [0, 1].map(|worker| keys.begin(1, "keys", worker));
         let write = |turn: usize| {
-            let window = &mut workers[usize::from(turn % 11 == 0)];
+            let window = &mut workers[usize::from(turn.is_multiple_of(11))];
             let key = window.advance().key();
             window.count_write(key);
             key

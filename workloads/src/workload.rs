@@ -2,7 +2,6 @@
 
 use crate::check::{HistoryCheck, Monitor};
 
-use crate::level::{self, Levels};
 use crate::observable_write::ObservableWrite;
 use crate::operation::{Key, Kind};
 use crate::request::Request;
@@ -13,6 +12,10 @@ use std::collections::BTreeSet;
 /// The number of generated requests that [`Workload::kinds`] examines to find out whether the
 /// workload has reads, writes or both.
 pub(crate) const SAMPLE_SIZE: usize = 100;
+
+/// A function that selects a monitor, given a workload's own monitor and its checks.
+pub(crate) type ChooseMonitor<'a> =
+    &'a dyn Fn(Option<Box<dyn Monitor>>, Vec<HistoryCheck>) -> Option<Box<dyn Monitor>>;
 
 /// A set of client requests, together with the checks that apply to the resulting history.
 pub trait Workload: Send + Sync {
@@ -83,17 +86,17 @@ pub trait Workload: Send + Sync {
     /// Returns the checks to run on the complete history.
     fn checks(&self) -> Vec<HistoryCheck>;
 
-    /// Returns the checks for a system that guarantees only `levels`.
+    /// Returns the checks after passing each through `replace`. A mix passes those of its
+    /// components, before it restricts them to their events.
     #[doc(hidden)]
-    fn checks_at(&self, levels: &Levels) -> Vec<HistoryCheck> {
-        let checks = self.checks().into_iter();
-        checks.map(|check| level::check_at(check, levels)).collect()
+    fn checks_with(&self, replace: &dyn Fn(HistoryCheck) -> HistoryCheck) -> Vec<HistoryCheck> {
+        self.checks().into_iter().map(replace).collect()
     }
 
-    /// Returns the monitor for a system that guarantees only `levels`.
+    /// Returns the monitor that `choose` selects. A mix calls it for each component.
     #[doc(hidden)]
-    fn monitor_at(&self, levels: &Levels) -> Option<Box<dyn Monitor>> {
-        level::monitor_at(self.monitor(), self.checks_at(levels), levels)
+    fn monitor_with(&self, choose: ChooseMonitor<'_>) -> Option<Box<dyn Monitor>> {
+        choose(self.monitor(), self.checks())
     }
 }
 

@@ -96,6 +96,7 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
     let reads_accounts = !reads.is_empty() && reads.iter().map(value_of).all(are_accounts);
     let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
     let has = |name: &str| names.contains(name);
+    let is_set = ["read-set", "remove", "contains"].into_iter().any(has);
     Some(match () {
         // An event without a result may have no steps, and then appears as a plain read or write.
         () if is_transaction && !only(&["read", "write"]) => return None,
@@ -104,11 +105,7 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
             ModelName::RwRegister
         }
         () if is_transaction => return None,
-        () if only(&["add", "read", "read-set", "remove", "contains"])
-            && ["read-set", "remove", "contains"].into_iter().any(has) =>
-        {
-            ModelName::Set
-        }
+        () if only(&["add", "read", "read-set", "remove", "contains"]) && is_set => ModelName::Set,
         () if only(&["broadcast", "read"]) && has("broadcast") => ModelName::Set,
         () if only(&["add", "read"]) && has("add") && reads_list => ModelName::Set,
         () if only(&["add", "read"]) && has("add") && reads_integer => ModelName::Counter,
@@ -122,7 +119,7 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
         () if only(&["acquire", "release"]) && gives_tokens => ModelName::FencedLock,
         () if only(&["acquire", "release"]) && !names.is_empty() => ModelName::Mutex,
         () if only(&["read", "write", "cas"]) && has_versions => ModelName::VersionedRegister,
-        () if only(&["read", "write", "cas"]) && !names.is_empty() => ModelName::Register,
+        () if only(&["read", "write", "cas", "delete"]) && !names.is_empty() => ModelName::Register,
         () => return None,
     })
 }

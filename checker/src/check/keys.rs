@@ -29,8 +29,18 @@ pub(super) struct KeyDetection {
 }
 
 /// The functions that take no argument.
-const NO_ARGUMENT: [&str; 9] = [
-    "acquire", "dequeue", "drain", "generate", "get", "pop", "read", "read-set", "release",
+const NO_ARGUMENT: [&str; 11] = [
+    "acquire",
+    "committed",
+    "read-log",
+    "dequeue",
+    "drain",
+    "generate",
+    "get",
+    "pop",
+    "read",
+    "read-set",
+    "release",
 ];
 
 impl KeyDetection {

@@ -23,6 +23,7 @@ use ordeal_checker::history::Event;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass};
+use ordeal_workloads::internal::checks_at;
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, WorkloadName};
 use serde::Serialize;
@@ -380,7 +381,7 @@ fn check_run_history(
     args: &CheckArgs,
 ) -> Result<CheckedFile, Failure> {
     let guarantees = &workload.guarantees;
-    let (budget, checks) = (budget(args), workload.load.checks_at(&guarantees.levels));
+    let (budget, checks) = (budget(args), checks_at(&*workload.load, &guarantees.levels));
     let ignored_window = guarantees.loss_window.map(|window| {
         format!("the plan's loss window of {window} applies only if the run directory is checked")
     });

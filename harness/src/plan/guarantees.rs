@@ -3,6 +3,7 @@
 use super::{Draft, Plan, PlanError};
 use crate::guarantees::Guarantees;
 use ordeal_workloads::check::{HistoryCheck, Monitor};
+use ordeal_workloads::internal::{checks_at, monitor_at};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 
@@ -65,13 +66,13 @@ impl Plan {
 
     /// Returns the checks of `workload` at the plan's levels.
     pub(crate) fn checks(&self, workload: &dyn Workload) -> Vec<HistoryCheck> {
-        workload.checks_at(&self.guarantees.levels)
+        checks_at(workload, &self.guarantees.levels)
     }
 
     /// Returns the monitor of `workload` at the plan's levels. A plan with a loss window has none,
     /// because only a later fault can show that a loss is permitted.
     pub(crate) fn monitor(&self, workload: &dyn Workload) -> Option<Box<dyn Monitor>> {
-        let monitor = workload.monitor_at(&self.guarantees.levels);
+        let monitor = monitor_at(workload, &self.guarantees.levels);
         monitor.filter(|_| self.guarantees.loss_window.is_none())
     }
 

@@ -132,10 +132,9 @@ impl Draft {
                 }),
             (None, None) => Some(None),
         };
-        let model = system
-            .as_ref()
-            .and_then(Option::as_ref)
-            .map(|system| system.model(0));
+        let nodes = |system: &Description| u16::try_from(system.default_nodes()).unwrap_or(5);
+        let described = system.as_ref().and_then(Option::as_ref);
+        let model = described.map(|system| system.model(nodes(system)));
         let model = model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(5)));
         let known = Nemeses::names(&model);
         match names::expand_nemeses(list, &known) {

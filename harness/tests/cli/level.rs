@@ -39,13 +39,13 @@ fn strongest_level(file: &Value) -> &Value {
 }
 
 #[test]
-fn long_fork_satisfies_only_read_committed() {
+fn long_fork_satisfies_only_read_atomic() {
     let files = Files::new();
     let path = files.put("long-fork.edn", LONG_FORK);
     assert_eq!(anomaly_kinds(&files.json(&[path], 1)[0]), ["G-nonadjacent"]);
     for (level, code) in [("snapshot-isolation", 1), ("read-committed", 0)] {
         let all = files.json(&["--level", level, path], code);
-        assert_eq!(strongest_level(&all[0]), "read-committed");
+        assert_eq!(strongest_level(&all[0]), "read-atomic");
         files.check(&["--level", level, path], code);
     }
     insta::assert_snapshot!(files.transcript());
@@ -86,7 +86,7 @@ fn write_skew_satisfies_snapshot_isolation() {
         ("snapshot-isolation", 0),
     ] {
         let all = files.json(&["--level", level, path], code);
-        assert_eq!(strongest_level(&all[0]), "snapshot-isolation");
+        assert_eq!(strongest_level(&all[0]), "strong-snapshot-isolation");
     }
     files.check(&[path], 1);
     insta::assert_snapshot!(files.transcript());

@@ -8,6 +8,7 @@
     reason = "file timestamps use the wall clock; no logic depends on them"
 )]
 
+mod changes;
 mod extended_attributes;
 mod points;
 mod reply;

@@ -41,7 +41,7 @@ pub enum Confirmation {
         /// The nodes that were held, each with the path of its operation.
         paths: Vec<(Node, String)>,
         /// The measurement of the fault itself.
-        proof: Proof,
+        proof: Box<Proof>,
     },
     /// A backend measured the effect.
     #[serde(untagged)]
@@ -74,9 +74,8 @@ impl FaultEffect {
     /// Returns the measurement that confirmed the fault, if there is one.
     pub fn proof(&self) -> Option<&Proof> {
         match self {
-            Self::Installed(
-                Confirmation::Measured(proof) | Confirmation::CrashPoint { proof, .. },
-            ) => Some(proof),
+            Self::Installed(Confirmation::Measured(proof)) => Some(proof),
+            Self::Installed(Confirmation::CrashPoint { proof, .. }) => Some(proof),
             _ => None,
         }
     }

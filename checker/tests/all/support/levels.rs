@@ -66,6 +66,10 @@ pub(crate) fn parts(level: Level) -> (Isolation, Order) {
         Level::RepeatableRead | Level::Serializable => (Isolation::Serializable, Order::Any),
         Level::StrongSessionSerializable => (Isolation::Serializable, Order::Process),
         Level::StrictSerializable => (Isolation::Serializable, Order::RealTime),
+        #[allow(
+            unreachable_patterns,
+            reason = "the crate's unit tests include this file too"
+        )]
         _ => panic!("{level} has no definition"),
     }
 }

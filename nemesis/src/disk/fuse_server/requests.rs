@@ -11,16 +11,16 @@ use nix::errno::Errno;
 
 use super::{
     CACHE_FOREVER, FuseServer,
+    changes::NewAttributes,
     extended_attributes::reply_sized,
     lock,
-    reply::{file_attr, fuse_errno, new_attributes, now, reply_empty, reply_entry, time},
+    reply::{file_attr, fuse_errno, new_attributes, reply_empty, reply_entry},
 };
-use crate::crash_point::DiskOperation::{Create, Fallocate, Rename, Truncate, Unlink, Write};
+use crate::crash_point::DiskOperation::{Fallocate, Rename, Write};
 use crate::disk::{
-    change::FileChange,
     disk_state::DiskState,
     page_store::PAGE,
-    volume::{InodeKind, NewInode, Special},
+    volume::{InodeKind, NewInode, Special, Volume},
 };
 
 impl Filesystem for FuseServer {
@@ -32,22 +32,11 @@ impl Filesystem for FuseServer {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let find = |state: &mut DiskState| {
-            self.note_name(&state.volume, (parent.0, name));
-            state.volume.find(parent.0, name)
-        };
-        reply_entry(self.enter(find), reply);
+        reply_entry(self.find_entry(parent, name), reply);
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
-        // After a power loss, the lookup counts have already been reset.
-        if let Ok(mut state) = self.state() {
-            state.volume.forget(number.0, times);
-            let is_known = state.volume.inode(number.0).is_ok_and(|it| it.lookups > 0);
-            if let Some(points) = self.points.as_ref().filter(|_| !is_known) {
-                points.forget(number.0);
-            }
-        }
+        self.forget_inode(number.0, times);
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
@@ -77,32 +66,13 @@ impl Filesystem for FuseServer {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let set = || {
-            let mut state = self.state()?;
-            if let Some(size) = size {
-                state.write(0, 0)?;
-                state.volume.change(number.0, FileChange::Resize(size))?;
-            }
-            let inode = state.volume.inode_mut(number.0)?;
-            let attributes = &mut inode.attributes;
-            attributes.changed = now();
-            if let Some(mode) = mode {
-                attributes.mode = u16::try_from(mode & 0o7777).expect("twelve bits");
-            }
-            attributes.uid = uid.unwrap_or(attributes.uid);
-            attributes.gid = gid.unwrap_or(attributes.gid);
-            if size.is_some() {
-                attributes.modified = now();
-            }
-            attributes.accessed = accessed.map_or(attributes.accessed, time);
-            attributes.modified = modified.map_or(attributes.modified, time);
-            Ok(file_attr(number.0, inode))
+        let new = NewAttributes {
+            mode,
+            owner: (uid, gid),
+            size,
+            times: (accessed, modified),
         };
-        let result = match size {
-            Some(_) => self.change(request, Truncate, (number, None), set),
-            None => set(),
-        };
-        match result {
+        match self.set_attributes(request, number, new) {
             Ok(attributes) => reply.attr(&CACHE_FOREVER, &attributes),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -137,10 +107,8 @@ impl Filesystem for FuseServer {
             // A mount from before a power loss must return its own error for every request.
             _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),
         };
-        reply_entry(
-            self.make(request, (parent, name), new, new_attributes(owner, mode)),
-            reply,
-        );
+        let result = self.make(request, (parent, name), new, new_attributes(owner, mode));
+        reply_entry(result, reply);
     }
 
     fn mkdir(
@@ -154,10 +122,8 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         let with = new_attributes(owner, mode);
-        reply_entry(
-            self.make(request, (parent, name), NewInode::Directory, with),
-            reply,
-        );
+        let result = self.make(request, (parent, name), NewInode::Directory, with);
+        reply_entry(result, reply);
     }
 
     fn symlink(
@@ -181,32 +147,17 @@ impl Filesystem for FuseServer {
         name: &OsStr,
         reply: ReplyEntry,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            state.volume.link(number.0, parent.0, name, now())?;
-            Ok(number.0)
-        };
-        let link = || self.enter(make);
-        reply_entry(
-            self.change(request, Create, (parent, Some(name)), link),
-            reply,
-        );
+        reply_entry(self.link_entry(request, number, (parent, name)), reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = || self.state()?.volume.unlink(parent.0, name, now());
-        reply_empty(
-            self.change(request, Unlink, (parent, Some(name)), remove),
-            reply,
-        );
+        let removed = self.remove_entry(request, (parent, name), Volume::unlink);
+        reply_empty(removed, reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let remove = || self.state()?.volume.rmdir(parent.0, name, now());
-        reply_empty(
-            self.change(request, Unlink, (parent, Some(name)), remove),
-            reply,
-        );
+        let removed = self.remove_entry(request, (parent, name), Volume::rmdir);
+        reply_empty(removed, reply);
     }
 
     fn rename(
@@ -222,10 +173,8 @@ impl Filesystem for FuseServer {
     ) {
         let (from, to) = ((parent.0, name), (to_parent.0, to_name));
         let rename = || self.move_entry(from, to, flags);
-        reply_empty(
-            self.change(request, Rename, (parent, Some(name)), rename),
-            reply,
-        );
+        let result = self.change(request, Rename, (parent, Some(name)), rename);
+        reply_empty(result, reply);
     }
 
     fn create(
@@ -241,10 +190,8 @@ impl Filesystem for FuseServer {
         reply: ReplyCreate,
     ) {
         let with = new_attributes(owner, mode);
-        self.reply_created(
-            self.make(request, (parent, name), NewInode::File, with),
-            reply,
-        );
+        let result = self.make(request, (parent, name), NewInode::File, with);
+        self.reply_created(result, reply);
     }
 
     fn tmpfile(
@@ -320,9 +267,10 @@ impl Filesystem for FuseServer {
     ) {
         let write = || self.write_at(number.0, at, bytes, flags.0 & libc::O_DIRECT != 0);
         // The kernel writes mapped pages back on behalf of no thread.
-        let result = match write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            true => write(),
-            false => self.change(request, Write, (number, None), write),
+        let result = if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            write()
+        } else {
+            self.change(request, Write, (number, None), write)
         };
         match result {
             Ok(count) => reply.written(u32::try_from(count).expect("a request is small")),
@@ -415,10 +363,8 @@ impl Filesystem for FuseServer {
         reply: ReplyEmpty,
     ) {
         let allocate = || self.fallocate_at(number.0, at, length, mode);
-        reply_empty(
-            self.change(request, Fallocate, (number, None), allocate),
-            reply,
-        );
+        let result = self.change(request, Fallocate, (number, None), allocate);
+        reply_empty(result, reply);
     }
 
     fn getxattr(&self, _: &Request, inode: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {

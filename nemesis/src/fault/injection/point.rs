@@ -12,14 +12,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Abort, Failures, FaultResult, Injection, POLL_INTERVAL, at_least_one_ended, each};
+use super::{Abort, FaultResult, Injection, POLL_INTERVAL, at_least_one_ended, each, widen};
 use crate::{
     crash_point::{CrashPoint, PointTrigger},
     disk::crash_points::{CrashPoints, Trap},
     fault::FaultKind,
     node::Node,
     process::State,
-    proof::{Confirmation, FaultEffect},
+    proof::{Confirmation, Effect, FaultEffect},
     text::spaced,
 };
 
@@ -31,8 +31,12 @@ const DOWNTIME: Duration = Duration::from_millis(100);
 /// A crash point, and the nodes that were held at it, each with the path of its operation.
 pub(super) type Reached = (CrashPoint, Vec<(Node, String)>);
 
-/// The outcome of waiting for a point: it was reached, or else the fault's result.
-type Waited = Result<Reached, FaultResult<FaultEffect>>;
+/// The outcome of waiting for a point.
+enum Waited {
+    Reached(Reached),
+    /// The fault's effect, and whether it is healed.
+    Missed((Effect, bool)),
+}
 
 impl<'a> Injection<'a> {
     fn crash_points(&self) -> Option<&'a CrashPoints> {
@@ -62,7 +66,7 @@ impl<'a> Injection<'a> {
         };
         points.arm(self.planned.id, trap);
         let result = match self.await_point(points, nodes, trigger) {
-            Ok(reached) => {
+            Ok(Waited::Reached(reached)) => {
                 let now = Instant::now();
                 self.reached = Some(reached);
                 match class {
@@ -71,7 +75,8 @@ impl<'a> Injection<'a> {
                 }
                 inject(self, nodes)
             }
-            Err(result) => result,
+            Ok(Waited::Missed(outcome)) => Ok(widen(outcome)),
+            Err(abort) => Err(abort),
         };
         points.disarm(self.planned.id);
         let (mut effect, healed) = result?;
@@ -86,7 +91,7 @@ impl<'a> Injection<'a> {
         points: &CrashPoints,
         nodes: &BTreeSet<Node>,
         trigger: &PointTrigger,
-    ) -> Waited {
+    ) -> Result<Waited, Abort> {
         let id = self.planned.id;
         let poll = || {
             points.await_held(id, 1, POLL_INTERVAL)?;
@@ -94,7 +99,7 @@ impl<'a> Injection<'a> {
         };
         while !self.is_over() {
             if let Some(reached) = poll() {
-                return Ok(reached);
+                return Ok(Waited::Reached(reached));
             }
         }
         let missed = match trigger {
@@ -103,19 +108,19 @@ impl<'a> Injection<'a> {
         };
         // The target need not survive a kill in order to be tested with disk errors.
         if self.driver.stop.is_requested() || self.planned.fault.class() == FaultKind::Disk {
-            return Err(Ok((FaultEffect::NoEffect(missed), true)));
+            return Ok(Waited::Missed((Effect::NoEffect(missed), true)));
         }
         if let Some(reached) = poll() {
-            return Ok(reached);
+            return Ok(Waited::Reached(reached));
         }
-        let processes = self.processes().map_err(Err)?;
+        let processes = self.processes()?;
         self.injecting_at(
             nodes,
             &format!("restart {} to reach the point", spaced(nodes)),
         );
         self.window_ns = Some(((self.driver.clock)(), (self.driver.clock)()));
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
-        let (mut killed, mut failures): (_, Failures) = killed.map_err(Err)?;
+        let (mut killed, mut failures) = killed?;
         points.forget_held(id);
         let since = Instant::now();
         // `restart_all` below reports a node that cannot be started.
@@ -126,7 +131,7 @@ impl<'a> Injection<'a> {
         };
         while nodes.iter().any(is_starting) && since.elapsed() < self.driver.timeouts.serving {
             if let Some(reached) = poll() {
-                return Ok(reached);
+                return Ok(Waited::Reached(reached));
             }
         }
         points.disarm(id);
@@ -134,9 +139,10 @@ impl<'a> Injection<'a> {
         killed.retain(|process| !matches!(processes.state(process.node), State::Died(_)));
         self.restart_all(processes, &mut killed, &mut failures);
         self.healing();
-        Err(Ok(failures.conclude(match failures.is_empty() {
-            true => FaultEffect::NoEffect(format!("{missed}, even in a restart")),
-            false => FaultEffect::Indeterminate(format!("{missed}; {failures}")),
+        Ok(Waited::Missed(failures.conclude(if failures.is_empty() {
+            Effect::NoEffect(format!("{missed}, even in a restart"))
+        } else {
+            Effect::Indeterminate(format!("{missed}; {failures}"))
         })))
     }
 
@@ -153,7 +159,7 @@ impl<'a> Injection<'a> {
             (Confirmation::Measured(proof), Some((point, paths))) => Confirmation::CrashPoint {
                 point,
                 paths,
-                proof,
+                proof: Box::new(proof),
             },
             (confirmation, _) => confirmation,
         }

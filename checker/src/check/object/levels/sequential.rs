@@ -19,7 +19,7 @@ use crate::trace::{Object, Origin, Trace};
 /// The number of operations up to which the general search is cheap, and its longest valid order is
 /// a useful explanation.
 const SHORT_HISTORY: usize = 100;
-/// The number of operations above which the general search does not decide what a schedule cannot.
+/// The number of operations up to which the general search looks for a missing initial value.
 const SEARCHED_MAX: usize = 5_000;
 /// The maximum number of operations that an anomaly shows.
 const CONFLICT_MAX: usize = 24;
@@ -92,9 +92,7 @@ impl Levels<'_> {
         let operations = self.operations();
         let search = |budget| self.objects.explain_sequential(budget).finding;
         match scheduled {
-            Validity::Unknown if operations <= SEARCHED_MAX || self.trace().is_none() => {
-                Some(search(self.budget))
-            }
+            Validity::Unknown => Some(search(self.budget)),
             Validity::Invalid => {
                 // The search suggests an initial value for a value that was never written.
                 let report = self.report(Level::Causal);

@@ -1,0 +1,108 @@
+//! The requests for attributes and directory entries. A change passes through its crash points.
+
+use std::ffi::OsStr;
+
+use fuser::{FileAttr, INodeNo, Request, TimeOrNow};
+use nix::errno::Errno;
+
+use super::{
+    FuseServer,
+    reply::{file_attr, now, time},
+};
+use crate::{
+    crash_point::DiskOperation,
+    disk::{change::FileChange, disk_state::DiskState, volume::Volume},
+};
+
+/// The attributes that one request sets.
+#[derive(Clone, Copy)]
+pub(super) struct NewAttributes {
+    pub(super) mode: Option<u32>,
+    pub(super) owner: (Option<u32>, Option<u32>),
+    pub(super) size: Option<u64>,
+    /// The times of the last access and the last modification.
+    pub(super) times: (Option<TimeOrNow>, Option<TimeOrNow>),
+}
+
+impl FuseServer {
+    pub(super) fn set_attributes(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        new: NewAttributes,
+    ) -> Result<FileAttr, Errno> {
+        let set = || {
+            let mut state = self.state()?;
+            if let Some(size) = new.size {
+                state.write(0, 0)?;
+                state.volume.change(number.0, FileChange::Resize(size))?;
+            }
+            let inode = state.volume.inode_mut(number.0)?;
+            let attributes = &mut inode.attributes;
+            attributes.changed = now();
+            if let Some(mode) = new.mode {
+                attributes.mode = u16::try_from(mode & 0o7777).expect("twelve bits");
+            }
+            attributes.uid = new.owner.0.unwrap_or(attributes.uid);
+            attributes.gid = new.owner.1.unwrap_or(attributes.gid);
+            if new.size.is_some() {
+                attributes.modified = now();
+            }
+            attributes.accessed = new.times.0.map_or(attributes.accessed, time);
+            attributes.modified = new.times.1.map_or(attributes.modified, time);
+            Ok(file_attr(number.0, inode))
+        };
+        match new.size {
+            Some(_) => self.change(request, DiskOperation::Truncate, (number, None), set),
+            None => set(),
+        }
+    }
+
+    /// Adds the entry `name` for the existing inode `number`.
+    pub(super) fn link_entry(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        (parent, name): (INodeNo, &OsStr),
+    ) -> Result<FileAttr, Errno> {
+        let make = |state: &mut DiskState| {
+            state.make()?;
+            state.volume.link(number.0, parent.0, name, now())?;
+            self.note_name(&state.volume, (parent.0, name));
+            Ok(number.0)
+        };
+        let link = || self.enter(make);
+        self.change(request, DiskOperation::Create, (parent, Some(name)), link)
+    }
+
+    /// Removes the entry `name` with `remove`, which is `unlink` or `rmdir`.
+    pub(super) fn remove_entry(
+        &self,
+        request: &Request,
+        (parent, name): (INodeNo, &OsStr),
+        remove: fn(&mut Volume, u64, &OsStr, std::time::Duration) -> Result<(), Errno>,
+    ) -> Result<(), Errno> {
+        let remove = || remove(&mut self.state()?.volume, parent.0, name, now());
+        self.change(request, DiskOperation::Unlink, (parent, Some(name)), remove)
+    }
+
+    /// Looks up the entry `name`.
+    pub(super) fn find_entry(&self, parent: INodeNo, name: &OsStr) -> Result<FileAttr, Errno> {
+        self.enter(|state| {
+            self.note_name(&state.volume, (parent.0, name));
+            state.volume.find(parent.0, name)
+        })
+    }
+
+    /// Drops `times` of the kernel's references to the inode `number`.
+    pub(super) fn forget_inode(&self, number: u64, times: u64) {
+        // After a power loss, the lookup counts have already been reset.
+        if let Ok(mut state) = self.state() {
+            state.volume.forget(number, times);
+            let is_known = state.volume.inode(number).is_ok_and(|it| it.lookups > 0);
+            if let Some(points) = self.points.as_ref().filter(|_| !is_known) {
+                points.forget(number);
+            }
+        }
+    }
+}
