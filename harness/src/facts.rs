@@ -73,6 +73,10 @@ pub(crate) struct PermittedLosses {
     pub(crate) lost: u64,
     /// The number of consistency anomalies that a rollback explains.
     pub(crate) anomalies: u64,
+    /// The number of successful operations before the final reads.
+    pub(crate) operations: u64,
+    /// The number of those that were within the window, and so count as indeterminate.
+    pub(crate) in_window: u64,
 }
 
 /// The faults that the fault backends report as active.

@@ -84,7 +84,8 @@ impl Guarantees {
     /// levels of its kind, and one that names its workload takes precedence.
     ///
     /// # Errors
-    /// If a level applies to none of `workloads`.
+    /// If no level applies to any of `workloads`. Some may not, because a campaign requests the
+    /// same levels for all its runs.
     pub(crate) fn request(
         &mut self,
         requested: &RequestedLevels,
@@ -92,24 +93,29 @@ impl Guarantees {
     ) -> Result<(), String> {
         let mut requested = requested.0.clone();
         requested.sort_by_key(|(workload, _)| workload.is_some());
-        for (named, level) in requested {
+        let mut applied = Vec::new();
+        for &(named, level) in &requested {
             let closest = |name: &WorkloadName| Some((*name, closest_level(*name, level)?));
-            let applied = match (named, workloads) {
-                (Some(name), _) if !workloads.contains(&name) => {
-                    let workloads = join(workloads);
-                    return Err(format!("the run has no {name} workload, only {workloads}"));
+            match named {
+                Some(name) => {
+                    check_level(name, level)?;
+                    applied.extend(workloads.contains(&name).then_some((name, level)));
                 }
-                (Some(name), _) => check_level(name, level).map(|()| vec![(name, level)])?,
-                (None, [only]) if closest(only).is_none() => return check_level(*only, level),
-                (None, _) => workloads.iter().filter_map(closest).collect(),
-            };
-            if applied.is_empty() {
-                let workloads = join(workloads);
+                None => applied.extend(workloads.iter().filter_map(closest)),
+            }
+        }
+        let all = join(workloads);
+        match (requested.first().filter(|_| applied.is_empty()), workloads) {
+            (None, _) => self.levels.extend(applied),
+            (Some((Some(name), _)), _) => {
+                return Err(format!("the run has no {name} workload, only {all}"));
+            }
+            (Some((None, level)), [only]) => check_level(*only, *level)?,
+            (Some((None, level)), _) => {
                 return Err(format!(
-                    "{level} applies to none of the run's workloads ({workloads}); remove it"
+                    "{level} applies to none of the run's workloads ({all}); remove it"
                 ));
             }
-            self.levels.extend(applied);
         }
         Ok(())
     }
@@ -202,6 +208,8 @@ mod tests {
             assert_eq!(requested(levels, all).unwrap().unwrap(), expected);
         }
         assert_eq!(requested("linearizable", all), Ok(None));
+        let of_campaign = requested("sequential,txn=read-atomic,serializable", "append");
+        assert_eq!(of_campaign.unwrap().unwrap(), "serializable (append)");
     }
 
     #[test]

@@ -135,7 +135,9 @@ pub(crate) fn expand_nemeses(list: &str, known: &[&str]) -> Result<String, Unkno
     let names = list.split(',').map(|word| match word.trim() {
         // Validating the plan reports this, with the whole list.
         "" => Ok(""),
-        word => meant("nemesis", word, known.iter().copied()),
+        // A prefix that was unique among the released names keeps its meaning.
+        word => meant("nemesis", word, known.iter().copied())
+            .or_else(|error| meant("nemesis", word, nemeses()).or(Err(error))),
     });
     Ok(names.collect::<Result<Vec<_>, _>>()?.join(","))
 }

@@ -87,10 +87,15 @@ impl Display for PermittedLosses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (window, lost) = (duration(self.window_ms), counted(self.lost, "lost write"));
         write!(f, "the loss window of {window} permits {lost}")?;
-        match self.anomalies {
-            0 => Ok(()),
-            count => write!(f, " and {}", counted(count, "consistency violation")),
+        if self.anomalies > 0 {
+            write!(
+                f,
+                " and {}",
+                counted(self.anomalies, "consistency violation")
+            )?;
         }
+        let all = counted(self.operations, "operation");
+        write!(f, " (it covers {} of {all})", grouped(self.in_window))
     }
 }
 

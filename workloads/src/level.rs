@@ -77,7 +77,8 @@ pub fn closest_level(workload: WorkloadName, level: Level) -> Option<Level> {
 
 /// Returns true if, at `level`, a read reflects every write that completed before it began.
 pub fn respects_real_time(level: Level) -> bool {
-    let weakest = Level::Isolation(Isolation::StrongReadUncommitted);
+    // The weaker strong levels permit stale reads.
+    let weakest = Level::Isolation(Isolation::StrongSnapshotIsolation);
     level == Level::Linearizable || level.implies(weakest)
 }
 
@@ -163,7 +164,11 @@ struct Permitted {
 impl fmt::Display for Permitted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let anomalies = counted(self.anomalies, "finding");
-        write!(f, "{} permits the {anomalies} of this check", self.level)
+        write!(
+            f,
+            "{anomalies} ignored, because {} permits lost updates and read skew",
+            self.level
+        )
     }
 }
 
@@ -183,7 +188,7 @@ impl Checker for Permissive {
             let (level, anomalies) = (self.level, permitted.values().sum());
             finding.validity = Validity::Valid;
             finding.details = Details::new(&Permitted { level, anomalies });
-            finding.counts.lost = finding.counts.lost.map(|_| 0);
+            (finding.counts.lost, finding.counts.acknowledged) = (None, None);
             let statistics = &mut finding.statistics;
             statistics.insert("permitted".into(), json!(permitted));
         }

@@ -207,6 +207,7 @@ fn mutual_exclusion() -> Box<dyn Checker> {
         checker: model_checker(ModelName::FencedLock, None),
         pending: Pending::default(),
         holders: BTreeSet::new(),
+        retired: BTreeSet::new(),
         denied: Vec::new(),
     })
 }
@@ -221,6 +222,9 @@ struct MutualExclusionChecker {
     pending: Pending<(Process, u64)>,
     /// The holders that are known to hold a lock.
     holders: BTreeSet<Process>,
+    /// The holders with an indeterminate operation. Their later operations, which exist only under
+    /// a loss window, are ignored: that one may not have happened, or may have freed the lock.
+    retired: BTreeSet<Process>,
     /// The releases that returned false although the holder was known to hold the lock.
     denied: Vec<Anomaly>,
 }
@@ -237,6 +241,12 @@ impl Checker for MutualExclusionChecker {
             }
             _ => self.pending.complete(&event)?,
         };
+        if self.retired.contains(&holder) {
+            return Ok(());
+        }
+        if event.kind == EventKind::Info {
+            self.retired.insert(holder);
+        }
         event.process = holder;
         let is_release = event.f == "release";
         if event.kind == EventKind::Ok && !is_release {

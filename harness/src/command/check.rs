@@ -165,25 +165,14 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     if let Some(workload) = custom::workload_of(&path, args)? {
         return custom::check(&path, &workload, args);
     }
-    let is_for_file = args.level.as_ref().is_none_or(|it| it.single().is_some());
     if let Some(mut workload) = RunWorkload::of(&path, args)? {
-        let RunWorkload {
-            guarantees,
-            components,
-            ..
-        } = &mut workload;
-        match args
-            .level
-            .as_ref()
-            .map(|it| guarantees.request(it, components))
-        {
-            None | Some(Ok(())) => return check_run_history(&path, &workload, args),
-            // A workload without levels may still have a data type with them, such as a lock.
-            Some(Err(_)) if is_for_file && args.workload.is_none() && components.len() == 1 => {}
-            Some(Err(reason)) => return Err(invalid_level(&path, &reason)),
+        if let Some(requested) = &args.level {
+            let applied = workload.guarantees.request(requested, &workload.components);
+            applied.map_err(|reason| invalid_level(&path, &reason))?;
         }
+        return check_run_history(&path, &workload, args);
     }
-    if !is_for_file {
+    if args.level.as_ref().is_some_and(|it| it.single().is_none()) {
         let reason = "only a run has workloads; give one level, such as --level serializable";
         return Err(invalid_level(&path, reason));
     }

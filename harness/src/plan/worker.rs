@@ -326,7 +326,8 @@ mod tests {
             };
             draft.validate(&Targets::default(), || 7).unwrap()
         };
-        for workload in WorkloadName::all() {
+        // The bundled node does not serve `log`.
+        for workload in WorkloadName::all().filter(|name| name.as_str() != "log") {
             let plan = plan(workload.as_str(), None);
             let short = plan.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
             let short_timeout = plan.each_worker().filter(|worker| worker.deadline == short);

@@ -338,6 +338,7 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> StatusLine 
     }
     for finding in &axis.findings {
         let is_explained = match (finding.validity, counts(finding)) {
+            _ if finding.details["type"] == "permitted" => false,
             (Validity::Valid, counts) => counts.is_some() || finding.workload.is_some(),
             (Validity::Invalid, Some((lost, _))) => lost > 0,
             _ => false,

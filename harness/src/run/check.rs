@@ -10,6 +10,7 @@
 //! ```
 
 mod assertions;
+mod corrupt_reads;
 mod durability;
 mod exercised;
 mod history;

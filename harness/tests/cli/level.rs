@@ -138,7 +138,9 @@ const NO_FAULTS: [&str; 6] = ["--nodes", "2", "--nemesis", "none", "--concurrenc
 #[test]
 fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
     let (_slot, results) = (cluster_slot(), Results::new());
-    let declared = "\n[options.reads.guarantees.local]\nregister = 'monotonic-reads'\n";
+    // A compare-and-set would observe the primary's newer state.
+    let declared =
+        "unsupported = ['cas']\n[options.reads.guarantees.local]\nregister = 'monotonic-reads'\n";
     let target = starter(&results, &[LAG], declared);
     let flags = ["--target", &target, "--time", "3s", "--stop-on-violation"];
     let output = results.run(&[&flags[..], &NO_FAULTS].concat());

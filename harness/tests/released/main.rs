@@ -140,11 +140,15 @@ fn workload_file_gives_the_same_mix() {
 }
 
 #[test]
-fn campaign_file_gives_the_same_plans() {
+fn campaign_file_continues_its_stored_runs() {
     let originals = Originals::copy();
-    originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 2);
+    let (stored, results) = (originals.read("campaign/cases.jsonl"), originals.0.path());
+    fs::create_dir_all(results.join("results/campaigns")).unwrap();
+    let moved = results.join("results/campaigns/nightly");
+    fs::rename(results.join("campaign"), moved).unwrap();
+    originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 1);
     let planned = originals.read("results/campaigns/nightly/cases.jsonl");
-    assert_eq!(planned, originals.read("campaign/cases.jsonl"));
+    assert_eq!(planned, stored);
 }
 
 #[test]

@@ -9,8 +9,6 @@ use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::report;
 use crate::run;
-use crate::verdict::AxisVerdict;
-use ordeal_checker::check::check_file;
 use std::path::{Path, PathBuf};
 
 /// Returns the directory of the finished run at `path`, or `None` if there is none or `args` select
@@ -42,27 +40,17 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
         let refused = custom.refuse_level(args.level.is_some() || args.loss_window.is_some());
         refused.map_err(Failure::usage)?;
     }
+    is_applied.map_err(|reason| invalid_level(run, &reason))?;
     approval::require_workload(plan.custom.as_ref(), args.yes)?;
     let workload = plan.load();
     let checked = run::check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
-    let (mut verdict, note) = match opened.verdict {
+    let (verdict, note) = match opened.verdict {
         Some(stored) if !opened.is_complete => {
             (checked.verdict.merge_stored(stored), Some(LEGACY_NOTE))
         }
         _ => (checked.verdict, None),
     };
     let path = run.join("history.jsonl");
-    // A workload without levels may still have a data type with them, such as a lock.
-    if let Err(reason) = is_applied {
-        let checked = args
-            .options()
-            .level
-            .map(|_| check_file(&path, &args.options()));
-        let checked = checked.and_then(Result::ok);
-        let mut findings = verdict.consistency.findings;
-        findings.push(checked.ok_or_else(|| invalid_level(run, &reason))?.finding);
-        verdict.consistency = AxisVerdict::of(findings);
-    }
     let text = with_report(dir, evidence, &verdict, report::text)?;
     let findings = [&verdict.consistency, &verdict.durability].map(|axis| &axis.findings[..]);
     let events = usize::try_from(evidence.history.len()).unwrap_or(usize::MAX);

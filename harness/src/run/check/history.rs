@@ -4,6 +4,7 @@
 //! check fails, it is repeated with those operations treated as indeterminate, and that result
 //! counts. A history that passes the first time needs no such allowance.
 
+use super::corrupt_reads::CorruptReads;
 use crate::custom::Checks;
 use crate::evidence::Evidence;
 use crate::facts::PermittedLosses;
@@ -18,7 +19,7 @@ use ordeal_workloads::check::{CheckResult, HistoryCheck, check_all};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, Kind};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the result of each check of `workload`, with its axis.
 ///
@@ -33,13 +34,14 @@ pub(super) fn check_history(
         let events = evidence.history.events()?.map(|event| Ok(event?));
         return Checks::of_run(custom, events, budget);
     }
-    let run = |checks: &[HistoryCheck], at_risk: &Periods| {
+    let run = |checks: &[HistoryCheck], at_risk: &Periods, kept: &BTreeSet<u64>| {
         let (history, plan) = (&evidence.history, &evidence.plan);
         check_all(checks, budget, history.len(), || {
             // Return the memory of the previous checks to the OS, which matters for long histories.
             release_free_memory();
             let mut view = HistoryView {
                 at_risk,
+                kept,
                 splits_sessions: plan.guarantees.needs_sessions() && !evidence.record.has_sessions,
                 splits: BTreeMap::new(),
             };
@@ -48,7 +50,7 @@ pub(super) fn check_history(
         })
     };
     let checks = evidence.plan.checks(workload);
-    let first = run(&checks, &Periods::default())?;
+    let first = run(&checks, &Periods::default(), &BTreeSet::new())?;
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(first));
     let has_failed =
         |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
@@ -61,11 +63,9 @@ pub(super) fn check_history(
     if failed.is_empty() || at_risk.0.is_empty() {
         return Ok(results);
     }
-    let mut permitted = PermittedLosses {
-        window_ms: window.as_millis(),
-        ..PermittedLosses::default()
-    };
-    let repeated = run(&failed, &at_risk)?;
+    let (mut permitted, corrupt) = survey(evidence, workload, &at_risk)?;
+    permitted.window_ms = window.as_millis();
+    let repeated = run(&failed, &at_risk, &corrupt)?;
     for ((axis, old), new) in results.iter_mut().filter(|it| has_failed(it)).zip(repeated) {
         let lost = |result: &CheckResult| result.finding.counts.lost.unwrap_or(0);
         let anomalies = old.finding.anomalies.len() as u64;
@@ -76,9 +76,39 @@ pub(super) fn check_history(
         }
         *old = new;
     }
-    let finding = Finding::new("loss_window", Validity::Valid, &permitted);
+    // A window that covers every operation leaves too little to check.
+    let validity = if permitted.in_window < permitted.operations {
+        Validity::Valid
+    } else {
+        Validity::Unknown
+    };
+    let finding = Finding::new("loss_window", validity, &permitted);
     results.push((Axis::Durability, finding.into()));
     Ok(results)
+}
+
+/// Counts the operations that are `at_risk`. Also returns the completions of the corrupt reads.
+fn survey(
+    evidence: &Evidence,
+    workload: &dyn Workload,
+    at_risk: &Periods,
+) -> Result<(PermittedLosses, BTreeSet<u64>), Failure> {
+    let (mut counts, mut corrupt) = (PermittedLosses::default(), CorruptReads::default());
+    let name = evidence.plan.workload.as_str();
+    for event in evidence.history.events()? {
+        let event = event?;
+        corrupt.observe(&event, workload.part_of(&event).unwrap_or(name));
+        if is_revocable(&event) {
+            counts.operations += 1;
+            counts.in_window += u64::from(at_risk.contains(event.time.0));
+        }
+    }
+    Ok((counts, corrupt.completions))
+}
+
+/// Returns true for a success that a later failure could roll back.
+fn is_revocable(event: &Event) -> bool {
+    event.kind == EventKind::Ok && event.phase.as_deref() != Some("final")
 }
 
 /// Disjoint periods of the run in nanoseconds, in order.
@@ -139,6 +169,8 @@ const SPLIT_STRIDE: u64 = 1_000_000_000;
 struct HistoryView<'a> {
     /// The periods in which a success counts as indeterminate.
     at_risk: &'a Periods,
+    /// The `Event::index` of each success that stays as it is nevertheless.
+    kept: &'a BTreeSet<u64>,
     /// Whether a failure ends a session. It does in a run that kept no sessions, because the worker
     /// then continued with a new client.
     splits_sessions: bool,
@@ -149,8 +181,8 @@ struct HistoryView<'a> {
 impl HistoryView<'_> {
     fn rewrite(&mut self, mut event: Event) -> Event {
         let mut ends_process = self.splits_sessions && event.kind == EventKind::Fail;
-        let is_final = event.phase.as_deref() == Some("final");
-        if event.kind == EventKind::Ok && !is_final && self.at_risk.contains(event.time.0) {
+        let is_at_risk = is_revocable(&event) && self.at_risk.contains(event.time.0);
+        if is_at_risk && !self.kept.contains(&event.index) {
             ends_process = kind_of(&event.f, &event.value) == Kind::Write;
             event.kind = if ends_process {
                 EventKind::Info
@@ -175,6 +207,73 @@ impl HistoryView<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ordeal_checker::history::{Outcome, Reason};
+    use ordeal_workloads::{Request, WorkloadName};
+    use serde_json::json;
+
+    /// Simulates three workers on a system that returns to its state of step 200 at step 260. An
+    /// operation at step `n` completes at time `2n + 1`.
+    fn history_with_rollback(workload: &dyn Workload, seed: u64) -> Vec<Event> {
+        let mut workers = [0, 1, 2].map(|worker| workload.generator(seed, worker));
+        let (mut state, mut saved, mut events) = (Value::Null, Value::Null, Vec::new());
+        let mut perform = |state: &mut Value, process, request: &Request, phase: Option<&str>| {
+            let result = workload.apply(state, request);
+            let kind = if result.is_some() { "ok" } else { "fail" };
+            for (kind, value) in [("invoke", Some(&request.value)), (kind, result.as_ref())] {
+                let event = json!({
+                    "index": events.len(), "time": events.len(), "process": process, "type": kind,
+                    "f": request.f, "key": request.key, "value": value, "phase": phase,
+                    "node": "n1",
+                });
+                events.push(serde_json::from_value(event).unwrap());
+            }
+            result.map_or(Outcome::Fail(Reason::default()), Outcome::Ok)
+        };
+        let mut keys = BTreeSet::new();
+        for step in 0..400 {
+            match step {
+                200 => saved = state.clone(),
+                260 => state = saved.take(),
+                _ => {}
+            }
+            let request = workers[step % 3].next_request();
+            keys.extend(request.keys());
+            let outcome = perform(&mut state, step % 3, &request, None);
+            workers[step % 3].learn(&request, &outcome);
+        }
+        let cleanup = workers.iter_mut().flat_map(|it| it.final_requests());
+        for request in workload.final_requests(&keys).into_iter().chain(cleanup) {
+            drop(perform(&mut state, 3, &request, Some("final")));
+        }
+        events
+    }
+
+    #[test]
+    fn rollback_is_permitted_only_within_the_window() {
+        for name in WorkloadName::all().filter(|name| !name.is_mix()) {
+            let violations = |seed, period| {
+                let (workload, at_risk) = (name.build(3), &Periods(vec![period]));
+                let mut view = HistoryView {
+                    at_risk,
+                    kept: &BTreeSet::new(),
+                    splits_sessions: false,
+                    splits: BTreeMap::new(),
+                };
+                let events = history_with_rollback(&*workload, seed).into_iter();
+                let events = Vec::from_iter(events.map(|event| view.rewrite(event)));
+                let results = workload
+                    .checks()
+                    .into_iter()
+                    .map(|it| it.run(&events, &Budget::states(20_000)).unwrap().finding);
+                Vec::from_iter(results.filter(|finding| finding.validity == Validity::Invalid))
+            };
+            for seed in 1..=3 {
+                assert_eq!(violations(seed, (400, 520)), [], "{name}, seed {seed}");
+            }
+            let is_found = |seed| !violations(seed, (510, 520)).is_empty();
+            assert!((1..=3).any(is_found), "{name}");
+        }
+    }
 
     #[test]
     fn overlapping_windows_are_merged() {

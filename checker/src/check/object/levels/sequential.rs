@@ -108,7 +108,7 @@ impl Levels<'_> {
                 let finding = (operations <= longest).then(|| search(&budget));
                 finding.filter(|finding| finding.validity == Validity::Invalid)
             }
-            Validity::Valid | Validity::Unknown => None,
+            Validity::Valid => None,
         }
     }
 
