@@ -2,7 +2,7 @@
 //! Algorithms").
 //!
 //! The search is iterative, because a chain of a million transactions must not overflow the stack.
-//! It needs only the successors of each node, so it also runs on views of a graph.
+//! Unlike petgraph's, it needs no backward edges, which matters for the graph of a whole history.
 
 use super::effort::Effort;
 

@@ -3,14 +3,21 @@
 //! The graph contains only the nodes that [`peel`](super::peel) leaves. They are renumbered in
 //! their original order, so transactions come before gates.
 
+use petgraph::algo::kosaraju_scc;
+use petgraph::graph::{DiGraph, NodeIndex};
+
 use super::adjacency::Adjacency;
-use super::components::components;
 use super::edges::visit_edges;
 use super::effort::Effort;
 use super::level::Level;
 use super::object::{NONE, ObjectHistories};
 use super::points::Points;
 use super::reason::Reasons;
+
+/// The bytes that petgraph needs for one edge.
+const EDGE_BYTES: usize = 4 * size_of::<u32>();
+/// The bytes that petgraph needs for one point, if that is a component of its own.
+const POINT_BYTES: usize = 4 * size_of::<u32>() + 2 * size_of::<Vec<u32>>();
 
 /// An edge in the row of its source. Two nodes have one edge for each reason.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,19 +94,32 @@ impl Graph {
     /// runs out. Each contains a cycle that the level forbids.
     pub(super) fn components(&self, level: Level, effort: &Effort) -> Option<Vec<Vec<u32>>> {
         let (points, allowed) = (self.points(level), level.reasons());
-        components(points.count(self.node_count()), effort, |point, cursor| {
-            let node = points.node(point);
-            let row = self.rows.row(node);
-            while let Some(edge) = row.get(*cursor as usize) {
-                *cursor += 1;
-                let (from, to) = points.edge(node, edge.to, edge.reason);
-                if from == point && edge.reason.intersects(allowed) {
-                    return Some(to);
-                }
-            }
-            // The last edge of a begin point leads to its end point.
-            *cursor += 1;
-            (*cursor as usize == row.len() + 1 && !points.is_end(point)).then(|| points.end(node))
-        })
+        let edges = || {
+            let rows = (0..).take(self.node_count()).map(|node| {
+                let edges = self.successors(node);
+                let edges = edges.filter(|(_, reason)| reason.intersects(allowed));
+                edges.map(move |(to, reason)| points.edge(node, to, reason))
+            });
+            let all = (0..).take(points.count(self.node_count()));
+            let begins = all.filter(|point| !points.is_end(*point));
+            let spans = begins.map(|point| (point, points.end(points.node(point))));
+            rows.flatten().chain(spans)
+        };
+        let (nodes, count) = (points.count(self.node_count()), edges().count());
+        let bytes = nodes * POINT_BYTES + count * EDGE_BYTES;
+        if !effort.reserve(bytes) {
+            return None;
+        }
+        let mut graph = DiGraph::<(), ()>::with_capacity(nodes, count);
+        graph.extend_with_edges(edges());
+        let number = |point: NodeIndex| u32::try_from(point.index()).expect("points are u32");
+        let mut found: Vec<Vec<u32>> = Vec::new();
+        for mut component in kosaraju_scc(&graph).into_iter().filter(|it| it.len() > 1) {
+            component.sort_unstable();
+            found.push(component.into_iter().map(number).collect());
+        }
+        found.sort_unstable();
+        effort.release(bytes);
+        effort.check_clock().then_some(found)
     }
 }
