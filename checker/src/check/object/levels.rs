@@ -29,6 +29,9 @@ use session::GUARANTEES;
 /// The number of states for a level that was not requested. The checks of registers and sets add an
 /// amount that is linear in the length of the history.
 const SMALL_STATES: u64 = 200_000;
+/// The number of operations up to which weaker levels are tried although no level was requested.
+/// With repeated values, that can take 40 times as long as the linearizability check.
+const UNREQUESTED_MAX: usize = 2_000;
 /// The maximum number of anomalies in a finding.
 const ANOMALIES_MAX: usize = 8;
 
@@ -96,6 +99,7 @@ impl<'a> Levels<'a> {
         let _ = self.is_linearizable.set(false);
         match (finding.validity, self.level) {
             (Validity::Valid | Validity::Unknown, None) => {}
+            (Validity::Invalid, None) if self.operations() > UNREQUESTED_MAX => {}
             (Validity::Valid, Some(level)) => self.describe(finding, &[level]),
             _ if has_duplicates => self.describe(finding, &[]),
             _ => self.describe(finding, &self.strongest()),
