@@ -87,5 +87,5 @@ fn sweep_finds_the_point_and_replay_repeats_it() {
     let mut replay = ordeal(&["replay", "--times", "1", "--results"]);
     let again = replay.arg(results.path()).arg(results.latest("")).output();
     let again = again.unwrap();
-    assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
+    assert_eq!(again.status.code(), Some(1), "{}", transcript(&again));
 }
