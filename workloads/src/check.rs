@@ -213,6 +213,9 @@ impl From<Finding> for CheckResult {
     }
 }
 
+/// The maximum delay between an event's timestamp and its arrival, in nanoseconds.
+pub(crate) const SLACK: u64 = 100_000_000;
+
 /// An online check, which looks for violations while a run is in progress.
 pub trait Monitor: Send {
     /// Consumes the next event. Once a violation is certain, returns an invalid finding whose first

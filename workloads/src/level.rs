@@ -33,6 +33,9 @@ enum Scale {
     Snapshots(&'static [Axis]),
 }
 
+/// The weakest level at which the checks of [`Scale::Snapshots`] apply.
+const SNAPSHOTS: Level = Level::Isolation(Isolation::SnapshotIsolation);
+
 fn scale(workload: &str) -> Option<Scale> {
     Some(match workload {
         "register" => Scale::Model(ModelName::Register, register::consistency),
@@ -103,7 +106,8 @@ pub fn checks_at(workload: &dyn Workload, levels: &Levels) -> Vec<HistoryCheck> 
     workload.checks_with(&|check| check_at(check, levels))
 }
 
-/// Returns the monitor of `workload` for a system that guarantees only `levels`.
+/// Returns the monitor of `workload` for a system that guarantees only `levels`. Returns `None` if
+/// those levels permit every response before the final reads.
 pub fn monitor_at(workload: &dyn Workload, levels: &Levels) -> Option<Box<dyn Monitor>> {
     workload.monitor_with(&|strictest, checks| choose_monitor(strictest, checks, levels))
 }
@@ -111,13 +115,12 @@ pub fn monitor_at(workload: &dyn Workload, levels: &Levels) -> Option<Box<dyn Mo
 /// Returns the check that replaces `check` at `levels`.
 fn check_at(check: HistoryCheck, levels: &Levels) -> HistoryCheck {
     let (workload, axis) = (check.workload(), check.axis());
-    let snapshots = Level::Isolation(Isolation::SnapshotIsolation);
     match selected(workload, levels) {
         Some((Scale::Model(_, new_checker), level)) if axis == Axis::Consistency => {
             HistoryCheck::new(workload, axis, move || new_checker(Some(level)))
         }
         Some((Scale::Snapshots(axes), level))
-            if axes.contains(&axis) && !level.implies(snapshots) =>
+            if axes.contains(&axis) && !level.implies(SNAPSHOTS) =>
         {
             HistoryCheck::new(workload, axis, move || {
                 let checker = check.start();
@@ -129,7 +132,8 @@ fn check_at(check: HistoryCheck, levels: &Levels) -> HistoryCheck {
 }
 
 /// Returns the monitor for the workload of `checks` at `levels`. `strictest` is the workload's own
-/// monitor, which applies only at its strictest level.
+/// monitor, which applies only at its strictest level. Otherwise the consistency check runs on
+/// prefixes of the history. Durability checks do not, because they need the final reads.
 fn choose_monitor(
     strictest: Option<Box<dyn Monitor>>,
     checks: Vec<HistoryCheck>,
@@ -141,9 +145,9 @@ fn choose_monitor(
     };
     match selected(check.workload(), levels) {
         Some((_, Level::Eventual)) => None,
-        Some((_, Level::Linearizable)) if strictest.is_some() => strictest,
-        Some((Scale::Model(..), _)) => Some(Box::new(PrefixMonitor::new(check_at(check, levels)))),
-        _ => strictest,
+        Some((Scale::Snapshots(_), level)) if !level.implies(SNAPSHOTS) => None,
+        None | Some((_, Level::Linearizable)) if strictest.is_some() => strictest,
+        _ => Some(Box::new(PrefixMonitor::new(check_at(check, levels)))),
     }
 }
 

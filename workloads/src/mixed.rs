@@ -239,10 +239,9 @@ impl MixedWorkload {
         Some((&*self.workloads[index], self.parts[index].name.as_str()))
     }
 
-    fn filter(&self, index: usize) -> PartFilter {
-        PartFilter {
+    fn router(&self) -> Router {
+        Router {
             parts: self.parts.clone(),
-            index,
             pending: Pending::default(),
         }
     }
@@ -306,12 +305,11 @@ impl Workload for MixedWorkload {
     }
 
     fn monitor_with(&self, choose: ChooseMonitor<'_>) -> Option<Box<dyn Monitor>> {
-        let workloads = self.workloads.iter().enumerate();
-        let monitors = workloads.filter_map(|(index, workload)| {
-            Some((self.filter(index), workload.monitor_with(choose)?))
-        });
-        let monitors: Vec<_> = monitors.collect();
-        (!monitors.is_empty()).then(|| Box::new(MixedMonitor(monitors)) as Box<dyn Monitor>)
+        let workloads = self.workloads.iter();
+        let monitors = Vec::from_iter(workloads.map(|workload| workload.monitor_with(choose)));
+        let has_monitor = monitors.iter().any(Option::is_some);
+        let router = self.router();
+        has_monitor.then(|| Box::new(MixedMonitor { router, monitors }) as Box<dyn Monitor>)
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
@@ -322,7 +320,7 @@ impl Workload for MixedWorkload {
         let workloads = self.workloads.iter().enumerate();
         let checks = workloads.flat_map(|(index, workload)| {
             let checks = workload.checks_with(replace).into_iter();
-            checks.map(move |check| part_check(self.filter(index), check))
+            checks.map(move |check| part_check(self.router(), index, check))
         });
         checks.collect()
     }
@@ -386,33 +384,32 @@ impl Generator for MixedGenerator {
     }
 }
 
-/// Selects the events of one component. A completion belongs to the component of its invocation.
+/// Assigns events to components. A completion belongs to the component of its invocation.
 #[derive(Clone)]
-struct PartFilter {
+struct Router {
     parts: Arc<[MixPart]>,
-    /// The index of the selected component in `parts`.
-    index: usize,
     pending: Pending<usize>,
 }
 
-impl PartFilter {
-    /// Consumes the next event and returns true if it belongs to the selected component.
-    fn admits(&mut self, event: &Event) -> Result<bool, HistoryError> {
+impl Router {
+    /// Consumes the next event and returns the index of its component.
+    fn route(&mut self, event: &Event) -> Result<usize, HistoryError> {
         let foreign = || InvalidEvent::new(event, Problem::NotInMix);
         if event.kind != EventKind::Invoke {
-            return Ok(self.pending.complete(event)? == self.index);
+            return Ok(self.pending.complete(event)?);
         }
         let index = invocation_owner(&self.parts, event).ok_or_else(foreign)?;
         self.pending.invoke(event.process, index);
-        Ok(index == self.index)
+        Ok(index)
     }
 }
 
-/// Restricts `check` to the events that `filter` selects.
-fn part_check(filter: PartFilter, check: HistoryCheck) -> HistoryCheck {
+/// Restricts `check` to the events of the component at `index`.
+fn part_check(router: Router, index: usize, check: HistoryCheck) -> HistoryCheck {
     HistoryCheck::new(check.workload(), check.axis(), move || {
         Box::new(PartChecker {
-            filter: filter.clone(),
+            router: router.clone(),
+            index,
             checker: check.start(),
             of_part: RequestCount::default(),
             of_all: RequestCount::default(),
@@ -428,7 +425,9 @@ const REQUESTS_MIN: u64 = 20;
 const EXPECTED_SUCCESSES_MAX: u64 = 10;
 
 struct PartChecker {
-    filter: PartFilter,
+    router: Router,
+    /// The index of the checked component.
+    index: usize,
     checker: Box<dyn Checker>,
     of_part: RequestCount,
     of_all: RequestCount,
@@ -463,7 +462,7 @@ impl PartChecker {
 impl Checker for PartChecker {
     fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         self.of_all.see(event);
-        if !self.filter.admits(event)? {
+        if self.router.route(event)? != self.index {
             return Ok(());
         }
         self.of_part.see(event);
@@ -476,7 +475,7 @@ impl Checker for PartChecker {
         let mut result = self.checker.finish(budget);
         let finding = &mut result.finding;
         // A minor component with too few requests must not make the entire run unknown.
-        if finding.validity == Validity::Unknown && has_too_few_requests && self.filter.index > 0 {
+        if finding.validity == Validity::Unknown && has_too_few_requests && self.index > 0 {
             finding.validity = Validity::Valid;
             finding.details = Details::new(&Inconclusive::TooFewRequests { requests });
         }
@@ -484,18 +483,16 @@ impl Checker for PartChecker {
     }
 }
 
-/// The monitors of the components that have one.
-struct MixedMonitor(Vec<(PartFilter, Box<dyn Monitor>)>);
+/// Passes each event to the monitor of its component, if that has one.
+struct MixedMonitor {
+    router: Router,
+    monitors: Vec<Option<Box<dyn Monitor>>>,
+}
 
 impl Monitor for MixedMonitor {
     fn observe(&mut self, event: &Event) -> Result<Option<Finding>, HistoryError> {
-        let mut found = None;
-        for (filter, monitor) in &mut self.0 {
-            if filter.admits(event)? {
-                found = monitor.observe(event)?;
-            }
-        }
-        Ok(found)
+        let monitor = self.monitors[self.router.route(event)?].as_mut();
+        monitor.map_or(Ok(None), |monitor| monitor.observe(event))
     }
 }
 

@@ -72,7 +72,8 @@ pub trait Workload: Send + Sync {
         self.apply(state, request).as_ref() == Some(result)
     }
 
-    /// Returns a monitor that detects violations during a run, if the workload has one.
+    /// Returns an incremental monitor that detects violations during a run, if the workload has
+    /// one. Without it, a run repeats the consistency check on prefixes of its history.
     fn monitor(&self) -> Option<Box<dyn Monitor>> {
         None
     }

@@ -7,6 +7,7 @@
 //! exhaustive search then has to find an order in which a correct system gives the same responses.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod monitor;
 mod run;
 mod search;
 
@@ -58,12 +59,13 @@ fn subjects() -> impl Iterator<Item = Subject> {
     all.chain([Subject {
         label: "mixed of all".into(),
         name: WorkloadName::MIXED,
-        workload: mix_of_all().build(WORKERS),
+        workload: mix_of_all(WorkloadName::REGISTER).build(WORKERS),
     }])
 }
 
-fn mix_of_all() -> Mix {
-    let mut mix = json!({"shares": {}, "keys": 2});
+/// Returns a mix of `first` and as many other workloads as can be combined with it.
+fn mix_of_all(first: WorkloadName) -> Mix {
+    let mut mix = json!({"shares": {first.as_str(): 1}, "keys": 2});
     for name in WorkloadName::all() {
         let mut more = mix.clone();
         more["shares"][name.as_str()] = json!(1);
@@ -72,7 +74,7 @@ fn mix_of_all() -> Mix {
         }
     }
     // The largest component is undecided, instead of excused, if it gets too few requests.
-    mix["shares"]["register"] = json!(2);
+    mix["shares"][first.as_str()] = json!(2);
     serde_json::from_value(mix).unwrap()
 }
 

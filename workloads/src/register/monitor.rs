@@ -4,7 +4,7 @@
 //! Workers take a timestamp before they record an event, so events arrive slightly out of time
 //! order. Each event is buffered until another arrives that is more than [`SLACK`] newer.
 
-use crate::check::{HistoryError, Monitor};
+use crate::check::{HistoryError, Monitor, SLACK};
 use crate::operation::{InvalidEvent, Key};
 use crate::pairing::Pending;
 use crate::placeholder::NonIntegerResults;
@@ -16,8 +16,6 @@ use ordeal_checker::linearizability::{self, Linearizability};
 use ordeal_checker::model::{CasRegister, Keyed, PerKey, RegisterOp};
 use std::collections::BTreeMap;
 
-/// The maximum delay between an event's timestamp and its arrival, in nanoseconds.
-const SLACK: u64 = 100_000_000;
 /// The search budget for explaining a violation, in states. It keeps the explanation fast.
 const STATES_MAX: u64 = 200_000;
 

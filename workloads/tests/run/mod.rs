@@ -55,9 +55,19 @@ pub(crate) struct Run<'a> {
 impl<'a> Run<'a> {
     /// Simulates a complete run in which the system is correct except for `misbehavior`.
     pub(crate) fn new(
+        subject: (WorkloadName, &'a dyn Workload),
+        seed: u64,
+        misbehavior: Option<Misbehavior>,
+    ) -> Self {
+        Run::with_steps(subject, seed, misbehavior, STEPS)
+    }
+
+    /// Like [`Run::new`], but the main phase has at least `steps` steps.
+    pub(crate) fn with_steps(
         (name, workload): (WorkloadName, &'a dyn Workload),
         seed: u64,
         misbehavior: Option<Misbehavior>,
+        steps: usize,
     ) -> Self {
         let worker = |number| Worker {
             requests: workload.generator(seed, number),
@@ -86,7 +96,7 @@ impl<'a> Run<'a> {
             due: due.filter(is_in_main_phase),
             shown_on: None,
         };
-        run.run_main_phase();
+        run.run_main_phase(steps);
         run.complete_pending();
         if let Some(misbehavior @ (Misbehavior::LostWrite | Misbehavior::OldLastAnswer)) =
             misbehavior
@@ -232,11 +242,11 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Runs the main phase for `STEPS` steps, and then until the pending misbehavior has been
+    /// Runs the main phase for `steps_min` steps, and then until the pending misbehavior has been
     /// injected.
-    fn run_main_phase(&mut self) {
+    fn run_main_phase(&mut self, steps_min: usize) {
         let mut steps = 0;
-        while steps < STEPS || self.due.is_some() && self.shown_on.is_none() {
+        while steps < steps_min || self.due.is_some() && self.shown_on.is_none() {
             steps += 1;
             if !self.delayed.is_empty() && self.rng.random_ratio(1, 10) {
                 let late = self.delayed.swap_remove(0);
