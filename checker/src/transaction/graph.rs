@@ -7,6 +7,7 @@ use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 
 use super::adjacency::Adjacency;
+use super::components::components;
 use super::edges::visit_edges;
 use super::effort::Effort;
 use super::level::Level;
@@ -14,6 +15,8 @@ use super::object::{NONE, ObjectHistories};
 use super::points::Points;
 use super::reason::Reasons;
 
+/// The largest graph that is copied into petgraph. The copy makes a search up to twice as slow.
+const COPIED_NODES_MAX: usize = 10_000;
 /// The bytes that petgraph needs for one edge.
 const EDGE_BYTES: usize = 4 * size_of::<u32>();
 /// The bytes that petgraph needs for one point, if that is a component of its own.
@@ -93,6 +96,9 @@ impl Graph {
     /// Returns the strongly connected components of the points at `level`, or `None` if the budget
     /// runs out. Each contains a cycle that the level forbids.
     pub(super) fn components(&self, level: Level, effort: &Effort) -> Option<Vec<Vec<u32>>> {
+        if self.node_count() > COPIED_NODES_MAX {
+            return self.components_in_place(level, effort);
+        }
         let (points, allowed) = (self.points(level), level.reasons());
         let edges = || {
             let rows = (0..).take(self.node_count()).map(|node| {
@@ -121,5 +127,23 @@ impl Graph {
         found.sort_unstable();
         effort.release(bytes);
         effort.check_clock().then_some(found)
+    }
+
+    fn components_in_place(&self, level: Level, effort: &Effort) -> Option<Vec<Vec<u32>>> {
+        let (points, allowed) = (self.points(level), level.reasons());
+        components(points.count(self.node_count()), effort, |point, cursor| {
+            let node = points.node(point);
+            let row = self.rows.row(node);
+            while let Some(edge) = row.get(*cursor as usize) {
+                *cursor += 1;
+                let (from, to) = points.edge(node, edge.to, edge.reason);
+                if from == point && edge.reason.intersects(allowed) {
+                    return Some(to);
+                }
+            }
+            // The last edge of a begin point leads to its end point.
+            *cursor += 1;
+            (*cursor as usize == row.len() + 1 && !points.is_end(point)).then(|| points.end(node))
+        })
     }
 }
