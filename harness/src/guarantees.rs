@@ -11,13 +11,13 @@ use ordeal_workloads::WorkloadName;
 use ordeal_workloads::internal::{
     Levels, closest_level, levels_of, needs_sessions, respects_real_time,
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A `[guarantees]` table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Guarantees {
-    #[serde(flatten)]
+    #[serde(flatten, deserialize_with = "levels")]
     pub(crate) levels: Levels,
     /// The time around a failure within which acknowledged writes may be lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -29,6 +29,34 @@ pub(crate) struct Guarantees {
     /// and the verdict quotes this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) documented_loss: Option<String>,
+}
+
+/// A key of the table that is none of its fields, and so must name a workload.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(try_from = "String")]
+struct LevelKey(WorkloadName);
+
+impl TryFrom<String> for LevelKey {
+    type Error = String;
+
+    fn try_from(key: String) -> Result<Self, String> {
+        key.parse().map(LevelKey).map_err(|_| {
+            let workloads = WorkloadName::all().filter(|name| strictest(*name).is_some());
+            format!(
+                "unknown guarantee `{key}`; expected loss_window, loss_faults, documented_loss or \
+                 one of the workloads {}",
+                join(workloads)
+            )
+        })
+    }
+}
+
+fn levels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Levels, D::Error> {
+    let levels = BTreeMap::<LevelKey, Level>::deserialize(deserializer)?;
+    Ok(levels
+        .into_iter()
+        .map(|(key, level)| (key.0, level))
+        .collect())
 }
 
 impl Guarantees {
@@ -223,6 +251,17 @@ mod tests {
         ];
         let errors = errors.map(|(levels, workloads)| requested(levels, workloads).unwrap_err());
         insta::assert_snapshot!(errors.join("\n"));
+    }
+
+    #[test]
+    fn misspelled_key_is_rejected_with_the_valid_ones() {
+        let error = toml::from_str::<Guarantees>("loss-window = '1s'").unwrap_err();
+        assert!(
+            error
+                .message()
+                .contains("`loss-window`; expected loss_window"),
+            "{error}"
+        );
     }
 
     #[test]
