@@ -11,9 +11,9 @@ mod trace;
 
 pub(crate) use assertions::{AssertionSummary, ReachedEvents};
 pub(crate) use coverage::{
-    ClassCount, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage, FaultOutcome,
-    MissedRate, NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress, Service,
-    ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
+    ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage,
+    FaultOutcome, MissedRate, NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress,
+    Service, ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
 };
 pub(crate) use events::{Assertion, AssertionType, NodeEvent, NodeEventKind};
 pub(crate) use progress::{

@@ -13,6 +13,7 @@
 //! A campaign identifies each run by a hash of its stored plan. Any change to the stored text of an
 //! existing plan therefore makes a resumed campaign repeat finished runs.
 
+mod closing;
 mod disk;
 mod draft;
 mod error;
@@ -32,6 +33,7 @@ mod validation;
 mod worker;
 mod workload;
 
+pub(crate) use closing::ClosingSteps;
 pub(crate) use disk::DiskSetting;
 pub(crate) use draft::{Draft, read};
 pub(crate) use error::PlanError;
@@ -108,6 +110,9 @@ pub(crate) struct Plan {
     /// The durations of the faults and the gaps between them.
     #[serde(flatten)]
     pub(crate) timing: FaultTiming,
+    /// The steps between recovery and the final reads.
+    #[serde(flatten)]
+    pub(crate) closing: ClosingSteps,
     /// The time that clients run before the main phase starts.
     pub(crate) warm_up: Span,
     /// The total request rate of all workers, in operations per second.

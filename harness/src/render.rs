@@ -11,8 +11,8 @@ mod tests;
 mod trace;
 
 use crate::facts::{
-    CacheLoss, Convergence, CrashPointCoverage, FailedFsyncs, FailedStep, FaultRef, FinalReads,
-    Overload, PermittedLosses, Unhealed,
+    CacheLoss, Closing, Convergence, CrashPointCoverage, FailedFsyncs, FailedStep, FaultRef,
+    FinalReads, Overload, PermittedLosses, Unhealed,
 };
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
@@ -62,6 +62,19 @@ impl Display for CrashPointCoverage {
         let tested = self.points.iter().filter(|one| !one.faults.is_empty());
         let seen = counted(self.points.len(), "crash point");
         write!(f, "{} of the {seen} seen were tested", tested.count())
+    }
+}
+
+impl Display for Closing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let leaders = self.leaders.len();
+        let rotation = (leaders > 1).then(|| format!("{leaders} nodes led in turn"));
+        let restart = self.has_restarted.then(|| "all nodes restarted".to_owned());
+        let steps = Vec::from_iter(rotation.into_iter().chain(restart));
+        match steps.join(" and ").as_str() {
+            "" => f.write_str("no step took effect before the final reads"),
+            steps => write!(f, "{steps} before the final reads"),
+        }
     }
 }
 

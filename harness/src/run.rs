@@ -6,6 +6,8 @@
 //!                                      └ faults injected, then healed   ┘
 //! ```
 //!
+//! A plan may add crashes to the start, and a change of leaders and a restart to the recovery.
+//!
 //! If a fault cannot be healed, the recovery phase is skipped. The other phases still run, and the
 //! verdict names the remaining fault.
 //!
@@ -26,6 +28,7 @@ mod deployment;
 mod disks;
 mod events;
 mod load_monitor;
+mod mortality;
 mod namespace;
 mod observer;
 mod tasks;
@@ -115,11 +118,15 @@ async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> 
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
-        runner.first_write().await?;
+        runner.crash_first_start().await?;
+        if let Err(error) = runner.first_write().await {
+            return runner.explain_failed_start(error).await;
+        }
         runner.await_members().await?;
         runner.warm_up().await?;
         runner.main_phase().await?;
         runner.recover().await?;
+        runner.close().await?;
         runner.final_reads().await
     };
     if let Err(error) = phases.await {

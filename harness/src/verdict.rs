@@ -96,6 +96,9 @@ pub(crate) const EVENTS: &str = "events";
 /// The name of the check that lists the crash points.
 pub(crate) const CRASH_POINTS: &str = "crash_points";
 
+/// The name of the coverage check that reports the steps before the final reads.
+pub(crate) const CLOSING: &str = "closing";
+
 /// The version of the `verdict.json` format that this program writes.
 pub(crate) const FORMAT: u32 = 1;
 

@@ -13,7 +13,10 @@ pub use self::{
     command::{AdminCommand, AdminCommandKind, ParseAdminCommandError},
 };
 pub use crate::clock::ClockReport;
-use crate::{clock::Clocks, disk::Disks, network::Network, node::Node, process::Lifecycle};
+use crate::{
+    clock::Clocks, disk::Disks, network::Network, node::Node, process::Lifecycle,
+    trigger::events::EventTraps,
+};
 
 /// The backends through which the injector applies faults to one cluster.
 #[derive(Clone, Default)]
@@ -62,5 +65,23 @@ pub trait Observer: Sync {
     fn serves_since(&self, node: Node, pid: u32, since: Instant) -> bool {
         let _ = since;
         self.serving(node, pid)
+    }
+
+    /// Returns the traps to which status changes and log lines are reported, if they are.
+    #[doc(hidden)]
+    fn events(&self) -> Option<&EventTraps> {
+        None
+    }
+
+    /// Returns the highest log index that `node` reports, or `None` if it does not respond.
+    #[doc(hidden)]
+    fn log_index(&self, _node: Node) -> Option<u64> {
+        Some(0)
+    }
+
+    /// Returns true if so many nodes have crashed that the cluster will never serve again.
+    #[doc(hidden)]
+    fn is_dead(&self) -> bool {
+        false
     }
 }

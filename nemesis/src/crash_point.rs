@@ -59,41 +59,55 @@ pub enum PointTrigger {
 const NEW: &str = "at new-point";
 
 impl CrashPoint {
-    /// Returns the point that an operation on `path` belongs to. Words that contain a digit vary
-    /// between files of the same purpose, so its pattern has `*` in their place.
+    /// Returns the point that an operation on `path` belongs to.
     pub(crate) fn of(operation: DiskOperation, path: &str, is_after: bool) -> Self {
-        let mut pattern = String::new();
-        for piece in path.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
-            let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
-            let varies = word.contains(|c: char| c.is_ascii_digit());
-            let word = if varies { "*" } else { word };
-            let separator = piece.trim_start_matches(|c: char| c.is_ascii_alphanumeric());
-            // The notation of faults and scenarios gives other characters a meaning.
-            let is_plain = separator.chars().all(|c| "/._-".contains(c));
-            for part in [word, if is_plain { separator } else { "*" }] {
-                if part != "*" || !pattern.ends_with('*') {
-                    pattern.push_str(part);
-                }
-            }
-        }
         Self {
             operation,
-            pattern,
+            pattern: pattern_of(path),
             is_after,
         }
     }
 
     /// Returns true if an operation of the point `other`, on `path`, passes this point.
     pub(crate) fn matches(&self, other: &CrashPoint, path: &str) -> bool {
-        let mut components = path.rsplit('/');
-        let mut patterns = self.pattern.rsplit('/');
         (self.operation, self.is_after) == (other.operation, other.is_after)
-            && patterns.all(|pattern| components.next().is_some_and(|name| glob(pattern, name)))
+            && matches_path(&self.pattern, path)
     }
 }
 
+/// Returns the pattern for the class of files that `path` belongs to. Words that contain a digit
+/// vary between files of the same purpose, so it has `*` in their place.
+pub(crate) fn pattern_of(path: &str) -> String {
+    let mut pattern = String::new();
+    for piece in path.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
+        let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
+        let varies = word.contains(|c: char| c.is_ascii_digit());
+        let word = if varies { "*" } else { word };
+        let separator = piece.trim_start_matches(|c: char| c.is_ascii_alphanumeric());
+        // The notation of faults and scenarios gives other characters a meaning.
+        let is_plain = separator.chars().all(|c| "/._-".contains(c));
+        for part in [word, if is_plain { separator } else { "*" }] {
+            if part != "*" || !pattern.ends_with('*') {
+                pattern.push_str(part);
+            }
+        }
+    }
+    pattern
+}
+
+/// Returns true if `text` is a relative path, which may contain `*`.
+pub(crate) fn is_pattern(text: &str) -> bool {
+    !text.split('/').any(str::is_empty)
+}
+
+/// Returns true if the last components of `path` match those of `pattern`.
+pub(crate) fn matches_path(pattern: &str, path: &str) -> bool {
+    let (mut patterns, mut components) = (pattern.rsplit('/'), path.rsplit('/'));
+    patterns.all(|pattern| components.next().is_some_and(|name| glob(pattern, name)))
+}
+
 /// Returns true if `name` matches `pattern`, in which `*` stands for any characters.
-fn glob(pattern: &str, name: &str) -> bool {
+pub(crate) fn glob(pattern: &str, name: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else {
         return pattern == name;
     };
@@ -106,41 +120,6 @@ fn glob(pattern: &str, name: &str) -> bool {
         let end = parts.try_fold(0, |at, part| Some(at + skip(&inner[at..], part)?));
         end.is_some()
     })
-}
-
-impl PointTrigger {
-    /// Splits the notation of a fault into the fault itself and its trigger, which may be empty.
-    pub(crate) fn split(text: &str) -> (&str, &str) {
-        // `disk n1: full after 64kb` has no trigger.
-        let is_size = |at: usize| text[..at].trim_end().ends_with("full");
-        let is_digit = |at: usize| text[at + 7..].starts_with(|c: char| c.is_ascii_digit());
-        let afters = text.match_indices(" after ").map(|(at, _)| at);
-        let afters = afters.filter(|at| !(is_size(*at) && is_digit(*at)));
-        let start = afters.chain(text.find(" before ")).chain(text.find(" at "));
-        text.split_at(start.min().unwrap_or(text.len()))
-    }
-
-    /// Parses the second result of [`PointTrigger::split`]. Returns `None` if it is malformed.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let (phase, operation, pattern, nth) = match words[..] {
-            ["at", "new-point"] => return Some(Self::New),
-            [phase @ ("before" | "after"), operation, pattern] => (phase, operation, pattern, 1),
-            [phase @ ("before" | "after"), operation, pattern, nth] => {
-                let nth = nth.strip_prefix('#')?.parse().ok();
-                (phase, operation, pattern, nth.filter(|nth| *nth > 0)?)
-            }
-            _ => return None,
-        };
-        let mut operations = DiskOperation::ALL.into_iter();
-        let point = CrashPoint {
-            operation: operations.find(|known| known.name() == operation)?,
-            pattern: pattern.to_owned(),
-            is_after: phase == "after",
-        };
-        let is_relative = !pattern.split('/').any(str::is_empty);
-        is_relative.then_some(Self::Nth(point, nth))
-    }
 }
 
 impl fmt::Display for CrashPoint {
@@ -181,7 +160,8 @@ mod tests {
             assert_eq!(point.pattern, pattern);
             assert!(point.matches(&point, path), "{path}");
             let trigger = PointTrigger::Nth(point, 1);
-            assert_eq!(PointTrigger::parse(&trigger.to_string()), Some(trigger));
+            let parsed = crate::trigger::Trigger::parse(&trigger.to_string());
+            assert_eq!(parsed, Some(crate::trigger::Trigger::Point(trigger)));
         }
     }
 

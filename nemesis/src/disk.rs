@@ -33,7 +33,7 @@ mod volume;
 #[cfg(test)]
 mod reference;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +48,7 @@ pub use self::{
 };
 pub use crate::compat::{Ailment, AilmentId, DiskWanted};
 use crate::{
+    aim::Aim,
     node::Node,
     proof::{Damaged, Lost},
     sync::lock,
@@ -103,7 +104,7 @@ pub trait Disks: Send + Sync {
 
     /// Returns the crash points of the disks, if they are watched.
     #[doc(hidden)]
-    fn crash_points(&self) -> Option<&crash_points::CrashPoints> {
+    fn crash_points(&self) -> Option<&Arc<crash_points::CrashPoints>> {
         None
     }
 
@@ -138,6 +139,17 @@ pub trait Disks: Send + Sync {
     ///
     /// Fails if the node has no disk, the disk holds nothing to damage, or it cannot be remounted.
     fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError>;
+
+    /// Flips bits or truncates like [`Disks::damage`], at `aim`. Also returns the chosen place.
+    #[doc(hidden)]
+    fn damage_at(
+        &self,
+        node: Node,
+        (damage, _aim): (Damage, &Aim),
+        _seed: u64,
+    ) -> Result<(Damaged, Aim), DiskError> {
+        Err(DiskError::Nothing { node, damage })
+    }
 
     /// Reverts the last damage to the disk of `node`, except for data that has since been
     /// overwritten. The node's processes must have exited.

@@ -21,10 +21,12 @@
 
 pub(crate) mod actions;
 pub mod admin;
+pub(crate) mod chase;
 pub mod clock;
 pub(crate) mod declared;
 pub mod disk;
 pub(crate) mod generator;
+pub(crate) mod hold;
 pub(crate) mod injection;
 pub(crate) mod model;
 mod notation;
@@ -52,7 +54,7 @@ pub(crate) use self::{
     actions::{FaultAction, FaultKind},
     model::ClusterModel,
     parameters::InvalidFault,
-    spec::{FaultSpec, ScheduledFault},
+    spec::{FaultSpec, ScheduledFault, Selector},
 };
 use self::{
     injection::{FaultResult, Injection, widen},

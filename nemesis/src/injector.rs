@@ -98,6 +98,9 @@ impl FaultDriver<'_> {
             if !stopped && pacer.wait(planned) {
                 origin += (origin + offset).elapsed();
             }
+            if pacer.awaits_recovery(planned) {
+                reservations.end_rests();
+            }
             let start = origin + Duration::from_millis(lag.ms());
             let injection = || Injection::new(self, planned, start);
             let obstacle = if self.stop.is_requested() {

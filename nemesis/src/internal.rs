@@ -4,22 +4,30 @@
 //! express roles or declared faults. The types here extend them, and are stored in the same form.
 
 pub use crate::{
+    aim::{Aim, Region},
     backend::declared::{CustomStep, DeclaredFaults},
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
     disk::crash_points::CrashPoints,
     fault::{
         actions::{FaultAction, FaultKind},
+        chase::Chase,
         declared::{CustomFault, VersionChange},
+        hold::Hold,
         injection::{FaultDriver, FaultReport, FaultUpdate, election::takes_out_leader},
         model::{ClusterModel, CustomDeclaration, is_reserved},
-        spec::{FaultSpec, ScheduledFault},
+        spec::{FaultSpec, ScheduledFault, Selector},
     },
     injector::{
         pacing::{PacedRun, Pacing},
         unhealed::may_change_members,
     },
-    proof::confirmation::{Confirmation, FaultEffect},
+    network::tap::{Segment, Tap, TapVerdict},
+    proof::confirmation::{Cause, Confirmation, FaultEffect},
     scenario::play::FaultRequest,
     schedule::fault_plan::FaultPlan,
     topology::{Availability, Role, Topology, majority, minority},
+    trigger::{
+        SendTrigger, Trigger,
+        events::{EventTraps, Occurrence},
+    },
 };

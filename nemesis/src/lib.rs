@@ -25,6 +25,7 @@
 //! | [`clock`] | wall-clock skew |
 //! | [`disk`] | simulated disks that can lose power, fail or misreport |
 //! | [`process`] | supervision of node processes through pidfds |
+//! | `trigger` | the disk operations, packets and events that a fault can wait for |
 //! | [`backend`] | the set of fault backends that a deployment provides |
 //! | [`fault`], [`schedule`] | faults and schedules as serializable data |
 //! | [`planner`] | a pure function from nemesis, cluster size, duration and seed to a schedule |
@@ -35,6 +36,7 @@
 //! The crate knows nothing about client protocols, operations or verdicts, and uses no async
 //! runtime.
 
+mod aim;
 pub mod allocator;
 pub mod backend;
 pub mod clock;
@@ -62,6 +64,7 @@ mod sync;
 mod sys;
 mod text;
 mod topology;
+mod trigger;
 
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use compat::{Addressee, Ailment, Asked, Whom, lever};

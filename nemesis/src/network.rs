@@ -15,9 +15,10 @@ mod netlink;
 mod orphan;
 mod resend;
 mod switch;
+pub(crate) mod tap;
 mod veth;
 
-use std::{collections::BTreeSet, io, net::Ipv4Addr, time::Duration};
+use std::{collections::BTreeSet, io, net::Ipv4Addr, sync::Arc, time::Duration};
 
 pub use backend::{Backend, BackendPreference, Choice, NetworkNameError};
 pub use backoff::{OldConnection, TcpBackoff};
@@ -168,6 +169,16 @@ pub trait Network: Send + Sync {
 
     /// Returns the installed packet faults.
     fn shapings(&self) -> Vec<PacketFaultId>;
+
+    /// Passes all packets through `tap`, for the fault `id`. Returns false if the backend cannot.
+    #[doc(hidden)]
+    fn tap(&self, _id: u32, _tap: Arc<dyn tap::Tap>) -> bool {
+        false
+    }
+
+    /// Removes the tap of the fault `id`, if it has one, and forwards the packets that it releases.
+    #[doc(hidden)]
+    fn untap(&self, _id: u32) {}
 }
 
 /// An error from creating a network or injecting a network fault.

@@ -35,6 +35,7 @@ mod background;
 mod commands;
 mod compound;
 mod declared;
+mod exposure;
 mod groups;
 #[doc(hidden)]
 pub mod internal;

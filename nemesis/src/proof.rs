@@ -21,7 +21,7 @@ pub use self::{
     process::{CrashLooped, Killed, Paused, Slowed, StartKilled, Starved, Stopped, Successor},
 };
 pub(crate) use self::{
-    confirmation::{Confirmation, FaultEffect},
+    confirmation::{Cause, Confirmation, FaultEffect},
     process::StoppedProcess,
 };
 #[allow(deprecated, reason = "re-exported at its released path")]

@@ -24,8 +24,12 @@ fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
     if let Some(system) = &mut opened.evidence.plan.system {
         system.resolve_programs(opened.directory.path())?;
     }
-    // Repeat the crash points that the run reached, instead of choosing new ones.
+    // Repeat the crash points and files that the run chose, instead of choosing new ones.
     let (plan, record) = (&mut opened.evidence.plan, &opened.evidence.record);
+    plan.schedule.faults.retain(|planned| {
+        let has_run = record.faults.iter().any(|it| it.planned == *planned);
+        has_run || !planned.fault.is_in_first_start()
+    });
     for planned in &mut plan.schedule.faults {
         if let Some(report) = record.faults.iter().find(|it| it.planned == *planned) {
             planned.fault = report.fault_as_injected();

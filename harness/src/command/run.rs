@@ -21,7 +21,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::getppid;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::doctor::{Row, choose, choose_disk};
-use ordeal_nemesis::network::Backend;
+use ordeal_nemesis::network::{Backend, BackendPreference};
 use ordeal_nemesis::sandbox::{self, Sandbox, SandboxError};
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
@@ -316,7 +316,20 @@ fn select_backends(
     sandbox: &Sandbox,
 ) -> Result<(Backend, Option<DiskKind>, BackendChoices), Failure> {
     loop {
-        let (network, mut rows) = choose(sandbox, plan.network, &plan.faults().basic());
+        let needs_switch = plan
+            .faults()
+            .faults
+            .iter()
+            .any(|it| it.fault.needs_switch());
+        let preference = if needs_switch {
+            BackendPreference::Switch
+        } else {
+            plan.network
+        };
+        let (mut network, mut rows) = choose(sandbox, preference, &plan.faults().needs());
+        if preference != plan.network {
+            "iptables cannot hold or wait for packets".clone_into(&mut network.why);
+        }
         let (disk, disk_rows) = select_disks(plan, sandbox)?;
         rows.extend(disk_rows);
         let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
@@ -345,7 +358,7 @@ type DiskChoice = (DiskKind, String);
 fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
     match plan.disk {
         DiskSetting::Backend(preference) => {
-            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().disk_needs());
+            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().needs());
             Ok((
                 choice.map(|choice| (choice.backend.into(), choice.to_string())),
                 rows,

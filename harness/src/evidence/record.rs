@@ -1,7 +1,9 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
-use crate::facts::{ActiveFaults, Convergence, LostFiles, MemberDoubt, StalledGroup, Unhealed};
+use crate::facts::{
+    ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, StalledGroup, Unhealed,
+};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
@@ -95,6 +97,12 @@ pub(crate) struct RunRecord {
     /// The crash points that the nodes passed and how often, if a fault waited for one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) crash_points: Vec<(CrashPoint, u64)>,
+    /// The outcome of the steps before the final reads, if the run had any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) closing: Option<Closing>,
+    /// Whether the run ended early because too many nodes had crashed for the rest to serve.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_died_out: bool,
     /// Whether each process used one client throughout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_sessions: bool,

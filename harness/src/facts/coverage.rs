@@ -225,3 +225,12 @@ pub(crate) struct TestedPoint {
     /// The ids of the faults that happened at it.
     pub(crate) faults: Vec<u32>,
 }
+
+/// The outcome of the steps between recovery and the final reads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Closing {
+    /// The nodes that led in turn.
+    pub(crate) leaders: std::collections::BTreeSet<ordeal_nemesis::Node>,
+    /// Whether all nodes were killed and restarted.
+    pub(crate) has_restarted: bool,
+}

@@ -49,7 +49,7 @@ impl DiskSetting {
     pub(crate) fn lacks(self, fault: &FaultSpec) -> bool {
         matches!(self, DiskSetting::Real(_))
             && match fault.basic() {
-                _ if fault.trigger.is_some() => true,
+                _ if fault.watches_disk() => true,
                 Some(Fault::Disk(fault)) => !LoopDisks::supports(fault.ailment),
                 Some(Fault::Damage(_)) => true,
                 _ => false,
@@ -129,7 +129,7 @@ mod tests {
         let simulated = plan("").unwrap();
         let count = simulated.schedule.faults.len();
         let (moved, omitted) = simulated.move_to(generated.disk).unwrap();
-        assert_eq!(moved.schedule.faults.len(), count - 1);
+        assert_eq!(moved.schedule.faults.len(), count - 4);
         insta::assert_snapshot!(omitted.unwrap());
     }
 

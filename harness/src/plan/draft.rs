@@ -89,7 +89,8 @@ pub(crate) struct Draft {
     #[arg(long, value_name = "SIZE")]
     pub(crate) disk_capacity: Option<Capacity>,
     /// Cut power to all nodes right after the first acknowledged write, instead of waiting for all
-    /// nodes and flushing their new installation
+    /// nodes and flushing their new installation. With --nemesis crash-points, crash the nodes
+    /// during their first start instead
     #[arg(long, num_args = 0, default_missing_value = "true")]
     pub(crate) crash_first_start: Option<bool>,
     /// Duration of the fault injection phase [default: 30s; longer for a target with several groups
@@ -187,6 +188,10 @@ pub(crate) struct Draft {
     pub(crate) await_elections: Option<bool>,
     #[arg(skip)]
     pub(crate) await_recovery: Option<bool>,
+    #[arg(skip)]
+    pub(crate) rotate_leaders: Option<bool>,
+    #[arg(skip)]
+    pub(crate) final_restart: Option<bool>,
     /// An explicit fault schedule. If absent, one is generated.
     #[arg(skip)]
     pub(crate) fault: Option<Vec<ScheduledFault<String>>>,

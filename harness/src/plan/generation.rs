@@ -3,13 +3,15 @@
 
 use super::error::ListProblem;
 use super::timing::SpanRange;
-use super::{Plan, PlanError};
+use super::{DiskSetting, Plan, PlanError};
 use crate::target::system::Description;
 use ordeal_nemesis::backend::AdminCommandKind;
-use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
+use ordeal_nemesis::disk::DiskBackendPreference;
+use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultPlan, FaultSpec, takes_out_leader};
+use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::internal::{
-    Episode, Spacing, classes, default_episodes, in_turn, named_episodes, plan_list, sequence,
-    with_opening, within,
+    Episode, Spacing, classes, default_episodes, exposures, in_turn, named_episodes, plan_list,
+    sequence, with_opening, within,
 };
 use ordeal_nemesis::planner::{self, Nemesis, PlanSpec};
 use ordeal_nemesis::{FaultClass, Schedule};
@@ -124,7 +126,7 @@ impl Generation<'_> {
                 seed: self.plan.seed.wrapping_add(index * 1_000_000),
                 ..self.spec(topology.size(group), time_ms)
             };
-            match self.of_group(&spec, group == topology.admin_group()) {
+            match self.of_group(&spec, group) {
                 Ok(schedule) => schedules.push((
                     group,
                     self.supported(within(schedule, topology, group), group),
@@ -180,8 +182,8 @@ impl Generation<'_> {
     }
 
     /// Generates the schedule of one group, as if it were the whole cluster.
-    fn of_group(&self, spec: &PlanSpec, is_admin: bool) -> Result<Schedule, PlanError> {
-        let plan = self.plan;
+    fn of_group(&self, spec: &PlanSpec, group: &str) -> Result<FaultPlan, PlanError> {
+        let (plan, is_admin) = (self.plan, group == self.model.topology.admin_group());
         if !plan.has_extra_faults() {
             let spacing = if plan.timing.is_custom() {
                 Spacing::Sequential
@@ -190,20 +192,51 @@ impl Generation<'_> {
             };
             let schedule = plan_list(spec, plan.nemesis.members(), spacing)?;
             check_members(plan, &schedule)?;
-            return Ok(schedule);
+            return Ok(schedule.into());
         }
         let schedule = planner::plan_with_compound_faults(spec)?;
         let mut schedule = planner::with_background_faults(schedule, spec);
         if self.has_compound_commands && is_admin {
             schedule = planner::with_admin_commands(schedule, spec);
         }
+        let (exposing, gap_ms) = exposures(spec, |fault| self.supports(fault, group));
+        let mut gap_start_ms = None;
         if !plan.has_released_defaults {
-            schedule = with_opening(schedule, spec, !plan.is_bundled());
+            (schedule, gap_start_ms) = with_opening(schedule, spec, !plan.is_bundled(), gap_ms);
         }
         if self.detects_corruption {
             schedule = planner::with_bit_rot(schedule, spec);
         }
-        Ok(schedule)
+        let mut schedule = FaultPlan::from(schedule);
+        for mut planned in exposing {
+            let Some(start_ms) = gap_start_ms else { break };
+            planned.at_ms += start_ms;
+            schedule.faults.push(planned);
+        }
+        Ok(schedule.numbered())
+    }
+
+    /// Returns true if the target and the requested backends permit `fault` in `group`.
+    fn supports(&self, fault: &FaultSpec, group: &str) -> bool {
+        let (plan, model, without) = (self.plan, &self.model, self.without(group));
+        if let Some(kind) = fault.admin_kind() {
+            let is_declared = plan.system.is_none() || model.admin.contains(&kind);
+            return plan.admin_commands && is_declared && group == model.topology.admin_group();
+        }
+        let has = |class| !without.contains(&class);
+        let (is_chase, has_delay) = match &fault.action {
+            FaultAction::Chase(chase) => (true, chase.shaping.is_some()),
+            _ => (false, false),
+        };
+        let fails_over = plan.has_visible_failover() && model.topology.can_fail_over(group);
+        let is_simulated = matches!(plan.disk, DiskSetting::Backend(backend)
+            if backend != DiskBackendPreference::Seccomp);
+        fault.class().basic().is_none_or(has)
+            && (!fault.is_crash() || has(FaultClass::Kill))
+            && (!has_delay || has(FaultClass::Packet))
+            && (fails_over || !(is_chase || takes_out_leader(fault)))
+            && (!fault.needs_switch() || plan.network != BackendPreference::Iptables)
+            && (!fault.watches_disk() || is_simulated && has(FaultClass::PowerLoss))
     }
 }
 
@@ -227,7 +260,7 @@ impl Plan {
     }
 
     /// Returns the fault classes that a role of `group` is not designed to tolerate.
-    fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
+    pub(super) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
         let (topology, roles) = (
             self.topology(),
             self.system.iter().flat_map(Description::roles),

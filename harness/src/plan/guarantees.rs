@@ -75,25 +75,6 @@ impl Plan {
         let monitor = monitor_at(workload, &self.guarantees.levels);
         monitor.filter(|_| self.guarantees.loss_window.is_none())
     }
-
-    /// Returns an error if the plan should stop at a violation that it cannot detect in time.
-    pub(super) fn check_stop_on_violation(&self, workload: &dyn Workload) -> Result<(), PlanError> {
-        if !self.stop_on_violation || self.monitor(workload).is_some() {
-            return Ok(());
-        }
-        let subject = match (
-            self.guarantees.loss_window,
-            self.guarantees.describe_levels(),
-        ) {
-            (Some(window), _) => format!("a loss window ({window})"),
-            (None, Some(levels)) => format!("the level {levels}"),
-            (None, None) => format!("workload {}", self.workload_name()),
-        };
-        Err(PlanError::Invalid(format!(
-            "stop_on_violation is not supported for {subject}, which is checked only after the \
-             run; remove it"
-        )))
-    }
 }
 
 #[cfg(test)]
@@ -144,16 +125,5 @@ mod tests {
         let stored = format!("format = 1\n{RUN}[options]\nisolation = 'read-committed'");
         assert_eq!(level("", &stored), None);
         assert_eq!(level("options = { commit = 'on' }", &stored), None);
-    }
-
-    #[test]
-    fn run_cannot_stop_at_a_violation_that_only_its_end_shows() {
-        let errors = [
-            "workload = 'register'\nlevel = 'eventual'",
-            "loss_window = '1s'",
-        ];
-        let errors = errors.map(|flags| plan(&format!("stop_on_violation = true\n{flags}"), RUN));
-        insta::assert_snapshot!(errors.map(|it| it.unwrap_err().to_string()).join("\n"));
-        assert!(plan("stop_on_violation = true", RUN).is_ok());
     }
 }

@@ -24,11 +24,11 @@ pub(crate) struct Nemeses {
 }
 
 impl Nemeses {
-    pub(super) fn members(&self) -> &[Nemesis] {
+    pub(crate) fn members(&self) -> &[Nemesis] {
         &self.members
     }
 
-    pub(super) fn declared(&self) -> &BTreeSet<String> {
+    pub(crate) fn declared(&self) -> &BTreeSet<String> {
         &self.declared
     }
 

@@ -78,26 +78,29 @@ impl ScenarioDraft {
         }
         let (model, unsurvivable) = (plan.model(), plan.unsurvivable);
         let (file, lines) = self.origin;
-        let error = |step: usize, message: String| {
-            let line = lines.get(step.saturating_sub(1)).copied().unwrap_or(1);
-            PlanError::Invalid(format!("{file}, line {line}: {message}"))
-        };
+        let error = |step, message| located(&file, &lines, step, message);
         if self.exit > Exit::NoProgress.code() {
             let message = format!("exit must be 0, 1, 2 or 3, got {}", self.exit);
             return Err(error(0, message));
         }
         if self.step.len() > STEPS_MAX {
-            let message = format!(
-                "a scenario may have at most {STEPS_MAX} steps, got {}",
-                self.step.len()
-            );
-            return Err(error(STEPS_MAX, message));
+            return Err(error(STEPS_MAX, too_long(self.step.len())));
         }
         let steps = (1..).zip(self.step).map(|(number, step)| {
             let problem = |message| error(number, format!("step {number}: {message}"));
-            step.into_inner().step().map_err(problem)
+            step.into_inner().expand(STEPS_MAX).map_err(problem)
         });
         let steps = steps.collect::<Result<Vec<_>, _>>()?;
+        // From here on, steps are numbered as they run, and a repeated one has its block's line.
+        let lines = steps
+            .iter()
+            .zip(&lines)
+            .map(|(steps, line)| vec![*line; steps.len()]);
+        let (lines, steps) = (lines.flatten().collect::<Vec<_>>(), steps.concat());
+        let error = |step, message| located(&file, &lines, step, message);
+        if steps.len() > STEPS_MAX {
+            return Err(error(STEPS_MAX, too_long(steps.len())));
+        }
         let script = Script { steps };
         if let Err(problem) = script.check_in(&model) {
             return Err(error(problem.step, problem.to_string()));
@@ -130,6 +133,16 @@ impl ScenarioDraft {
             script,
         })
     }
+}
+
+/// Returns the error `message` for the step number `step`, whose line in `file` is in `lines`.
+fn located(file: &str, lines: &[usize], step: usize, message: impl fmt::Display) -> PlanError {
+    let line = lines.get(step.saturating_sub(1)).copied().unwrap_or(1);
+    PlanError::Invalid(format!("{file}, line {line}: {message}"))
+}
+
+fn too_long(steps: usize) -> String {
+    format!("a scenario may have at most {STEPS_MAX} steps, got {steps}")
 }
 
 /// Returns the first step at which the script has destroyed more disks than `group` tolerates,
@@ -204,8 +217,8 @@ impl ScenarioDraft {
         let steps = self
             .step
             .iter()
-            .filter_map(|step| step.get_ref().clone().step().ok());
-        let steps = steps.collect();
+            .filter_map(|step| step.get_ref().clone().expand(STEPS_MAX).ok());
+        let steps = steps.flatten().collect();
         Script { steps }.longest() + SLACK
     }
 }

@@ -12,6 +12,7 @@ use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::{Directories, DiskBackendPreference};
 use ordeal_nemesis::doctor::Row;
 use ordeal_nemesis::internal::{FaultKind, FaultPlan, ScheduledFault};
+use ordeal_nemesis::planner::internal::CRASH_POINTS;
 use ordeal_nemesis::planner::{Nemesis, atlas};
 use ordeal_workloads::seed;
 use rand::seq::SliceRandom;
@@ -19,6 +20,9 @@ use std::collections::BTreeMap;
 
 /// The duration of the power loss that `--crash-first-start` adds.
 const FIRST_CRASH_MS: u64 = 1000;
+
+/// The most crashes that a sweep injects during the first start.
+const FIRST_START_CRASHES: usize = 40;
 
 /// The fault classes that were excluded from a generated schedule, each with the reason.
 pub(crate) type ExcludedFaults = BTreeMap<FaultClass, String>;
@@ -112,26 +116,50 @@ fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
 fn generate(plan: &Plan, detects_corruption: bool) -> Result<FaultPlan, PlanError> {
     let detects_corruption = detects_corruption && !matches!(plan.disk, DiskSetting::Real(_));
     let time_ms = plan.time.as_millis();
-    let mut faults = Vec::new();
-    if plan.crash_first_start {
-        let fault = "power-loss all".parse().expect("the notation is valid");
-        faults.push(ScheduledFault {
-            id: 1,
-            at_ms: 0,
-            for_ms: FIRST_CRASH_MS,
-            fault,
-        });
-    }
-    let offset_ms = faults.len() as u64 * (FIRST_CRASH_MS + atlas::CATCH_UP_MS);
+    let mut faults = first_crashes(plan);
+    let first = u32::try_from(faults.len()).expect("there are few first crashes");
+    let offset_ms = u64::from(plan.crash_first_start) * (FIRST_CRASH_MS + atlas::CATCH_UP_MS);
     if faults.is_empty() || time_ms >= 2 * offset_ms {
         for mut planned in draw(plan, time_ms - offset_ms, detects_corruption)?.faults {
-            planned.id += u32::from(plan.crash_first_start);
+            planned.id += first;
             planned.at_ms += offset_ms;
             faults.push(planned);
         }
     }
     faults.retain(|planned| !(plan.nemesis.is_combined() && plan.disk.lacks(&planned.fault)));
     validate(plan, FaultPlan { faults })
+}
+
+/// Returns the faults that `--crash-first-start` adds. In a sweep of crash points, the seed selects
+/// kills or power losses, of one node or of all.
+fn first_crashes(plan: &Plan) -> Vec<ScheduledFault> {
+    let mut texts = vec![("power-loss all".to_owned(), FIRST_CRASH_MS)];
+    // With several roles, a node may need others that only the startup brings up in order.
+    if plan.nemesis.declared().contains(CRASH_POINTS) && plan.topology().roles.len() == 1 {
+        let crash = if plan.seed % 2 == 1 {
+            "kill"
+        } else {
+            "power-loss"
+        };
+        let nodes = if plan.seed.wrapping_sub(1) % 4 < 2 {
+            "all"
+        } else {
+            "n1"
+        };
+        let text = format!("{crash} {nodes} at new-point in first-start");
+        texts = vec![(text, 1); FIRST_START_CRASHES];
+    }
+
+    let wanted = texts.into_iter().filter(|_| plan.crash_first_start);
+    let planned = (1..)
+        .zip(wanted)
+        .map(|(id, (text, for_ms))| ScheduledFault {
+            id,
+            at_ms: u64::from(id - 1),
+            for_ms,
+            fault: text.parse().expect("the notation is valid"),
+        });
+    planned.collect()
 }
 
 fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {

@@ -45,9 +45,15 @@ impl Draft {
 impl Plan {
     /// Makes a generated schedule follow `target`, unless the user chose otherwise. `written` holds
     /// the draft's `await_elections` and `await_recovery`. The bundled node is fast enough for the
-    /// planned times.
+    /// planned times, unless triggers make them uncertain.
     pub(super) fn follow_target(&mut self, target: &dyn Target, written: [Option<bool>; 2]) {
-        let default = !self.is_bundled() && !self.schedule.faults.is_empty();
+        let has_triggers = self
+            .schedule
+            .faults
+            .iter()
+            .any(|it| it.fault.trigger.is_some());
+        let is_paced = !self.is_bundled() || self.is_sweep() || has_triggers;
+        let default = is_paced && !self.schedule.faults.is_empty();
         let [elections, recovery] = written.map(|key| key.unwrap_or(default));
         let elects = self.has_visible_failover() && target.tells_leader();
         let timing = &mut self.timing;
@@ -165,7 +171,8 @@ pub(super) mod tests {
     #[test]
     fn only_generated_schedules_wait_by_default() {
         for (text, expected) in [
-            ("", (false, false)),
+            ("", (true, true)),
+            ("time = '10s'", (false, false)),
             ("node_binary = '/bin/sh'", (true, true)),
             (
                 "node_binary = '/bin/sh'; node_flags = ['--replication=async']",

@@ -10,7 +10,7 @@ use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
 use super::worker::default_rate;
-use super::{FORMAT, Plan, recipe};
+use super::{ClosingSteps, FORMAT, Plan, recipe};
 use crate::names;
 use crate::span::Span;
 use crate::target::system::Description;
@@ -54,10 +54,12 @@ impl Draft {
         let has_random_flags = draft.node_flags.is_none();
         let is_generated = draft.fault.is_none() && draft.scenario.is_none();
         let waits = [draft.await_elections, draft.await_recovery];
+        let closing = draft.closing_keys();
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
         if is_generated {
             plan.follow_target(&*target, waits);
         }
+        plan.set_closing_steps(closing, is_generated);
         if has_random_flags && plan.schedule.classes().contains(&FaultKind::Memory) {
             plan.node_flags.retain(|flag| !target.saves_memory(flag));
         }
@@ -75,8 +77,7 @@ impl Draft {
         let (workload, load) = self.select_workload(target)?;
         let network = self.network.as_deref().map(BackendPreference::from_str);
         let (node_binary, nodes) = (self.binary()?, self.node_count()?);
-        let model = self.system.as_ref().map(|system| system.model(nodes));
-        let model = model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(nodes)));
+        let model = self.model(nodes);
         let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
         let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
         let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
@@ -102,6 +103,7 @@ impl Draft {
             crash_first_start: self.crash_first_start.unwrap_or(false),
             time: within("time", self.time.unwrap_or(self.default_time(&model)), TIME)?,
             timing: self.timing(),
+            closing: ClosingSteps::default(),
             warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
             rate: within("rate", self.rate(workers), RATE)?,
             concurrency,
@@ -130,7 +132,7 @@ impl Draft {
             system: self.system,
             has_released_defaults: self.has_released_defaults,
         };
-        plan.check_stop_on_violation(&*load)?;
+
         let given = self.fault.map(|faults| (faults, self.excluded_faults));
         with_faults(plan, target, self.scenario, given)
     }
@@ -177,6 +179,11 @@ impl Draft {
         let generated = secs(30 + 20 * further_groups + declared_s);
         let longest = |scenario: &ScenarioDraft| Span(scenario.longest().min(TIME.end().0));
         self.scenario.as_ref().map_or(generated, longest)
+    }
+
+    fn model(&self, nodes: u16) -> ClusterModel {
+        let model = self.system.as_ref().map(|system| system.model(nodes));
+        model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(nodes)))
     }
 
     fn rate(&self, workers: [u32; 3]) -> u32 {
@@ -238,7 +245,7 @@ fn with_faults(
     } else {
         schedule::assign(&mut plan, target, given)?;
     }
-    check_admin_commands(plan.check_disk()?, target)
+    check_admin_commands(plan.check_disk()?.check_network()?, target)
 }
 
 /// Returns `plan` if the target supports every admin command that its faults use.
@@ -261,6 +268,22 @@ fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanErr
              the faults that use it, or change node_flags",
             plan.target
         ))),
+    }
+}
+
+impl Plan {
+    /// Returns the plan if its network backend can inject all of its faults.
+    fn check_network(self) -> Result<Self, PlanError> {
+        let faults = self.faults().into_owned().faults;
+        match faults.iter().find(|one| one.fault.needs_switch()) {
+            Some(one) if self.network == BackendPreference::Iptables => {
+                Err(PlanError::Invalid(format!(
+                    "iptables cannot inject fault {} ({}); remove it, or use `--network switch`",
+                    one.id, one.fault
+                )))
+            }
+            _ => Ok(self),
+        }
     }
 }
 

@@ -127,6 +127,8 @@ impl<'a> NodeFault<'a> {
         let effect = match &fault.what.action {
             FaultAction::Basic(basic) => effect(basic, group_size),
             FaultAction::Version(_) => "was restarted in another version",
+            FaultAction::Chase(_) => "was one of several leaders that were isolated in turn",
+            FaultAction::Hold(_) => "had connections that were delivered late",
             _ => "was affected by a fault",
         };
         format!("{prefix}{node} {effect} ({}{window})", fault.what)

@@ -167,6 +167,7 @@ fn affected_nodes(record: &FaultReport) -> Vec<Node> {
         side.iter().copied().collect()
     };
     let shape = match record.planned.fault.basic() {
+        _ if record.planned.fault.selector.is_some() => return record.nodes.clone(),
         Some(Fault::Partition(shape)) => shape,
         Some(Fault::Packets(packets)) => return packet_targets(record, packets),
         _ => return record.nodes.clone(),

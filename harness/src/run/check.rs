@@ -18,6 +18,7 @@ mod progress;
 mod witness;
 
 pub(super) use assertions::may_excuse;
+pub(super) use progress::EXCUSED_WITHIN;
 pub(crate) use progress::unplanned_deaths;
 pub(crate) use witness::{attach_operations, restore_values};
 

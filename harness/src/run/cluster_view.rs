@@ -1,17 +1,20 @@
 //! The latest status of every node, which observers write and faults read.
 
+use super::mortality::Mortality;
 use crate::plan::Plan;
 use crate::target::parts::Status;
 use crate::target::{NodeReport, Target};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{ClockReport, Observer};
-use ordeal_nemesis::internal::majority;
+use ordeal_nemesis::internal::{EventTraps, FaultKind, FaultUpdate, Topology, majority};
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 /// The time for which one node acts as the substitute leader, if the target does not report its
 /// leader.
@@ -19,6 +22,9 @@ const SUBSTITUTE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The longest wait for the next poll of a node.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time after a change, or after a question about the nodes, for which they are polled quickly.
+const ATTENTION: Duration = Duration::from_millis(200);
 
 /// The latest status of every node.
 #[derive(Debug, Default)]
@@ -36,6 +42,15 @@ pub(crate) struct ClusterView {
     reports_leader: bool,
     /// The nodes outside the group that `leader` means if no group is named.
     other_groups: Vec<Node>,
+    /// The faults that wait for a status change or a log line.
+    pub(super) traps: EventTraps,
+    /// The time of the last change or question.
+    attended_at: Mutex<Option<Instant>>,
+    /// Asks the observers to poll now.
+    pub(super) wake: Notify,
+    mortality: Mutex<Mortality>,
+    /// Cancelled when too many nodes have crashed for the rest to serve.
+    dead: CancellationToken,
 }
 
 /// Selects the node that faults treat as the leader of a group that does not report one: the fixed
@@ -63,9 +78,8 @@ impl ClusterView {
             polled_at: Mutex::new(vec![None; usize::from(nodes)]),
             clock_reports: Mutex::new(vec![None; usize::from(nodes)]),
             responded_at: Mutex::new(vec![None; usize::from(nodes)]),
-            substitutes: Vec::new(),
             reports_leader: true,
-            other_groups: Vec::new(),
+            ..ClusterView::default()
         }
     }
 
@@ -94,6 +108,51 @@ impl ClusterView {
             reports_leader,
             ..ClusterView::new(plan.processes())
         }
+    }
+
+    /// Returns the number of nodes, including spares.
+    pub(super) fn node_count(&self) -> u16 {
+        u16::try_from(self.views.lock().len()).expect("at most 50 nodes")
+    }
+
+    /// Returns true if nothing has changed lately and nobody has asked about the nodes.
+    pub(super) fn is_at_rest(&self) -> bool {
+        let attended_at = *self.attended_at.lock();
+        attended_at.is_none_or(|time| time.elapsed() >= ATTENTION)
+    }
+
+    /// Makes the observers poll quickly for a while.
+    pub(super) fn attend(&self) {
+        let before = self.attended_at.lock().replace(Instant::now());
+        if before.is_none_or(|time| time.elapsed() >= ATTENTION) {
+            self.wake.notify_waiters();
+        }
+    }
+
+    /// Takes note of a fault's progress, which may have changed a node's state.
+    pub(super) fn observe(&self, update: &FaultUpdate) {
+        self.mortality.lock().observe(update);
+        self.attend();
+        if update.class == FaultKind::Pause {
+            self.wake.notify_waiters();
+        }
+    }
+
+    /// Records that `node` has exited on its own. Returns true if no fault can explain that.
+    pub(super) fn record_exit(&self, node: Node, topology: &Topology) -> bool {
+        let mut mortality = self.mortality.lock();
+        // A spare could take the place of a dead member.
+        let spares = self.node_count().saturating_sub(topology.count());
+        let is_unexplained = mortality.record_exit(node);
+        if mortality.is_fatal(topology, spares.into()) {
+            self.dead.cancel();
+        }
+        is_unexplained
+    }
+
+    /// Waits until too many nodes have crashed for the rest to serve.
+    pub(super) async fn died_out(&self) {
+        self.dead.cancelled().await;
     }
 
     /// Returns true if the nodes report whether they are the leader.
@@ -135,6 +194,7 @@ impl ClusterView {
 
     /// Returns the latest status of `node` with all its fields.
     pub(super) fn status(&self, node: Node) -> Option<Status> {
+        self.attend();
         self.views
             .lock()
             .get(usize::from(node.0) - 1)
@@ -144,6 +204,7 @@ impl ClusterView {
 
     /// Returns true if every node's status comes from a poll that started after `moment`.
     pub(super) fn is_from_after(&self, moment: Instant) -> bool {
+        self.attend();
         let is_fresh =
             |polled_at: &Option<Instant>| polled_at.is_some_and(|polled_at| polled_at > moment);
         self.polled_at.lock().iter().all(is_fresh)
@@ -157,6 +218,7 @@ impl ClusterView {
     /// Blocks until a poll of `node` that started after `moment` has ended. Returns false if that
     /// takes too long.
     pub(super) fn await_poll(&self, node: Node, moment: Instant) -> bool {
+        self.attend();
         let is_done =
             || self.polled_at.lock()[usize::from(node.0) - 1].is_some_and(|time| time > moment);
         while !is_done() && moment.elapsed() < POLL_TIMEOUT {
@@ -206,6 +268,7 @@ impl Observer for ClusterView {
     }
 
     fn leaders(&self) -> Vec<Node> {
+        self.attend();
         let leaders = ClusterView::leaders(self).into_iter();
         let substitutes = self.substitutes.iter().map(SubstituteLeader::now);
         leaders
@@ -215,6 +278,7 @@ impl Observer for ClusterView {
     }
 
     fn clock_told(&self, node: Node) -> Option<ClockReport> {
+        self.attend();
         self.clock_reports
             .lock()
             .get(usize::from(node.0) - 1)
@@ -235,6 +299,19 @@ impl Observer for ClusterView {
         // Read the time first. It is stored after the view, so the view is at least as recent.
         let is_fresh = self.polled_at.lock()[index].is_some_and(|polled_at| polled_at > since);
         is_fresh && self.views.lock()[index].is_some()
+    }
+
+    fn events(&self) -> Option<&EventTraps> {
+        Some(&self.traps)
+    }
+
+    fn log_index(&self, node: Node) -> Option<u64> {
+        let report = self.view(node)?;
+        Some(report.last.max(report.applied.unwrap_or(0)))
+    }
+
+    fn is_dead(&self) -> bool {
+        self.dead.is_cancelled()
     }
 }
 

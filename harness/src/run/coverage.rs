@@ -15,7 +15,7 @@ use crate::evidence::Evidence;
 use crate::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
 };
-use crate::verdict::AxisVerdict;
+use crate::verdict::{AxisVerdict, CLOSING};
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
@@ -87,11 +87,14 @@ impl<'a> Coverage<'a> {
         let mut findings = vec![faults, self.service.finding()];
         findings.extend(timing::check_failover(evidence));
         findings.extend(steps::check_completion(evidence));
+        findings.extend(check_triggers(evidence));
         let rate = self.request_rate.finding(evidence);
         findings.extend(rate.clone());
         findings.extend(self.activity.finding());
         findings.extend(events);
         findings.extend(crash_points::finding(record));
+        let closing = record.closing.iter();
+        findings.extend(closing.map(|it| Finding::new(CLOSING, Validity::Valid, it)));
         let axis = AxisVerdict::of(findings);
         match rate {
             // The summary mentions a missed rate even if another finding is worse.
@@ -165,6 +168,21 @@ fn check_faults(
         finding.statistics.insert(class.to_string(), counts);
     }
     finding
+}
+
+/// Returns an unknown finding if a scenario has a fault whose trigger never fired. Its step does
+/// not wait for that.
+fn check_triggers(evidence: &Evidence) -> Option<Finding> {
+    evidence.plan.scenario.as_ref()?;
+    let mut faults = evidence.record.faults.iter();
+    let missed =
+        faults.find(|it| it.planned.fault.trigger.is_some() && !it.effect.is_installed())?;
+    let facts = UnconfirmedFault {
+        fault: missed.into(),
+        effect: missed.effect.clone(),
+        healed: missed.healed,
+    };
+    Some(Finding::new("triggers", Validity::Unknown, &facts))
 }
 
 /// Returns the anomaly for a fault that was not confirmed or not healed.

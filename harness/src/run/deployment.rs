@@ -86,7 +86,8 @@ impl Deployment {
         };
         let (disks, prepare) = setting.disks.map(create).transpose()?.unzip();
         let (deaths, roster) = (Deaths::default(), Arc::new(Roster::new(cluster.clone())));
-        let on_exit = exit_handler(setting, live, deaths.clone(), roster.clone());
+        let records = (deaths.clone(), roster.clone());
+        let on_exit = exit_handler(plan, setting, live, records, cluster);
         let options = SpawnOptions {
             prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
             clocks: clocks.clone(),
@@ -267,20 +268,28 @@ fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunEr
 
 /// Returns the function that records a node's unexpected exit.
 fn exit_handler(
+    plan: &Plan,
     setting: &RunSetting,
     live: Arc<Live>,
-    deaths: Deaths,
-    roster: Arc<Roster>,
+    (deaths, roster): (Deaths, Arc<Roster>),
+    cluster: &Arc<ClusterView>,
 ) -> impl Fn(UnexpectedExit) + Send + Sync + use<> {
     let (clock, directory, disks) = (setting.clock, setting.directory.clone(), setting.disks);
+    let violation = plan.stop_on_violation.then(|| setting.violation.clone());
+    let (cluster, topology) = (cluster.clone(), plan.topology());
     move |death| {
         if let Some(full) = disk_full_error(&death, disks, &directory) {
             directory.alarm().raise(full);
         }
         if roster.get(death.node).is_none() {
             live.print_death(&death);
-            let time = clock.now();
+            let (time, node) = (clock.now(), death.node);
             deaths.lock().push(NodeDeath { time, death });
+            if cluster.record_exit(node, &topology)
+                && let Some(violation) = &violation
+            {
+                drop(violation.set(format!("{node} crashed")));
+            }
         }
     }
 }

@@ -55,7 +55,7 @@ impl DiskKind {
         }
         Ok(match self {
             DiskKind::Fuse => {
-                let points = plan.faults().has_crash_points().then(Arc::default);
+                let points = plan.faults().holds_disks().then(Arc::default);
                 let disks = FuseDisks::mount_with(sandbox, paths, plan.directories, points)?;
                 let disks = Arc::new(disks.with_capacity(plan.disk_bytes()));
                 let shared = disks.clone();

@@ -50,6 +50,7 @@ impl InjectionContext {
                 let notation = fault_states.notation(event.fault);
                 self.live.announce(&event, &notation);
             }
+            self.cluster.observe(&event);
             if !background.contains(&event.fault) {
                 self.nodes.tasks.observe(&event);
             }
@@ -65,7 +66,7 @@ impl InjectionContext {
             model: &plan.model(),
             declared: Some(&*self.nodes),
             stop_timeout: self.times.stop,
-            spares: plan.processes() - plan.nodes,
+            spares: self.cluster.node_count() - plan.nodes,
             backends: &self.backends,
             observer: &*self.cluster,
             clock: &|| self.clock.now().0,

@@ -24,6 +24,7 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::ClockReport;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
+use ordeal_nemesis::internal::Occurrence;
 use ordeal_nemesis::network::Namespace;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
@@ -34,6 +35,12 @@ use tokio_util::sync::CancellationToken;
 
 /// The pause after a `ready` command has failed.
 const READY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The interval between polls while a fault waits for a status change.
+const TRIGGER_INTERVAL: Duration = Duration::from_millis(15);
+
+/// The interval between polls of a cluster at rest. A poll costs as much as a read.
+const REST_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The threads that poll the nodes, one per node.
 pub(super) struct ClusterObservers {
@@ -133,6 +140,7 @@ impl NodeObserver {
     async fn run(mut self, stop: &CancellationToken) {
         let index = usize::from(self.node.0) - 1;
         let (mut last, mut entered) = (None, self.namespace.renewals());
+        let cluster = self.cluster.clone();
         while !stop.is_cancelled() {
             // A power loss replaces the namespace. If entering it fails, the next poll retries.
             let renewals = self.namespace.renewals();
@@ -140,16 +148,26 @@ impl NodeObserver {
                 entered = renewals;
             }
             let (polled_at, requested_at) = (Instant::now(), self.clock.now());
-            let status = self.poll().await;
+            let (nodes, node) = (self.nodes.clone(), self.node);
+            // A paused node cannot respond, so there is no need to wait for the timeout.
+            let paused = async {
+                while !matches!(nodes.state(node), State::Paused { .. }) {
+                    cluster.wake.notified().await;
+                }
+            };
+            let status = tokio::select! {
+                biased;
+                () = paused => None,
+                status = self.poll() => status,
+            };
             let view = status.as_ref().map(|status| &status.report);
             self.record_clock(index, requested_at, view.and_then(|view| view.ahead));
-            let observed = view.map(|view| (view.role.clone(), view.term));
+            let observed = view.map(|view| (view.role.clone(), view.term, view.leads));
+            cluster.update(index, polled_at, status);
             if last.as_ref() != Some(&observed) {
-                let (role, term) = observed.clone().unzip();
-                self.record(role.unwrap_or_else(|| "silent".to_owned()), term);
+                self.publish_change(last.flatten(), observed.clone());
                 last = Some(observed);
             }
-            self.cluster.update(index, polled_at, status);
             if let Some(after) = self.promote_after
                 && self.cluster.is_successor(index, after)
             {
@@ -160,8 +178,44 @@ impl NodeObserver {
                 };
                 self.record(role, None);
             }
-            let _ = tokio::time::timeout(self.interval, stop.cancelled()).await;
+            tokio::select! {
+                () = tokio::time::sleep(self.next_interval(matches!(last, Some(Some(_))))) => {}
+                () = cluster.wake.notified() => {}
+                () = stop.cancelled() => {}
+            }
         }
+    }
+
+    /// Returns the delay before the next poll of a node that `has_responded` to the last one.
+    fn next_interval(&self, has_responded: bool) -> Duration {
+        let cluster = &self.cluster;
+        let has_leader = !cluster.reports_leader() || cluster.leader().is_some();
+        // Digests are compared only if two nodes are seen at the same index.
+        let is_needed = self.promote_after.is_some() || self.last_digest.is_some();
+        if cluster.traps.awaits_status() {
+            self.interval.min(TRIGGER_INTERVAL)
+        } else if has_responded && has_leader && !is_needed && cluster.is_at_rest() {
+            self.interval.max(REST_INTERVAL)
+        } else {
+            self.interval
+        }
+    }
+
+    /// Reports a change of the node's role, term and leadership. `None` means no response.
+    fn publish_change(&self, old: Option<(String, u64, bool)>, new: Option<(String, u64, bool)>) {
+        let silent = || ("silent".to_owned(), 0, false);
+        let term = new.as_ref().map(|(_, term, _)| *term);
+        let ((old_role, old_term, led), (role, _, leads)) =
+            (old.unwrap_or_else(silent), new.unwrap_or_else(silent));
+        let traps = &self.cluster.traps;
+        if leads && (!led || term != Some(old_term)) {
+            traps.publish(self.node, &Occurrence::NewLeader);
+        }
+        if role != old_role {
+            traps.publish(self.node, &Occurrence::Role(role.clone()));
+        }
+        self.cluster.attend();
+        self.record(role, term);
     }
 
     /// Returns the node's status, if it is ready and responds. Compares its digest with others.

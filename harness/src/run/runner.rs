@@ -1,10 +1,11 @@
 //! The state of a run from the start of its first process to the exit of its last.
 //!
-//! This file starts and stops the cluster. The phases in between are in `roles.rs`,
-//! `first_write.rs`, `main_phase.rs` (including the warm-up), `after_heal.rs` and `convergence.rs`.
+//! This file starts and stops the cluster. Each phase in between has a file of its own.
 
 mod after_heal;
+mod closing;
 mod convergence;
+mod first_start;
 mod first_write;
 mod main_phase;
 mod roles;
@@ -27,7 +28,7 @@ use crate::evidence::{FaultLine, RunRecord};
 use crate::plan::Plan;
 use crate::target::ClientError;
 use ordeal_checker::history::Process;
-use ordeal_nemesis::internal::CrashPoints;
+
 use ordeal_workloads::{Key, Request};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -43,7 +44,7 @@ pub(super) struct Runner<'a> {
     /// The latest node statuses from `observers`.
     cluster: Arc<ClusterView>,
     audit: Audit,
-    /// The reader of the nodes' output, if the target has a description.
+    /// The reader of the nodes' output, if the target has a description or a fault waits for it.
     output: Option<OutputMonitor>,
     load_monitor: LoadMonitor,
     live: Arc<Live>,
@@ -81,16 +82,8 @@ impl<'a> Runner<'a> {
         let subscribers = vec![recordings.subscriber(), stopper(&plan, setting)];
         let stream = EventStream::new(setting.clock, subscribers);
         let audit = Audit::start(setting, &plan, stream.clone());
-        let output = plan.system.as_ref().map(|system| {
-            let (stream, error) = (stream.clone(), setting.declaration_error.clone());
-            OutputMonitor::start(
-                &system.logs,
-                &setting.directory,
-                plan.processes(),
-                stream,
-                error,
-            )
-        });
+        let output = OutputMonitor::is_needed(&plan)
+            .then(|| OutputMonitor::start(&plan, setting, stream.clone(), cluster.clone()));
         let name = "output".to_owned();
         let output = output
             .transpose()
@@ -184,7 +177,7 @@ impl<'a> Runner<'a> {
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployment.unplanned_packet_loss());
         let points = deployment.disks.as_ref().and_then(|it| it.crash_points());
-        record.crash_points = points.map(CrashPoints::seen).unwrap_or_default();
+        record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
             let stopped = deployment.stop();

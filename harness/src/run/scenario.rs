@@ -11,7 +11,7 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::injector::Stop;
 use ordeal_nemesis::internal::{
-    FaultDriver, FaultEffect, FaultPlan, FaultReport, FaultRequest, ScheduledFault,
+    FaultDriver, FaultEffect, FaultPlan, FaultReport, FaultRequest, ScheduledFault, Trigger,
 };
 use ordeal_nemesis::process::State;
 use ordeal_nemesis::scenario::{
@@ -24,6 +24,9 @@ use std::time::{Duration, Instant};
 
 /// The interval at which the script is advanced.
 const STEP_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The longest wait for a fault to start watching for its event. It may have fired already.
+const ARMING_MAX: Duration = Duration::from_millis(200);
 
 /// The notation and the current state of each fault, by id.
 pub(super) struct FaultStates(Mutex<BTreeMap<u32, (String, FaultState)>>);
@@ -119,6 +122,7 @@ impl ScenarioRunner<'_> {
                     .any(|event| event.what != StepStatus::Begun);
                 if has_advanced || !turn.acts.is_empty() || request.is_some() {
                     changed = Some(Instant::now());
+                    self.context.cluster.wake.notify_waiters();
                 }
                 for event in turn.told {
                     self.context.live.announce_step(&event);
@@ -176,6 +180,12 @@ impl ScenarioRunner<'_> {
             self.fault_states.finish(&record);
             record
         });
+        // The next step may be what fires the trigger.
+        let is_event = matches!(planned.fault.trigger, Some(Trigger::Event(..)));
+        let (traps, since) = (&self.context.cluster.traps, Instant::now());
+        while is_event && !traps.is_armed(planned.id) && since.elapsed() < ARMING_MAX {
+            std::thread::sleep(Duration::from_millis(1));
+        }
         RunningFault {
             planned,
             heal,

@@ -217,6 +217,15 @@ class JetStream:
         if "error" in answer:
             raise ValueError(answer["error"])
 
+    def do_inject(self, _: None, __: str) -> None:
+        """Updates the stream's description, which makes the servers rewrite its metadata."""
+        [answer] = self.nats.ask(f"$JS.API.STREAM.INFO.{STREAM}", "")
+        if "error" not in answer:
+            config = answer["config"] | {"description": str(time.time_ns())}
+            [answer] = self.nats.ask(f"$JS.API.STREAM.UPDATE.{STREAM}", json.dumps(config))
+        if "error" in answer:
+            raise ValueError(answer["error"])
+
     def put(self, subject, value, last=None):
         """The number of the new message; None where `last` is not the last one any more."""
         [answer] = self.nats.ask(subject, str(value), last=last)
@@ -402,7 +411,7 @@ class JetStream:
         accounts = self.monitor("/jsz?streams=true", deadline).get("account_details") or []
         streams = [stream for account in accounts for stream in account.get("stream_detail") or []]
         leaders = [stream.get("cluster", {}).get("leader") for stream in streams]
-        return {"is_leader": self.name in leaders, "term": 0}
+        return {"is_leader": self.nodes == 1 or self.name in leaders, "term": 0}
 
     def monitor(self, path, deadline):
         """An answer of the HTTP monitor; an empty one where it does not know the path."""

@@ -17,6 +17,12 @@ with open(meta, "w") as new:
 
 /// Runs one node of that server with the plan `text`.
 fn run(results: &Results, text: &str) -> Output {
+    let start = format!("{REWRITE}is_primary =");
+    run_patched(results, ("\nis_primary =", &start), text)
+}
+
+/// Runs one node of the starter's server, with `old` replaced by `new` in its source.
+pub(crate) fn run_patched(results: &Results, (old, new): (&str, &str), text: &str) -> Output {
     let directory = results.path().join("kv");
     let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
     assert!(created.status.success(), "{}", transcript(&created));
@@ -25,8 +31,8 @@ fn run(results: &Results, text: &str) -> Output {
         results.path().join("plan.toml"),
     );
     let source = fs::read_to_string(&server).unwrap();
-    let source = source.replacen("\nis_primary =", &format!("{REWRITE}is_primary ="), 1);
-    fs::write(server, source).unwrap();
+    assert!(source.contains(old));
+    fs::write(server, source.replacen(old, new, 1)).unwrap();
     let settings = "nodes = 1\nconcurrency = 2\nrate = 40\nseed = 1\nrecovery_bound = '5s'";
     fs::write(&plan, format!("{settings}\n{text}")).unwrap();
     results.run(&[
@@ -36,7 +42,7 @@ fn run(results: &Results, text: &str) -> Output {
     ])
 }
 
-fn plan(fault: &str) -> String {
+pub(crate) fn plan(fault: &str) -> String {
     format!("time = '3s'\nfault = [{{ id = 1, at_ms = 200, for_ms = 500, fault = '{fault}' }}]")
 }
 
@@ -60,6 +66,28 @@ fn crash_is_exact_to_one_operation() {
             progress == "valid"
         );
     }
+}
+
+#[test]
+fn crash_during_the_first_start_is_a_finding() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let output = run(&results, &plan("kill n1 after create meta in first-start"));
+    assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
+    let report = fs::read_to_string(results.latest("report.html")).unwrap();
+    assert!(
+        report.contains("before create meta"),
+        "the report lists untested points"
+    );
+}
+
+#[test]
+fn disk_error_begins_at_its_point() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let output = run(&results, &plan("disk n1: fsync-error before fsync log #2"));
+    let printed = transcript(&output);
+    assert!(results.has_proof("crash-point"), "{printed}");
+    assert!(printed.contains("node exited"), "{printed}");
+    assert_eq!(results.verdict()["progress"]["validity"], "valid");
 }
 
 #[test]

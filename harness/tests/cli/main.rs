@@ -47,6 +47,7 @@ mod shutdown;
 mod starter;
 mod stored_results;
 mod systems;
+mod triggers;
 mod untrusted;
 mod whole_run;
 

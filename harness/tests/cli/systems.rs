@@ -334,3 +334,26 @@ fn nats_stream_is_gone_only_if_missing_continuously() {
     drop(requests);
     assert!(client.wait().unwrap().success());
 }
+
+#[test]
+#[ignore = "builds a Go program"]
+fn example_on_hashicorp_raft_passes_a_default_run() {
+    if !Path::new("/usr/share/gocode/src/github.com/hashicorp/raft-boltdb").exists() {
+        return skip_without(
+            "hashicorp-raft",
+            "see harness/examples/hashicorp-raft/README.md",
+        );
+    }
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hashicorp-raft");
+    let mut build = Command::new("go");
+    build
+        .args(["build", "-o"])
+        .arg(results.path().join("raftkv"));
+    build.envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")]);
+    assert!(build.current_dir(source).status().unwrap().success());
+    let target = results.path().join("target.toml");
+    fs::copy(format!("{source}/target.toml"), &target).unwrap();
+    let output = results.run(&["--target", target.to_str().unwrap(), "--seed", "1"]);
+    assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
+}

@@ -15,7 +15,7 @@ use std::{
 use nix::errno::Errno;
 
 use crate::{
-    crash_point::{CrashPoint, DiskOperation, PointTrigger},
+    crash_point::{CrashPoint, DiskOperation, PointTrigger, matches_path},
     node::Node,
     sync::lock,
 };
@@ -29,8 +29,12 @@ const HOLD_POLL: Duration = Duration::from_millis(1);
 /// The expected number of untested points that one fault accepts. If it accepted all, every seed
 /// would test the points of a startup in the same order.
 const ACCEPTED: u64 = 6;
-/// The number of passes up to which a point counts as rare.
-const RARE_MAX: u64 = 20;
+/// In a startup, a fault accepts at least one in this many of the untested points.
+const STARTUP_ODDS: u64 = 3;
+
+/// A point is rare if it has been passed at most this often, or this many times less often than the
+/// most frequent one.
+const RARITY: u64 = 20;
 
 /// The crash points of all disks of a cluster.
 #[derive(Debug, Default)]
@@ -47,6 +51,12 @@ struct State {
     tested: BTreeMap<String, BTreeSet<CrashPoint>>,
     /// The waiting faults, by id.
     traps: BTreeMap<u32, Trap>,
+    /// The highest count in `seen`.
+    passes_max: u64,
+    /// The nodes whose operations are all held, each with the id of its fault.
+    halted: BTreeMap<Node, u32>,
+    /// The files that were written since their last fsync.
+    unsynced: BTreeMap<Node, BTreeSet<String>>,
 }
 
 /// A fault that waits for a crash point.
@@ -58,6 +68,8 @@ pub(crate) struct Trap {
     /// Faults of the same variety do not repeat each other's points.
     pub(crate) variety: String,
     pub(crate) seed: u64,
+    /// Whether the nodes are starting, and so pass many new points that will not come again.
+    pub(crate) is_startup: bool,
     /// Until this time, [`PointTrigger::New`] accepts only rare points.
     pub(crate) rare_until: Instant,
     /// The nodes that are held, each with the path of its operation.
@@ -86,14 +98,34 @@ impl CrashPoints {
 
     /// Releases the nodes of the fault `id`, and holds no more.
     pub(crate) fn disarm(&self, id: u32) {
-        lock(&self.state).traps.remove(&id);
+        let mut state = lock(&self.state);
+        state.traps.remove(&id);
+        state.halted.retain(|_, fault| *fault != id);
     }
 
-    /// Starts counting again for the fault `id`, whose nodes were killed.
-    pub(crate) fn forget_held(&self, id: u32) {
+    /// Holds all further operations of `node` for the fault `id`.
+    pub(crate) fn halt(&self, id: u32, node: Node) {
+        lock(&self.state).halted.insert(node, id);
+    }
+
+    /// Returns true if `node` has written to a file that matches `pattern` since its last fsync.
+    pub(crate) fn has_unsynced(&self, node: Node, pattern: &str) -> bool {
+        let state = lock(&self.state);
+        let mut paths = state.unsynced.get(&node).into_iter().flatten();
+        paths.any(|path| matches_path(pattern, path))
+    }
+
+    /// Records that the disk of `node` has no unsynced writes.
+    pub(super) fn forget_unsynced(&self, node: Node) {
+        lock(&self.state).unsynced.remove(&node);
+    }
+
+    /// Starts counting again for the fault `id`, and only on `nodes`, which were killed.
+    pub(crate) fn restart_count(&self, id: u32, nodes: &BTreeSet<Node>) {
         if let Some(trap) = lock(&self.state).traps.get_mut(&id) {
             trap.held.clear();
-            trap.nodes.values_mut().for_each(|count| *count = 0);
+            trap.is_startup = true;
+            trap.nodes = nodes.iter().map(|node| (*node, 0)).collect();
         }
     }
 
@@ -138,7 +170,7 @@ impl CrashPoints {
         self.changed.notify_all();
         let until = Instant::now() + HOLD_MAX;
         loop {
-            let is_armed = lock(&self.state).traps.contains_key(&id);
+            let is_armed = lock(&self.state).holds(id, node);
             if is_killed(caller) {
                 // The node's other threads withdraw their queued requests as they die.
                 thread::sleep(HOLD_POLL);
@@ -156,11 +188,32 @@ impl CrashPoints {
 }
 
 impl State {
+    fn holds(&self, id: u32, node: Node) -> bool {
+        self.traps.contains_key(&id) || self.halted.get(&node) == Some(&id)
+    }
+
+    fn track_unsynced(&mut self, node: Node, point: &CrashPoint, path: &str) {
+        use DiskOperation::{Fsync, Rename, Unlink, Write};
+        let paths = self.unsynced.entry(node).or_default();
+        match point.operation {
+            _ if !point.is_after => {}
+            Write if paths.len() < POINTS_MAX => drop(paths.insert(path.to_owned())),
+            Fsync | Rename | Unlink => drop(paths.remove(path)),
+            _ => {}
+        }
+    }
+
     /// Counts one pass. Returns the id of the fault that holds `node` at it, if any.
     fn pass(&mut self, node: Node, point: &CrashPoint, path: &str) -> Option<u32> {
         let is_recorded = self.seen.len() < POINTS_MAX || self.seen.contains_key(point);
         if is_recorded {
-            *self.seen.entry(point.clone()).or_default() += 1;
+            let passes = self.seen.entry(point.clone()).or_default();
+            *passes += 1;
+            self.passes_max = self.passes_max.max(*passes);
+        }
+        self.track_unsynced(node, point, path);
+        if let Some(id) = self.halted.get(&node) {
+            return Some(*id);
         }
         for (id, trap) in &mut self.traps {
             let Some(count) = trap.nodes.get_mut(&node) else {
@@ -171,8 +224,10 @@ impl State {
                 let untested = self.seen.len().saturating_sub(tested.len()).max(1) as u64;
                 let mut hasher = DefaultHasher::new();
                 (trap.seed, point).hash(&mut hasher);
-                let is_due = self.seen[point] <= RARE_MAX || Instant::now() >= trap.rare_until;
-                if is_due && hasher.finish() % untested < ACCEPTED {
+                let is_rare = self.seen[point] <= RARITY.max(self.passes_max / RARITY);
+                let is_lucky = trap.is_startup && hasher.finish().is_multiple_of(STARTUP_ODDS);
+                let is_due = is_rare || Instant::now() >= trap.rare_until;
+                if is_lucky || is_due && hasher.finish() % untested < ACCEPTED {
                     // The fault's other nodes now wait for the same point.
                     trap.trigger = PointTrigger::Nth(point.clone(), 1);
                 }
@@ -195,10 +250,15 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::trigger::Trigger;
 
     fn armed(state: &mut State, trigger: &str, variety: &str, rare_for: Duration) {
+        let Some(Trigger::Point(trigger)) = Trigger::parse(trigger) else {
+            panic!("{trigger} is no crash point")
+        };
         let trap = Trap {
-            trigger: PointTrigger::parse(trigger).unwrap(),
+            trigger,
+            is_startup: false,
             nodes: [(Node(1), 0), (Node(2), 0)].into(),
             variety: variety.to_owned(),
             seed: 1,
@@ -232,7 +292,7 @@ mod tests {
     #[test]
     fn new_point_is_rare_untested_and_shared_by_all_nodes() {
         let state = &mut State::default();
-        (0..RARE_MAX).for_each(|_| assert!(!holds(state, 1, "wal/1")));
+        (0..RARITY).for_each(|_| assert!(!holds(state, 1, "wal/1")));
         armed(state, "at new-point", "kill", Duration::from_hours(1));
         assert!(!holds(state, 1, "wal/1") && holds(state, 1, "snap/1"));
         assert!(!holds(state, 2, "db") && holds(state, 2, "snap/2"));

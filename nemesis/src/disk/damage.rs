@@ -1,8 +1,12 @@
 //! Corrupts the data of a stopped node, and reverts the corruption.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::index};
+use rand::{
+    RngExt, SeedableRng,
+    rngs::ChaCha8Rng,
+    seq::{IndexedRandom, IteratorRandom, index},
+};
 
 use super::{
     Damage, Keep,
@@ -11,7 +15,11 @@ use super::{
     page_store::PAGE,
     volume::{ROOT, Volume},
 };
-use crate::proof::Damaged;
+use crate::{
+    aim::{Aim, Region},
+    crash_point::{matches_path, pattern_of},
+    proof::Damaged,
+};
 
 /// A deferred action that reverts one damage fault.
 pub(super) struct Undo(Box<dyn FnOnce(&mut Volume) + Send>);
@@ -33,6 +41,49 @@ pub(super) fn damage(
         Damage::Restore => Some(replace(volume, state.checkpoint.clone()?)),
         Damage::Wipe => Some(replace(volume, volume.to_empty())),
     }
+}
+
+/// Flips bits in one file that `aim` matches, or truncates it, as [`damage`] does. Also returns the
+/// chosen place. Without a pattern, every class of files is equally likely, whatever its size.
+pub(super) fn damage_at(
+    state: &mut DiskState,
+    damage: Damage,
+    aim: &Aim,
+    rng: &mut ChaCha8Rng,
+) -> Option<((Damaged, Undo), Aim)> {
+    let volume = &mut state.volume;
+    settle(volume);
+    let files = files(volume).into_iter().filter_map(|(path, number, _)| {
+        Some((path, number, data_length(volume.file(number).ok()?)?))
+    });
+    let mut files: Vec<_> = files.collect();
+    let classes = BTreeSet::from_iter(files.iter().map(|(path, ..)| pattern_of(path)));
+    let pattern = aim
+        .files
+        .clone()
+        .or_else(|| classes.into_iter().choose(rng))?;
+    let region = aim.region.or_else(|| Region::ALL.choose(rng).copied())?;
+    files.retain(|(path, ..)| matches_path(&pattern, path));
+    let (path, number, length) = files.choose(rng)?;
+    let range = region.range(*length);
+    let done = if let Damage::BitFlip(bits) = damage {
+        let masks = sample_bits(range.end - range.start, bits, rng).into_iter();
+        let places = masks.map(|(at, mask)| (path.clone(), *number, range.start + at, mask));
+        flip_all(volume, places.collect())
+    } else {
+        cut(volume, path, *number, rng.random_range(range))
+    };
+    let (files, region) = (Some(pattern), Some(region));
+    Some((done, Aim { files, region }))
+}
+
+/// Returns the length of `file` without the zeros at its end, or `None` if it has only zeros.
+fn data_length(file: &File) -> Option<u64> {
+    let end = |(at, bytes): (u64, Vec<u8>)| {
+        let last = bytes.iter().rposition(|byte| *byte != 0)?;
+        Some(at + last as u64 + 1)
+    };
+    file.current().pieces().filter_map(end).last()
 }
 
 /// Makes all data durable and drops all open handles.
@@ -57,8 +108,7 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
     if all == 0 {
         return None;
     }
-    let mut damaged = Damaged::default();
-    let mut flipped = Vec::new();
+    let mut places = Vec::new();
     for (position, mask) in sample_bits(all, bits, rng) {
         let mut left = position;
         for (path, number, written) in &files {
@@ -66,19 +116,27 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
                 left -= written;
                 continue;
             }
-            let file = volume.file_mut(*number).expect("the file was just listed");
-            let at = file
-                .current()
-                .nth_stored(left)
-                .expect("the index is below the stored size");
-            let original = file.current().read(at, 1)[0];
-            let corrupted = original ^ mask;
-            file.damage(|content| content.write(at, &[corrupted]));
-            damaged.bytes += 1;
-            damaged.files.insert(path.clone());
-            flipped.push((*number, at, original, corrupted));
+            let file = volume.file(*number).expect("the file was just listed");
+            let at = file.current().nth_stored(left);
+            let at = at.expect("the index is below the stored size");
+            places.push((path.clone(), *number, at, mask));
             break;
         }
+    }
+    Some(flip_all(volume, places))
+}
+
+/// Flips the bits of each place, which is a path, its inode number, an offset and a mask.
+fn flip_all(volume: &mut Volume, places: Vec<(String, u64, u64, u8)>) -> (Damaged, Undo) {
+    let (mut damaged, mut flipped) = (Damaged::default(), Vec::new());
+    for (path, number, at, mask) in places {
+        let file = volume.file_mut(number).expect("the file was just listed");
+        let original = file.current().read(at, 1)[0];
+        let corrupted = original ^ mask;
+        file.damage(|content| content.write(at, &[corrupted]));
+        damaged.bytes += 1;
+        damaged.files.insert(path);
+        flipped.push((number, at, original, corrupted));
     }
     let undo = move |volume: &mut Volume| {
         for (number, at, original, corrupted) in flipped {
@@ -89,7 +147,7 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
             }
         }
     };
-    Some((damaged, Undo(Box::new(undo))))
+    (damaged, Undo(Box::new(undo)))
 }
 
 /// Samples `bits` distinct bits from `bytes` bytes. Returns a bit mask for each affected byte
@@ -109,24 +167,28 @@ fn truncate(volume: &mut Volume, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)
         return None;
     }
     let (path, number, _) = &files[rng.random_range(0..files.len())];
-    let file = volume.file_mut(*number).expect("the file was just listed");
-    let len = file.current().len();
+    let len = volume.file(*number).ok()?.current().len();
     let cut_at = len - rng.random_range(1..=len.min(PAGE as u64));
-    let bytes = file.current().read(cut_at, PAGE);
+    Some(cut(volume, path, *number, cut_at))
+}
+
+/// Truncates the file `path`, whose inode is `number`, to `cut_at` bytes.
+fn cut(volume: &mut Volume, path: &str, number: u64, cut_at: u64) -> (Damaged, Undo) {
+    let file = volume.file_mut(number).expect("the file was just listed");
+    let original = file.current().clone();
     file.damage(|content| content.resize(cut_at));
     let damaged = Damaged {
-        bytes: len - cut_at,
-        files: [path.clone()].into(),
+        bytes: original.len() - cut_at,
+        files: [path.to_owned()].into(),
     };
-    let number = *number;
     let undo = move |volume: &mut Volume| {
         if let Ok(file) = volume.file_mut(number)
             && file.current().len() == cut_at
         {
-            file.damage(|content| content.write(cut_at, &bytes));
+            file.damage(|content| content.clone_from(&original));
         }
     };
-    Some((damaged, Undo(Box::new(undo))))
+    (damaged, Undo(Box::new(undo)))
 }
 
 fn replace(volume: &mut Volume, other: Volume) -> (Damaged, Undo) {

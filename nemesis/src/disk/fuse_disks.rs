@@ -36,6 +36,7 @@ use super::{
     volume::{Attributes, InodeKind, Volume},
 };
 use crate::{
+    aim::Aim,
     clock::VdsoClocks,
     node::Node,
     proof::{Damaged, Lost},
@@ -171,6 +172,7 @@ impl Disks for FuseDisks {
             let written = disk.sync_calls.write_mapped_pages();
             written.map_err(DiskError::call(&disk.path, "syncfs"))?;
             disk.state().volume.sync_all();
+            disk.forget_unsynced();
         }
         Ok(())
     }
@@ -179,8 +181,8 @@ impl Disks for FuseDisks {
         self.disks.values().all(|disk| disk.sync_calls.is_served())
     }
 
-    fn crash_points(&self) -> Option<&CrashPoints> {
-        self.points.as_deref()
+    fn crash_points(&self) -> Option<&Arc<CrashPoints>> {
+        self.points.as_ref()
     }
 
     fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
@@ -226,6 +228,19 @@ impl Disks for FuseDisks {
         let (damaged, undo) = done.ok_or(DiskError::Nothing { node, damage })?;
         *lock(&disk.undo) = Some(undo);
         Ok(damaged)
+    }
+
+    fn damage_at(
+        &self,
+        node: Node,
+        (damage, aim): (Damage, &Aim),
+        seed: u64,
+    ) -> Result<(Damaged, Aim), DiskError> {
+        let (disk, mut rng) = (self.disk(node)?, ChaCha8Rng::seed_from_u64(seed));
+        let done = disk.power_cycle(|state| damage::damage_at(state, damage, aim, &mut rng))?;
+        let ((damaged, undo), aim) = done.ok_or(DiskError::Nothing { node, damage })?;
+        *lock(&disk.undo) = Some(undo);
+        Ok((damaged, aim))
     }
 
     fn repair(&self, node: Node) -> Result<(), DiskError> {
@@ -279,6 +294,12 @@ impl Disk {
         state
     }
 
+    fn forget_unsynced(&self) {
+        if let Some((node, points)) = &self.points {
+            points.forget_unsynced(*node);
+        }
+    }
+
     /// Invalidates the kernel's page cache for every file.
     fn invalidate_cache(&self) -> Result<(), DiskError> {
         let files: Vec<u64> = self.state().volume.inodes.keys().copied().collect();
@@ -307,6 +328,7 @@ impl Disk {
         };
         self.delayed_replies.flush();
         drop(lock(&self.mount).take());
+        self.forget_unsynced();
         self.remount()?;
         Ok(done)
     }

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Fault, FaultClass, FaultTextError,
+    chase::Chase,
     declared::{CustomFault, VersionChange},
+    hold::Hold,
     injection::{FaultResult, Injection, widen},
     notation::NotationError,
     parameters::FaultParameters,
@@ -15,12 +17,14 @@ use super::{
 };
 use crate::{node::Node, proof::FaultEffect, text::named_enum};
 
-/// Declares the released classes, and then each added fault: its class and that class's name, its
-/// variant and parameter type, a description, its keywords, and the [`Injection`] method.
+/// Declares the released classes, the added ones with their descriptions, and then each added
+/// fault: its class, its variant and parameter type, a description, its keywords, and the
+/// [`Injection`] method.
 macro_rules! actions {
     (
         $($basic:ident $basic_name:literal)*;
-        $($class:ident $name:literal $variant:ident($parameters:ty) $about:literal
+        $($added:ident $name:literal $class_about:literal)*;
+        $($class:ident $variant:ident($parameters:ty) $about:literal
             $($word:literal)+ => $inject:ident;)*
     ) => {
         /// Any fault, without its scope.
@@ -37,7 +41,7 @@ macro_rules! actions {
             #[derive(Serialize, Deserialize)]
             pub enum FaultKind {
                 $(#[doc = $basic_name] #[serde(rename = $basic_name)] $basic = $basic_name,)*
-                $(#[doc = $about] #[serde(rename = $name)] $class = $name,)*
+                $(#[doc = $class_about] #[serde(rename = $name)] $added = $name,)*
             }
         }
 
@@ -92,9 +96,12 @@ actions! {
     PowerLoss "power-loss" Disk "disk" Damage "damage" Clock "clock" Membership "membership"
     Admin "admin";
 
-    Upgrade "upgrade" Version(VersionChange) "Restarts nodes with their role's other command."
+    Upgrade "upgrade" "Nodes change their version." Custom "custom" "The target's own faults.";
+    Upgrade Version(VersionChange) "Restarts nodes with their role's other command."
         "upgrade" "downgrade" => change_version;
-    Custom "custom" Custom(CustomFault) "Runs the target's own commands." "custom" => custom;
+    Custom Custom(CustomFault) "Runs the target's own commands." "custom" => custom;
+    Packet Hold(Hold) "Delivers TCP connections late." "hold" => hold_connections;
+    Partition Chase(Chase) "Isolates each new leader as soon as it appears." "chase" => chase;
 }
 
 impl FaultAction {

@@ -3,13 +3,16 @@
 mod cause;
 mod driver;
 pub(crate) mod election;
+mod event;
 mod outcome;
 mod point;
 mod record;
 mod report;
 mod reservation;
+mod send;
 mod serving;
 mod stimulus;
+mod triggered;
 
 use std::{
     collections::BTreeSet,
@@ -40,7 +43,7 @@ use crate::{
     network::Network,
     node::{Edge, Node},
     process::Lifecycle,
-    proof::{Confirmation, FaultEffect, Proof},
+    proof::{Cause, Confirmation, FaultEffect, Proof},
     text::{joined, spaced},
 };
 
@@ -77,6 +80,12 @@ pub(crate) struct Injection<'a> {
     pub(crate) met_by: Vec<(Node, u32)>,
     /// The crash point at which the fault is injected, once it has been reached.
     reached: Option<point::Reached>,
+    /// The node on which the fault's trigger fired.
+    pub(crate) source: Option<Node>,
+    /// The time at which the event that the fault waited for was noticed, until it is active.
+    noticed: Option<Instant>,
+    /// The packet, event or place that the fault was aimed at, once that is known.
+    pub(crate) cause: Option<Cause>,
 }
 
 impl<'a> Injection<'a> {
@@ -102,6 +111,9 @@ impl<'a> Injection<'a> {
             is_installed: false,
             met_by: Vec::new(),
             reached: None,
+            source: None,
+            noticed: None,
+            cause: None,
         }
     }
 
@@ -281,7 +293,8 @@ impl<'a> Injection<'a> {
         // The window of a fault that restarted its nodes to reach a crash point is already open.
         let earlier = self.window_ns.filter(|_| self.reached.is_some());
         self.window_ns = Some((earlier.map_or(time_ns, |(start, _)| start), time_ns));
-        self.release_point();
+        self.record_delay();
+        self.release_trigger();
     }
 
     /// Emits the `installed` event with `proof`. Later calls do nothing.
@@ -294,7 +307,7 @@ impl<'a> Injection<'a> {
         if std::mem::replace(&mut self.is_installed, true) {
             return;
         }
-        let proof = self.with_point(proof);
+        let proof = self.with_trigger(proof);
         let message = self.annotate(&proof.to_string());
         self.emit(FaultPhase::Installed, Some(proof), message);
     }
@@ -334,9 +347,12 @@ impl<'a> Injection<'a> {
         } else {
             "; the fault may still be active"
         };
-        if let FaultEffect::NoEffect(reason) | FaultEffect::Indeterminate(reason) = &mut effect {
-            *reason = self.annotate(reason);
-        }
+        effect = match effect {
+            FaultEffect::Installed(proof) => FaultEffect::Installed(self.with_trigger(proof)),
+            FaultEffect::NoEffect(reason) => FaultEffect::NoEffect(self.annotate(&reason)),
+            FaultEffect::Indeterminate(why) => FaultEffect::Indeterminate(self.annotate(&why)),
+            skipped @ FaultEffect::Skipped(_) => skipped,
+        };
         let (phase, proof, message) = match &effect {
             FaultEffect::Installed(proof) => {
                 let phase = if healed {

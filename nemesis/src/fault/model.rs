@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Fault, FaultAction, FaultSpec, Targets, target::is_selector};
 use crate::{
     backend::AdminCommandKind,
-    crash_point::PointTrigger,
     node::Node,
     text::{joined, spaced},
     topology::Topology,
+    trigger::{Trigger, events::Occurrence},
 };
 
 /// A cluster's topology, and the faults that its target declares.
@@ -22,6 +22,8 @@ pub struct ClusterModel {
     pub custom: BTreeMap<String, CustomDeclaration>,
     /// The roles that can be upgraded, and whether each can also be downgraded.
     pub upgrades: BTreeMap<String, bool>,
+    /// The names of the target's log events.
+    pub events: BTreeSet<String>,
 }
 
 /// The properties of a custom fault that schedules depend on.
@@ -38,17 +40,10 @@ pub struct CustomDeclaration {
 /// Returns true if `word` has a meaning in the notation of faults or scenarios, and so cannot name
 /// a role, a group or a custom fault.
 pub fn is_reserved(word: &str) -> bool {
-    const OTHERS: [&str; 7] = [
-        "of",
-        "any",
-        "clients",
-        "leaders",
-        "follower",
-        "rest",
-        "partition",
-    ];
+    const OTHERS: &str =
+        "of in on at after before any that ahead clients leaders follower rest partition";
     is_selector(word)
-        || OTHERS.contains(&word)
+        || OTHERS.split(' ').any(|other| other == word)
         || FaultAction::is_keyword(word)
         || word.parse::<Node>().is_ok()
 }
@@ -61,6 +56,7 @@ impl ClusterModel {
             admin: BTreeSet::new(),
             custom: BTreeMap::new(),
             upgrades: BTreeMap::new(),
+            events: BTreeSet::new(),
         }
     }
 
@@ -70,7 +66,7 @@ impl ClusterModel {
     ///
     /// Fails if the notation is invalid, or names something that the target does not declare.
     pub fn parse(&self, text: &str) -> Result<FaultSpec, String> {
-        let (fault, trigger) = PointTrigger::split(text);
+        let (fault, trigger) = Trigger::split(text);
         let fault = (self.expand(fault) + trigger).parse::<FaultSpec>();
         let fault = fault.map_err(|error| format!("{error}{}", self.names_hint()))?;
         self.qualify(fault)
@@ -121,6 +117,13 @@ impl ClusterModel {
             let names = joined(topology.names(), ", ");
             return Err(format!(
                 "unknown role or group `{scope}`; expected one of: {names}"
+            ));
+        }
+        if let Some(Trigger::Event(Occurrence::Event(name), _)) = &fault.trigger
+            && !self.events.contains(name)
+        {
+            return Err(format!(
+                "the target has no log event `{name}`; add it to [logs.events] or use `on log TEXT`"
             ));
         }
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));

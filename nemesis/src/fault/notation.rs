@@ -17,16 +17,15 @@ pub(super) enum NotationError {
     #[error("expected a form like `{0}`")]
     Form(&'static str),
     #[error(
-        "expected a crash point like `after rename snap/*.tmp`, `before fsync wal/* #3` or `at \
-         new-point`, with a relative path and one of the operations {}",
+        "expected a trigger like `after rename snap/*.tmp`, `before fsync wal/* #3`, `at \
+         new-point`, `after send`, `after reply with unsynced`, `on new-leader`, `on role NAME`, \
+         `on event NAME` or `on log TEXT`; paths are relative, and the disk operations are {}",
         listed(&DiskOperation::ALL.map(DiskOperation::name))
     )]
-    Point,
-    #[error(
-        "only kill, power-loss and the disk faults write-error, fsync-error and full can wait for \
-         a crash point"
-    )]
-    Untriggered,
+    Trigger,
+    /// The fault cannot be combined with its trigger, selector or aim, as the text explains.
+    #[error("{0}")]
+    Combination(&'static str),
     #[error("{0} is listed twice")]
     Repeated(String),
     #[error(transparent)]

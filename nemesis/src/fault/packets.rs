@@ -106,21 +106,27 @@ const FORM: &str = "packets n1 n2: delay 50ms` or `packets leader: loss 20%` or 
 const CLIENTS: &str = "packets clients -> n1: loss 20%` (`clients` requires a direction) or \
                        `packets n1 n2 -> clients: delay 50ms";
 
+/// Parses a scope. `form` is the usage example for the error.
+pub(super) fn scope(text: &str, form: &'static str) -> Result<Scope, NotationError> {
+    Ok(match text.split_once("->") {
+        Some((from, to)) => Scope::Between {
+            from: name_set(from, form)?,
+            to: name_set(to, form)?,
+        },
+        None if text.split_whitespace().any(|word| word == "clients") => {
+            return Err(NotationError::Form(CLIENTS));
+        }
+        None => Scope::Around(targets(text.trim(), form)?),
+    })
+}
+
 impl FaultParameters for Packets {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (scope, shaping) = text.split_once(':').ok_or(NotationError::Form(FORM))?;
-        let scope = match scope.split_once("->") {
-            Some((from, to)) => Scope::Between {
-                from: name_set(from, FORM)?,
-                to: name_set(to, FORM)?,
-            },
-            None if scope.split_whitespace().any(|word| word == "clients") => {
-                return Err(NotationError::Form(CLIENTS));
-            }
-            None => Scope::Around(targets(scope.trim(), FORM)?),
-        };
-        let shaping = shaping.parse()?;
-        Ok(Self { scope, shaping })
+        let (edges, shaping) = text.split_once(':').ok_or(NotationError::Form(FORM))?;
+        Ok(Self {
+            scope: scope(edges, FORM)?,
+            shaping: shaping.parse()?,
+        })
     }
 
     fn targets(&self) -> Option<&Targets> {

@@ -6,10 +6,15 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DiskFaultKind, Fault, FaultAction, FaultKind, FaultTextError, InvalidFault, PlannedFault,
-    Targets, notation::NotationError,
+    Damage, DiskFaultKind, Fault, FaultAction, FaultKind, FaultTextError, InvalidFault,
+    PlannedFault, Targets, notation::NotationError,
 };
-use crate::{crash_point::PointTrigger, node::Node, text::stored_as_text};
+use crate::{
+    aim::Aim,
+    node::Node,
+    text::{named_enum, stored_as_text},
+    trigger::Trigger,
+};
 
 /// Any fault that a plan can contain. It extends the released [`Fault`], which cannot grow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,8 +25,23 @@ pub struct FaultSpec {
     /// The role or group to which words such as `leader` and `all` refer, or `None` for the whole
     /// cluster.
     pub scope: Option<String>,
-    /// The crash point that the fault waits for, if any.
-    pub trigger: Option<PointTrigger>,
+    /// The event that the fault waits for, if any.
+    pub trigger: Option<Trigger>,
+    /// The word that the notation has where `action` has `leader`, if it is another one.
+    pub selector: Option<Selector>,
+    /// The place of damage, if it is aimed.
+    pub aim: Option<Aim>,
+}
+
+named_enum! {
+    /// A word for nodes that are known only at run time. It can stand wherever `leader` can.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Selector {
+        /// The node on which the fault's trigger fires.
+        That = "that",
+        /// The leader and its most advanced followers, which together are the largest minority.
+        Ahead = "ahead",
+    }
 }
 
 impl FaultSpec {
@@ -50,7 +70,73 @@ impl FaultSpec {
 
     /// See [`Fault::needs_leader`].
     pub fn needs_leader(&self) -> bool {
-        self.action.parameters().needs_leader()
+        self.action.parameters().needs_leader() && self.selector != Some(Selector::That)
+    }
+
+    /// Returns true for a kill or a power loss.
+    pub fn is_crash(&self) -> bool {
+        matches!(self.class(), FaultKind::Kill | FaultKind::PowerLoss)
+    }
+
+    /// Returns true for a crash at a crash point or a packet, whose nodes do not stay down. A crash
+    /// of `ahead` lasts, because the other nodes are meant to continue without them.
+    pub(crate) fn restarts_at_once(&self) -> bool {
+        let is_exact = !matches!(self.trigger, None | Some(Trigger::Event(..)));
+        self.is_crash() && is_exact && self.selector != Some(Selector::Ahead)
+    }
+
+    /// Returns true if the fault may end much later than planned, because it waits for events.
+    pub(crate) fn may_overrun(&self) -> bool {
+        self.trigger.is_some() || matches!(self.action, FaultAction::Chase(_))
+    }
+
+    /// Returns true if the fault happens before the cluster first serves.
+    pub fn is_in_first_start(&self) -> bool {
+        matches!(self.trigger, Some(Trigger::FirstStart(_)))
+    }
+
+    /// Returns true if the fault's trigger needs the simulated disk.
+    pub fn watches_disk(&self) -> bool {
+        self.trigger.as_ref().is_some_and(Trigger::watches_disk)
+    }
+
+    /// Returns true if the fault looks at single packets, which iptables cannot do.
+    pub fn needs_switch(&self) -> bool {
+        matches!(self.action, FaultAction::Hold(_))
+            || matches!(self.trigger, Some(Trigger::Send(_)))
+    }
+
+    /// Returns the reason that the action does not go with the other parts, if there is one.
+    fn conflict(&self) -> Option<&'static str> {
+        use DiskFaultKind::{FsyncError, Full, WriteError};
+        let is_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
+        let is_basic = |class| self.class() == class && self.basic().is_some();
+        let is_outage =
+            self.is_crash() || is_basic(FaultKind::Pause) || is_basic(FaultKind::Partition);
+        let is_in_file = matches!(self.basic(), Some(Fault::Damage(fault))
+            if matches!(fault.damage, Damage::BitFlip(_) | Damage::Truncate));
+        Some(match (&self.trigger, self.selector) {
+            _ if self.aim.is_some() && !is_in_file => {
+                "only the damage bit-flip and truncate can be aimed at files"
+            }
+            (Some(Trigger::Point(_)), _) if !self.is_crash() && !is_error => {
+                "only kill, power-loss and the disk faults write-error, fsync-error and full can \
+                 wait for a crash point"
+            }
+            (Some(Trigger::FirstStart(_)), _) if !self.is_crash() || self.needs_leader() => {
+                "only kill and power-loss can happen in the first start, which has no leader"
+            }
+            (Some(Trigger::Send(_)), _) if !is_outage => {
+                "only kill, power-loss, pause and partitions can wait for a packet"
+            }
+            (None, Some(Selector::That)) => {
+                "`that` is the node on which a trigger fires; add one, such as `on new-leader`"
+            }
+            (_, Some(Selector::Ahead)) if !is_outage => {
+                "only kill, power-loss, pause and isolate can target `ahead`"
+            }
+            _ => return None,
+        })
     }
 
     /// See [`Fault::is_background_latency`].
@@ -74,7 +160,7 @@ impl FaultSpec {
     /// `None` if the remaining nodes do not make a fault.
     pub(crate) fn renamed(&self, rename: impl Fn(Node) -> Option<Node>) -> Option<Self> {
         let text = self.to_string();
-        let (text, trigger) = PointTrigger::split(&text);
+        let (text, trigger) = Trigger::split(&text);
         let words = text.split(' ').map(|word| {
             let name = word.trim_end_matches([':', ',']);
             match name.parse().map(&rename) {
@@ -94,17 +180,24 @@ impl From<Fault> for FaultSpec {
             action: FaultAction::Basic(fault),
             scope: None,
             trigger: None,
+            selector: None,
+            aim: None,
         }
     }
 }
 
 impl fmt::Display for FaultSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = self.action.to_string();
+        let mut text = self.action.to_string();
+        if let Some(selector) = self.selector {
+            let (head, tail) = text.rsplit_once(" leader").unwrap_or((&text, ""));
+            text = format!("{head} {}{tail}", selector.name());
+        }
         let end = text.find(" ->").or_else(|| text.find(':'));
         let (nodes, rest) = text.split_at(end.unwrap_or(text.len()));
         let scope = self.scope.as_ref().map(|scope| format!(" of {scope}"));
         write!(f, "{nodes}{}{rest}", scope.unwrap_or_default())?;
+        self.aim.iter().try_for_each(|it| write!(f, " {it}"))?;
         self.trigger.iter().try_for_each(|it| write!(f, " {it}"))
     }
 }
@@ -113,37 +206,57 @@ impl FromStr for FaultSpec {
     type Err = FaultTextError;
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
-        let (fault, trigger) = PointTrigger::split(text);
+        const AIM: &str = "damage n1: bit-flip 3 in wal/*.log tail` (head, middle or tail) or \
+                           `damage n1: truncate in any-file";
+        let invalid = |problem| FaultTextError {
+            text: text.to_owned(),
+            problem,
+        };
+        let (fault, trigger) = Trigger::split(text);
+        let trigger = (!trigger.is_empty()).then(|| Trigger::parse(trigger));
+        let trigger = trigger.map(|it| it.ok_or_else(|| invalid(NotationError::Trigger)));
+        let (before, aim) = fault.split_once(" in ").unzip();
+        let aim = aim.map(|it| Aim::parse(it).ok_or_else(|| invalid(NotationError::Form(AIM))));
+        let (fault, selector) = without_selector(before.unwrap_or(fault));
         let (action, scope) = match fault.split_once(" of ") {
-            None => (fault.parse()?, None),
+            None => (fault.parse(), None),
             Some((before, after)) => {
                 let after = after.trim_start();
                 let (scope, rest) = after.split_at(after.find([' ', ':']).unwrap_or(after.len()));
-                (format!("{before}{rest}").parse()?, Some(scope.to_owned()))
+                (format!("{before}{rest}").parse(), Some(scope.to_owned()))
             }
         };
-        let trigger = (!trigger.is_empty()).then(|| parse_trigger(&action, trigger));
-        let trigger = trigger.transpose().map_err(|problem| FaultTextError {
-            text: text.to_owned(),
-            problem,
-        })?;
-        Ok(Self {
-            action,
+        let fault = Self {
+            action: action.map_err(|error: FaultTextError| match error.problem {
+                NotationError::Name(_) if selector.is_some() => {
+                    invalid(NotationError::Combination(
+                        "`that` and `ahead` can stand only where `leader` can",
+                    ))
+                }
+                problem => invalid(problem),
+            })?,
             scope,
-            trigger,
-        })
+            trigger: trigger.transpose()?,
+            selector,
+            aim: aim.transpose()?,
+        };
+        match fault.conflict() {
+            Some(reason) => Err(invalid(NotationError::Combination(reason))),
+            None => Ok(fault),
+        }
     }
 }
 
-fn parse_trigger(action: &FaultAction, text: &str) -> Result<PointTrigger, NotationError> {
-    use DiskFaultKind::{FsyncError, Full, WriteError};
-    match action {
-        FaultAction::Basic(Fault::Kill(_) | Fault::PowerLoss(_)) => {}
-        FaultAction::Basic(Fault::Disk(fault))
-            if matches!(fault.ailment, WriteError | FsyncError | Full) => {}
-        _ => return Err(NotationError::Untriggered),
+/// Returns `text` with `leader` in place of its selector, and that selector.
+fn without_selector(text: &str) -> (String, Option<Selector>) {
+    for selector in Selector::ALL {
+        if let Some((head, tail)) = text.rsplit_once(&format!(" {}", selector.name()))
+            && (tail.is_empty() || tail.starts_with([' ', ':']))
+        {
+            return (format!("{head} leader{tail}"), Some(selector));
+        }
     }
-    PointTrigger::parse(text).ok_or(NotationError::Point)
+    (text.to_owned(), None)
 }
 
 stored_as_text!(FaultSpec);
@@ -218,23 +331,43 @@ mod tests {
             "kill one at new-point",
             "disk n1: full after 64kb",
             "disk n1: full after write n1",
+            "kill all after rename wal.tmp in first-start",
+            "power-loss that of db: torn after send with unsynced wal/* #2",
+            "isolate ahead after reply",
+            "kill n1 on log worker #2 #1",
+            "pause that on log became leader at term * #3",
+            "packets that: loss 20% on event snapshot-saved",
+            "isolate leader on new-leader",
+            "damage n1: bit-flip 3 in wal/*.log tail on role candidate",
+            "damage n1: truncate in any-file",
+            "hold n1 -> n2: 3",
+            "chase 4 of db: delay 20ms",
         ] {
             assert_eq!(text.parse::<FaultSpec>().unwrap().to_string(), text);
         }
     }
 
     #[test]
-    fn invalid_crash_points_are_rejected() {
+    fn invalid_triggers_and_combinations_are_rejected() {
         for (text, problem) in [
-            ("kill n1 after", None),
-            ("kill n1 after sync wal", Some(NotationError::Point)),
-            ("kill n1 after fsync /wal", Some(NotationError::Point)),
-            ("kill n1 after fsync wal #0", Some(NotationError::Point)),
-            ("kill n1 at random", Some(NotationError::Point)),
-            ("pause n1 after fsync wal", Some(NotationError::Untriggered)),
+            ("kill n1 after", "after"),
+            ("kill n1 after sync wal", "expected a trigger"),
+            ("kill n1 after fsync /wal", "expected a trigger"),
+            ("kill n1 after fsync wal #0", "expected a trigger"),
+            ("kill n1 at random", "expected a trigger"),
+            ("kill n1 on log", "expected a trigger"),
+            ("kill n1 after send in first-start", "expected a trigger"),
+            ("pause n1 after fsync wal", "wait for a crash point"),
+            ("clock n1: +1s after send", "wait for a packet"),
+            ("kill leader at new-point in first-start", "has no leader"),
+            ("kill that", "add one"),
+            ("transfer that on new-leader", "only where `leader` can"),
+            ("damage ahead: wipe", "can target `ahead`"),
+            ("damage n1: wipe in wal/*", "aimed at files"),
+            ("damage n1: truncate in wal/* end", "head, middle or tail"),
         ] {
-            let error = text.parse::<FaultSpec>().unwrap_err();
-            assert!(problem.is_none_or(|it| it == error.problem), "{error}");
+            let error = text.parse::<FaultSpec>().unwrap_err().to_string();
+            assert!(error.contains(problem), "{error}");
         }
     }
 

@@ -164,10 +164,15 @@ impl<'a> Pacer<'a> {
         }
     }
 
+    /// Returns true if `next` follows a fault-free interval, and so waits for a recovered cluster.
+    pub(super) fn awaits_recovery(&self, next: &ScheduledFault) -> bool {
+        self.pacing.awaits_recovery && self.busy_until_ms <= next.at_ms
+    }
+
     /// Waits until `next`, which is due, may start, or until a stop is requested. Returns true if
     /// it had to wait.
     pub(super) fn wait(&mut self, next: &ScheduledFault) -> bool {
-        let awaits_recovery = self.pacing.awaits_recovery && self.busy_until_ms <= next.at_ms;
+        let awaits_recovery = self.awaits_recovery(next);
         let is_held_up = || {
             self.recent.iter().any(|earlier| earlier.holds_up(next))
                 || (awaits_recovery && self.is_recovering())
@@ -216,11 +221,11 @@ impl<'a> Pacer<'a> {
     }
 
     /// Records the start of `fault`. Nothing waits for a fault that is meant to last for the whole
-    /// run.
+    /// run. Without pacing, only disk damage waits, and only for a fault that may overrun.
     pub(super) fn start(&mut self, fault: &'a Progress<'a>) {
         let planned = fault.planned;
         let disk_fault = planned.fault.disk_fault_kind();
-        if !self.pacing.is_on()
+        if !(self.pacing.is_on() || planned.fault.may_overrun())
             || planned.fault.is_background_latency()
             || disk_fault.is_some_and(DiskFaultKind::is_silent_loss)
         {

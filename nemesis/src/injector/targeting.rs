@@ -1,18 +1,21 @@
 //! Resolves and reserves a fault's target nodes at injection time.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeSet,
     time::{Duration, Instant},
 };
 
 use crate::{
     fault::{
-        AdminFault, Fault, Scope, Shape, Targets,
+        AdminFault, Fault, Scope, Selector, Shape, Targets,
         injection::{Abort, FaultReport, FaultResult, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
     process::State,
     proof::FaultEffect,
+    topology::minority,
+    trigger::Trigger,
 };
 
 /// If resolving the targets takes longer than this, the fault's duration starts when they are
@@ -22,6 +25,14 @@ const DELAY_TOLERANCE: Duration = Duration::from_millis(50);
 impl<'a> Injection<'a> {
     /// Waits for the fault's targets, injects the fault, keeps it for its duration, and heals it.
     pub(super) fn run(mut self) -> FaultReport {
+        if let Some(Trigger::Event(wanted, nth)) = &self.planned.fault.trigger {
+            let missed = FaultEffect::NoEffect(format!("`{wanted}` did not happen"));
+            match self.await_event(wanted, *nth) {
+                Ok(true) => {}
+                Ok(false) => return self.finish(missed, true),
+                Err(abort) => return self.abort(abort),
+            }
+        }
         match self.acquire_targets() {
             Ok((nodes, _reserved)) => match self.inject_when_due(&nodes) {
                 Ok((effect, healed)) => self.finish(effect, healed),
@@ -33,8 +44,9 @@ impl<'a> Injection<'a> {
 
     fn inject_when_due(&mut self, nodes: &BTreeSet<Node>) -> FaultResult<FaultEffect> {
         match &self.planned.fault.trigger {
-            Some(trigger) => self.at_point(nodes, trigger, Self::inject),
-            None => self.inject(nodes),
+            Some(Trigger::Point(point) | Trigger::FirstStart(point)) => self.at_point(nodes, point),
+            Some(Trigger::Send(send)) => self.after_send(nodes, send),
+            Some(Trigger::Event(..)) | None => self.inject(nodes),
         }
     }
 
@@ -90,7 +102,7 @@ impl<'a> Injection<'a> {
         let leaders = if fault.needs_leader() {
             self.find_leaders_within(Duration::MAX)
         } else {
-            Vec::new()
+            Vec::from_iter(self.source)
         };
         if fault.needs_leader() && leaders.is_empty() {
             return Err("no leader was found".to_owned());
@@ -111,6 +123,12 @@ impl<'a> Injection<'a> {
             self.planned.fault.scope.as_deref(),
         );
         let mut members = topology.members(scope);
+        match (targets, self.planned.fault.selector, self.source) {
+            // Until the trigger fires, any node may become `that`.
+            (Targets::Leader, Some(Selector::That), None) => return members.into_iter().collect(),
+            (Targets::Leader, Some(Selector::Ahead), _) => return self.most_advanced(),
+            _ => {}
+        }
         // `all` includes the spares, which may have become members. Only running ones have a
         // process to affect.
         if *targets == Targets::All {
@@ -134,6 +152,20 @@ impl<'a> Injection<'a> {
         )
     }
 
+    /// Returns the leader, and the followers with the longest logs, up to a minority of the group.
+    fn most_advanced(&self) -> BTreeSet<Node> {
+        let mut members = self.driver.model.topology.members(Some(self.group()));
+        members.sort_by_cached_key(|node| {
+            let (leads, index) = (
+                self.leaders.first() == Some(node),
+                self.driver.observer.log_index(*node),
+            );
+            Reverse((leads, index, self.seed_of(*node)))
+        });
+        let count = minority(members.len()).max(1);
+        members.into_iter().take(count).collect()
+    }
+
     /// Reserves `nodes` if the fault may stop their processes, or waits for them if it needs them
     /// running.
     fn reserve(
@@ -151,6 +183,7 @@ impl<'a> Injection<'a> {
                 None => reservations.reserve(nodes, planned).map(Some),
             },
             _ if planned.fault.hits_processes() => reservations.reserve(nodes, planned).map(Some),
+            _ if reservations.has_triggered(nodes) => Ok(None),
             // A node that is down cannot receive a command.
             Some(Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_))) | None => {
                 reservations.reserve(nodes, planned).map(|_| None)
@@ -161,10 +194,13 @@ impl<'a> Injection<'a> {
 
     /// For a network fault that names a role such as `leader`, returns the nodes that hold the
     /// role.
-    fn find_role_holders(&self) -> Vec<Node> {
+    pub(crate) fn find_role_holders(&self) -> Vec<Node> {
         let leaders = self.leaders.iter().copied();
         match self.planned.fault.basic() {
-            Some(Fault::Partition(Shape::IsolateLeader)) => leaders.take(1).collect(),
+            Some(Fault::Partition(Shape::IsolateLeader)) => match self.planned.fault.selector {
+                Some(Selector::Ahead) => self.most_advanced().into_iter().collect(),
+                _ => leaders.take(1).collect(),
+            },
             Some(Fault::Partition(Shape::IsolateLeaders)) => leaders.collect(),
             Some(Fault::Packets(packets)) => match &packets.scope {
                 Scope::Around(Targets::Nodes(_) | Targets::All) | Scope::Between { .. } => {

@@ -55,6 +55,9 @@ impl Backend {
         nodes: u16,
         backoff: TcpBackoff,
     ) -> Result<Box<dyn Network>, NetworkError> {
+        // With a connection table of its own (Linux 6.1), a node's namespace can list its sockets
+        // without a walk through those of the whole machine. The setting belongs to the sandbox.
+        let _ = std::fs::write("/proc/sys/net/ipv4/tcp_child_ehash_entries", "2048");
         Ok(match self {
             Self::Iptables => {
                 let options = IptablesOptions {

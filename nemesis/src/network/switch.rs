@@ -42,7 +42,7 @@ use crate::{
     grudge::Grudge,
     network::{
         NODES_MAX, Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
-        TcpBackoff, check_nodes, endpoint::failed, orphan,
+        TcpBackoff, check_nodes, endpoint::failed, orphan, tap::Tap,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -117,6 +117,7 @@ pub struct Switch {
 struct SwitchFaults {
     cuts: BTreeMap<PartitionId, CutCounters>,
     shapings: BTreeMap<PacketFaultId, ShapedLinks>,
+    taps: BTreeMap<u32, Arc<dyn Tap>>,
     next: u64,
     /// The number of packet faults removed so far.
     healed: u64,
@@ -133,6 +134,8 @@ struct SharedState {
     wake: OwnedFd,
     /// Replacement ports for the forwarding thread to install, with their indexes.
     fresh: Mutex<Vec<(usize, Port)>>,
+    /// The packets that taps have released, for the forwarding thread to carry.
+    released: Mutex<Vec<(Edge, Vec<u8>)>>,
     counters: carrier::Counters,
 }
 
@@ -163,6 +166,7 @@ impl Switch {
             quit: AtomicBool::new(false),
             wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             fresh: Mutex::default(),
+            released: Mutex::default(),
             counters: carrier::Counters::default(),
         });
         let carrier = Carrier::new(ports, Arc::clone(&shared))?;
@@ -197,6 +201,7 @@ impl Switch {
         let ports = self.wiring.namespaces.len() + 1;
         let mut matrix = Matrix::of(ports, faults.cuts.values(), faults.shapings.values());
         matrix.healed = faults.healed;
+        matrix.taps = faults.taps.values().cloned().collect();
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
     }
 
@@ -305,6 +310,22 @@ impl Network for Switch {
 
     fn shapings(&self) -> Vec<PacketFaultId> {
         lock(&self.faults).shapings.keys().copied().collect()
+    }
+
+    fn tap(&self, id: u32, tap: Arc<dyn Tap>) -> bool {
+        let mut faults = lock(&self.faults);
+        faults.taps.insert(id, tap);
+        self.apply(&faults);
+        true
+    }
+
+    fn untap(&self, id: u32) {
+        let mut faults = lock(&self.faults);
+        if let Some(tap) = faults.taps.remove(&id) {
+            self.apply(&faults);
+            lock(&self.shared.released).extend(tap.release());
+            self.wake();
+        }
     }
 }
 

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{
     backend::AdminCommandKind,
-    fault::{ClusterModel, FaultSpec},
+    fault::{ClusterModel, FaultSpec, Targets},
+    text::spaced,
     topology::minority,
 };
 
@@ -20,7 +21,13 @@ const FAULT_MS: u64 = 2000;
 /// The duration of an admin command's fault window.
 const COMMAND_MS: u64 = 1000;
 /// The time for which a sweep waits for a crash point before it restarts the nodes.
-const POINT_MS: u64 = 600;
+const POINT_MS: u64 = 200;
+/// The time from arming a crash point to the command that should lead to it, and from the crash to
+/// the next point.
+const POINT_REST_MS: u64 = 20;
+
+/// The name of the sweep of crash points.
+pub const CRASH_POINTS: &str = "crash-points";
 /// The fault-free time after each declared fault.
 const REST_MS: u64 = 500;
 
@@ -28,8 +35,8 @@ const REST_MS: u64 = 500;
 struct AddedNemesis {
     /// The name that selects it in `--nemesis`.
     name: &'static str,
-    /// Returns its faults in order, or none if the cluster does not support it. See [`episode`].
-    steps: fn(&ClusterModel) -> Vec<Episode>,
+    /// Returns its faults for a seed, or none if the cluster does not support it. See [`episode`].
+    steps: fn(&ClusterModel, u64) -> Vec<Episode>,
     /// Whether `--nemesis` starts over after the last step.
     repeats: bool,
     /// Whether it tests many cases in quick succession. It is then not part of default runs, and
@@ -46,8 +53,14 @@ const ADDED: &[AddedNemesis] = &[
         is_sweep: false,
     },
     AddedNemesis {
-        name: "crash-points",
+        name: CRASH_POINTS,
         steps: crash_points,
+        repeats: true,
+        is_sweep: true,
+    },
+    AddedNemesis {
+        name: "file-damage",
+        steps: file_damage,
         repeats: true,
         is_sweep: true,
     },
@@ -55,9 +68,14 @@ const ADDED: &[AddedNemesis] = &[
 
 /// Returns the names of the added nemeses and custom faults that `model` supports.
 pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
-    let added = ADDED.iter().filter(|it| !(it.steps)(model).is_empty());
+    let added = ADDED.iter().filter(|it| !(it.steps)(model, 0).is_empty());
     let custom = model.custom.keys().map(String::as_str);
     custom.chain(added.map(|it| it.name)).collect()
+}
+
+/// Returns true if the nemesis `name` is a sweep.
+pub fn is_sweep(name: &str) -> bool {
+    ADDED.iter().any(|it| it.name == name && it.is_sweep)
 }
 
 /// Returns the declared faults of a default run: those that precede the generated ones, and those
@@ -65,7 +83,7 @@ pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
 pub fn default_episodes(model: &ClusterModel, seed: u64, with_admin: bool) -> [Vec<Episode>; 2] {
     let (mut early, mut late) = (Vec::new(), Vec::new());
     for nemesis in ADDED.iter().filter(|it| !it.is_sweep) {
-        let mut steps = (nemesis.steps)(model).into_iter();
+        let mut steps = (nemesis.steps)(model, seed).into_iter();
         early.extend(steps.next());
         late.extend(steps);
     }
@@ -97,7 +115,7 @@ pub fn named_episodes(
         for name in names {
             let next = match ADDED.iter().find(|it| it.name == name) {
                 Some(nemesis) => {
-                    let steps = (nemesis.steps)(model);
+                    let steps = (nemesis.steps)(model, seed);
                     let limit = if nemesis.repeats {
                         turn + 1
                     } else {
@@ -108,7 +126,7 @@ pub fn named_episodes(
                 None => custom(model, name, rng.random_range(duration_ms.clone())),
             };
             if let Some(mut episode) = next {
-                if !ADDED.iter().any(|it| it.name == name && it.is_sweep) {
+                if !is_sweep(name) {
                     let interval_ms = rng.random_range(interval_ms.clone());
                     episode.length_ms += interval_ms.saturating_sub(REST_MS);
                 }
@@ -140,14 +158,54 @@ fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Episode> {
     chosen(nodes).or_else(|| chosen("one"))
 }
 
-/// Returns a kill and a power loss at a new crash point, of one node and of all.
-fn crash_points(model: &ClusterModel) -> Vec<Episode> {
-    let faults = ["kill one", "power-loss one", "kill all", "power-loss all"];
-    let at_point = |fault| episode(model, &format!("{fault} at new-point"), POINT_MS);
-    faults.into_iter().filter_map(at_point).collect()
+/// Returns a crash at a new crash point, of one node and of all. Odd seeds kill and even seeds cut
+/// the power, because a loss that the target permits for one would hide a bug of the other. Some
+/// points occur only during a command, so one node also crashes during a compaction and during each
+/// custom fault that stops no node.
+fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Episode> {
+    let crash = if seed % 2 == 1 { "kill" } else { "power-loss" };
+    let at_point = |nodes: &str, for_ms| {
+        let mut episode = episode(model, &format!("{crash} {nodes} at new-point"), for_ms)?;
+        episode.length_ms = for_ms + POINT_REST_MS;
+        Some(episode)
+    };
+    let harmless = model.custom.iter().filter(|(_, fault)| !fault.may_stop);
+    let custom = harmless.map(|(name, _)| custom(model, name, POINT_MS));
+    let compact = ["compact leader", "snapshot leader"].into_iter();
+    let compact = compact.filter_map(|text| episode(model, text, POINT_MS));
+    let during = custom.flatten().chain(compact.take(1)).map(|command| {
+        let mut crash = at_point("that", COMMAND_MS)?;
+        crash.overlay(&command, POINT_REST_MS);
+        Some(crash)
+    });
+    let all = match model.topology.roles.len() {
+        1 => "all".to_owned(),
+        _ => format!("all of {}", model.topology.group(None)),
+    };
+    let all = at_point(&all, POINT_MS).filter(|_| model.topology.count() > 1);
+    during
+        .chain([at_point("that", POINT_MS), all])
+        .flatten()
+        .collect()
 }
 
-fn upgrades(model: &ClusterModel) -> Vec<Episode> {
+/// Returns a bit flip and a truncation in any class of files, on a minority of the default group.
+fn file_damage(model: &ClusterModel, seed: u64) -> Vec<Episode> {
+    let members = model.topology.members(Some(model.topology.group(None)));
+    // A group that has no minority gets one node, which the plan then rejects as unsurvivable.
+    let targets = if members.len() > 2 {
+        Targets::Minority
+    } else {
+        Targets::One
+    };
+    let nodes = spaced(targets.among(&members, None, seed));
+    let aimed = |damage| format!("damage {nodes}: {damage} in any-file");
+    let faults = ["bit-flip 1", "truncate"].map(aimed);
+    let episodes = faults.iter().map(|text| episode(model, text, COMMAND_MS));
+    episodes.flatten().collect()
+}
+
+fn upgrades(model: &ClusterModel, _: u64) -> Vec<Episode> {
     let roles = model.upgrades.keys();
     in_turn(roles.map(|role| upgrade_steps(model, role)).collect())
 }

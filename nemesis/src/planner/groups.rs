@@ -13,7 +13,7 @@ use super::{atlas::CATCH_UP_MS, spec::FINAL_IDLE_MS};
 use crate::{
     fault::{ClusterModel, Fault, FaultKind, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
-    schedule::{FaultPlan, Schedule},
+    schedule::FaultPlan,
     topology::Topology,
 };
 
@@ -26,7 +26,7 @@ const REST_MS: u64 = 1000;
 #[derive(Debug, Clone, Default)]
 pub struct Episode {
     /// The faults, with times relative to the start of the episode.
-    faults: Vec<ScheduledFault>,
+    pub faults: Vec<ScheduledFault>,
     /// The time until the next episode may start.
     pub length_ms: u64,
 }
@@ -44,6 +44,16 @@ impl Episode {
             faults: vec![fault],
             length_ms: for_ms + rest_ms,
         }
+    }
+
+    /// Adds the faults of `other`, starting `after_ms` into this episode.
+    pub fn overlay(&mut self, other: &Episode, after_ms: u64) {
+        self.faults
+            .extend(other.faults.iter().map(|one| ScheduledFault {
+                at_ms: one.at_ms + after_ms,
+                ..one.clone()
+            }));
+        self.length_ms = self.length_ms.max(other.length_ms + after_ms);
     }
 
     /// Returns an episode that cuts `group` off from the rest of the cluster, if there is a rest.
@@ -119,8 +129,7 @@ pub fn sequence(episodes: Vec<Episode>, background: &FaultPlan, time_ms: u64) ->
 
 /// Converts a schedule that was generated for a cluster of the size of `group` into faults on that
 /// group.
-pub fn within(schedule: Schedule, topology: &Topology, group: &str) -> FaultPlan {
-    let mut plan = FaultPlan::from(schedule);
+pub fn within(mut plan: FaultPlan, topology: &Topology, group: &str) -> FaultPlan {
     if topology.roles.len() == 1 {
         return plan;
     }
@@ -135,16 +144,18 @@ pub fn within(schedule: Schedule, topology: &Topology, group: &str) -> FaultPlan
     };
     let moved = plan.faults.iter().filter_map(|one| {
         let mut fault = one.fault.renamed(rename)?;
-        let is_relative = match fault.basic()? {
-            Fault::Partition(Shape::ClientCut(nodes)) => {
+        let is_relative = match fault.basic() {
+            Some(Fault::Partition(Shape::ClientCut(nodes))) => {
                 nodes
                     .iter()
                     .find(|node| node.0 <= topology.serving_count())?;
                 false
             }
-            Fault::Packets(_) => fault.named().is_empty() && !fault.is_background_latency(),
-            Fault::Partition(_) => fault.needs_leader(),
-            Fault::Admin(_) | Fault::Member(_) => true,
+            Some(Fault::Packets(_)) | None => {
+                fault.named().is_empty() && !fault.is_background_latency()
+            }
+            Some(Fault::Partition(_)) => fault.needs_leader(),
+            Some(Fault::Admin(_) | Fault::Member(_)) => true,
             _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
         };
         fault.scope = is_relative.then(|| group.to_owned());
@@ -170,7 +181,11 @@ mod tests {
             let of_group = |group: &str| {
                 let mut spec = PlanSpec::new(*nemesis, 3, time_ms, seed);
                 spec.without = [crate::FaultClass::Admin, crate::FaultClass::Membership].into();
-                Episode::all_of(&within(planner::plan(&spec).unwrap(), topology, group))
+                Episode::all_of(&within(
+                    planner::plan(&spec).unwrap().into(),
+                    topology,
+                    group,
+                ))
             };
             let [declared, _] = default_episodes(&model, seed, true);
             let episodes = in_turn(vec![declared, of_group("a"), of_group("b")]);

@@ -2,7 +2,8 @@
 
 use super::{Nemesis, PlanError, PlanSpec, ScheduleBuilder, selection, spec::check_range};
 pub use super::{
-    declared::{declared_names, default_episodes, named_episodes},
+    declared::{CRASH_POINTS, declared_names, default_episodes, is_sweep, named_episodes},
+    exposure::exposures,
     groups::{Episode, in_turn, sequence, within},
     opening::with_opening,
     pace::Spacing,

@@ -42,19 +42,26 @@ const TIME_MIN_MS: u64 = 20_000;
 /// The fault-free time before each fault of the opening, and after the last.
 const REST_MS: u64 = 500;
 
-/// Inserts the opening before `schedule`, and drops the faults that then end too late.
+/// Inserts the opening and a fault-free interval of `gap_ms` before `schedule`, and drops the
+/// faults that then end too late. Also returns the start of the interval, unless the run is too
+/// short for an opening.
 ///
 /// If the schedule will run as planned (`is_paced` is false), the opening omits the faults that the
 /// schedule has anyway.
 #[must_use]
-pub fn with_opening(schedule: Schedule, spec: &PlanSpec, is_paced: bool) -> Schedule {
+pub fn with_opening(
+    schedule: Schedule,
+    spec: &PlanSpec,
+    is_paced: bool,
+    gap_ms: u64,
+) -> (Schedule, Option<u64>) {
     if spec.time_ms < TIME_MIN_MS {
-        return schedule;
+        return (schedule, None);
     }
     let end_ms = spec.time_ms - FINAL_IDLE_MS;
     // The opening pushes the last third of the schedule out, at most.
     let early = schedule.faults.iter();
-    let early = early.filter(|one| !is_paced && one.heal_ms() <= end_ms * 2 / 3);
+    let early = early.filter(|one| !is_paced && one.heal_ms() + gap_ms <= end_ms * 2 / 3);
     let present: Vec<_> = early.map(|one| variety(&one.fault)).collect();
     let nodes = Node::shuffled(spec.nodes, &mut spec.rng(Stream::Opening));
     let (third, mut faults, mut at_ms) = (third(spec.seed), Vec::new(), REST_MS);
@@ -77,18 +84,19 @@ pub fn with_opening(schedule: Schedule, spec: &PlanSpec, is_paced: bool) -> Sche
         faults.push(planned(at_ms, lasts_ms, fault));
         if *for_ms > 0 {
             at_ms += for_ms + REST_MS;
-        } else if spec.nodes == 1 || !is_paced {
+        } else if spec.nodes == 1 {
             at_ms += lasts_ms + REST_MS;
         }
     }
     let length_ms = faults.iter().map(|one| one.heal_ms() + REST_MS).max();
+    let length_ms = length_ms.unwrap_or(0);
     for mut later in schedule.faults {
         if !later.fault.is_background_latency() {
-            later.at_ms += length_ms.unwrap_or(0);
+            later.at_ms += length_ms + gap_ms;
         }
         faults.extend((later.heal_ms() <= end_ms).then_some(later));
     }
-    numbered(faults)
+    (numbered(faults), Some(length_ms))
 }
 
 /// Returns the faults for `seed`. Seed 1 has the first third.

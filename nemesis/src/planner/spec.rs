@@ -93,6 +93,7 @@ pub(super) enum Stream {
     Compounds = 4,
     Opening = 5,
     Declared = 6,
+    Exposure = 7,
 }
 
 impl PlanSpec {

@@ -6,7 +6,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Effect, Proof};
-use crate::{crash_point::CrashPoint, node::Node, text::joined};
+use crate::{
+    aim::Aim,
+    crash_point::CrashPoint,
+    node::{Edge, Node},
+    text::{counted, joined},
+};
 
 /// The outcome of a fault. The variants are those of [`Effect`].
 #[must_use = "an unconfirmed fault must not be counted as injected"]
@@ -43,9 +48,56 @@ pub enum Confirmation {
         /// The measurement of the fault itself.
         proof: Box<Proof>,
     },
+    /// The fault happened at a packet or an event, or at a place that was chosen during the run.
+    Aimed {
+        /// The packet, event or place.
+        cause: Cause,
+        /// The evidence of the fault itself.
+        effect: Box<Confirmation>,
+    },
+    /// The switch held the packets of TCP connections.
+    Held {
+        /// For each connection, the edge of its first held packet and the ports on that edge.
+        connections: Vec<(Edge, [u16; 2])>,
+        /// The number of packets, without retransmissions.
+        packets: usize,
+    },
     /// A backend measured the effect.
     #[serde(untagged)]
     Measured(Proof),
+}
+
+/// The reason that a fault happened when or where it did.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub enum Cause {
+    /// A node sent a packet.
+    Sent {
+        /// The sender and the receiver.
+        edge: Edge,
+        /// The size of the payload.
+        bytes: usize,
+    },
+    /// A node changed its status or printed a line.
+    Event {
+        /// The node.
+        node: Node,
+        /// The time from noticing the event until the fault was active.
+        delay_us: u64,
+    },
+    /// Damage was aimed at these files.
+    Place(Aim),
+}
+
+impl Confirmation {
+    fn proof(&self) -> Option<&Proof> {
+        match self {
+            Self::Measured(proof) => Some(proof),
+            Self::CrashPoint { proof, .. } => Some(proof),
+            Self::Aimed { effect, .. } => effect.proof(),
+            Self::Command { .. } | Self::Held { .. } => None,
+        }
+    }
 }
 
 impl FaultEffect {
@@ -74,8 +126,7 @@ impl FaultEffect {
     /// Returns the measurement that confirmed the fault, if there is one.
     pub fn proof(&self) -> Option<&Proof> {
         match self {
-            Self::Installed(Confirmation::Measured(proof)) => Some(proof),
-            Self::Installed(Confirmation::CrashPoint { proof, .. }) => Some(proof),
+            Self::Installed(confirmation) => confirmation.proof(),
             _ => None,
         }
     }
@@ -120,6 +171,26 @@ impl fmt::Display for Confirmation {
             } => {
                 let paths = paths.iter().map(|(node, path)| format!("{node} {path:?}"));
                 write!(f, "{point} ({}): {proof}", joined(paths, ", "))
+            }
+            Self::Aimed { cause, effect } => match cause {
+                Cause::Sent { edge, bytes } => {
+                    let (from, to, bytes) = (edge.from, edge.to, counted(*bytes, "byte"));
+                    write!(f, "after {from} sent {bytes} to {to}: {effect}")
+                }
+                Cause::Event { node, delay_us } => {
+                    write!(f, "{delay_us} µs after the event on {node}: {effect}")
+                }
+                Cause::Place(aim) => write!(f, "{aim}: {effect}"),
+            },
+            Self::Held {
+                connections,
+                packets,
+            } => {
+                let connections = connections
+                    .iter()
+                    .map(|(edge, [from, to])| format!("{}:{from} and {}:{to}", edge.from, edge.to));
+                let packets = counted(*packets, "packet");
+                write!(f, "{packets} held between {}", joined(connections, ", "))
             }
             Self::Command { command, nodes } => {
                 let nodes = nodes.iter().map(|(node, output)| match output.as_str() {

@@ -78,6 +78,11 @@ impl<'a> BoundNames<'a> {
         self.bound(template)?;
         let text = self.fill(template)?;
         let fault = self.model.parse(&text)?;
+        if fault.is_in_first_start() {
+            return Err(
+                "a scenario begins after the first start; use a [[fault]] table".to_owned(),
+            );
+        }
         let spares = match fault.basic() {
             Some(Fault::Member(fault)) => fault.joining(),
             _ => BTreeSet::new(),

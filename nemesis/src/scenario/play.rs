@@ -23,6 +23,7 @@ use crate::{
     node::Node,
     text::spaced,
     topology::Topology,
+    trigger::Trigger,
 };
 
 /// How long a `hold` step waits for operations in flight. The harness's operation timeout is much
@@ -315,8 +316,13 @@ impl<'a> Interpreter<'a> {
         run.acted = true;
         run.faults = vec![id];
         run.is_command = fault.class() == FaultKind::Upgrade;
+        // The following steps may be what fires a trigger, so they do not wait for it.
+        let progress = match &fault.trigger {
+            Some(Trigger::Event(..)) => StepProgress::Met(format!("fault {id} is armed")),
+            _ => StepProgress::Pending,
+        };
         self.request = Some(FaultRequest { id, fault, lasts });
-        StepProgress::Pending
+        progress
     }
 
     /// Returns the ids of the faults that `heal` applies to. `all` excludes faults that have

@@ -165,6 +165,10 @@ pub struct StepDraft {
     within: Option<String>,
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     lasts: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repeat: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    steps: Option<Vec<StepDraft>>,
 }
 
 impl StepDraft {
@@ -175,6 +179,35 @@ impl StepDraft {
     /// Fails if the keys or values do not form a valid step.
     pub fn step(self) -> Result<Step, StepError> {
         self.try_into()
+    }
+
+    /// Converts the draft into one step or, if it has `repeat`, into the steps of all rounds.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a step is invalid, or if there would be more than `limit`.
+    pub fn expand(mut self, limit: usize) -> Result<Vec<Step>, StepError> {
+        let missing = |key, step| Err(StepError::Missing { key, step });
+        let (rounds, drafts) = match (self.repeat.take(), self.steps.take()) {
+            (None, None) => return Ok(vec![self.step()?]),
+            (None, Some(_)) => return missing("repeat", "steps"),
+            (Some(_), None) => return missing("steps", "repeat"),
+            (Some(rounds), Some(drafts)) => (rounds, drafts),
+        };
+        let invalid = |why: String| Err(StepError::Condition(why));
+        if self != Self::default() {
+            return invalid("a `repeat` step has only the keys `repeat` and `steps`".to_owned());
+        }
+        let body = drafts.into_iter().map(|draft| draft.expand(limit));
+        let body = body.collect::<Result<Vec<_>, _>>()?.concat();
+        let count = rounds.saturating_mul(body.len());
+        if !(1..=limit).contains(&count) {
+            return invalid(format!(
+                "`repeat` must result in 1 to {limit} steps, got {count}"
+            ));
+        }
+        let earlier = (1..rounds).flat_map(|round| with_numbered_faults(&body, round));
+        Ok(earlier.chain(body.iter().cloned()).collect())
     }
 
     fn kind(&self) -> Result<&'static str, StepError> {
@@ -201,6 +234,8 @@ impl StepDraft {
         let keys = [
             ("is", self.is.is_some(), &["let"][..]),
             ("as", self.name.is_some(), &["inject"]),
+            ("repeat", self.repeat.is_some(), &[]),
+            ("steps", self.steps.is_some(), &[]),
             ("within", self.within.is_some(), &["wait", "expect"]),
             ("for", self.lasts.is_some(), &["inject", "expect"]),
         ];
@@ -249,6 +284,26 @@ impl TryFrom<StepDraft> for Step {
         let workload = draft.workload.expect("`kind` found exactly one action");
         Ok(Self::Workload(workload))
     }
+}
+
+/// Returns `steps` with `round` appended to the fault names that they define, which must be unique.
+fn with_numbered_faults(steps: &[Step], round: usize) -> Vec<Step> {
+    let defines = |wanted: &String| {
+        let mut all = steps.iter();
+        all.any(|step| matches!(step, Step::Inject { name: Some(name), .. } if name == wanted))
+    };
+    let mut numbered = steps.to_vec();
+    for step in &mut numbered {
+        if let Step::Inject {
+            name: Some(name), ..
+        }
+        | Step::Heal(Heal::Named(name)) = step
+            && defines(name)
+        {
+            *name = format!("{name}-round-{round}");
+        }
+    }
+    numbered
 }
 
 fn bind(name: String, is: Option<Template>) -> Result<Step, StepError> {

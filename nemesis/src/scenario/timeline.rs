@@ -86,6 +86,8 @@ impl<'a> Timeline<'a> {
     ) -> Result<(), String> {
         let count = topology.count();
         let (name, lasts) = match step {
+            // Only a `heal` step is certain to end a fault that waits for events.
+            Step::Inject { name, .. } if fault.may_overrun() => (name.as_deref(), None),
             Step::Inject { name, lasts, .. } => (name.as_deref(), lasts.map(millis)),
             // A membership change lasts until it is healed. Other admin commands finish
             // immediately.

@@ -8,11 +8,13 @@ use super::{Schedule, ScheduleError};
 use crate::{
     backend::AdminCommandKind,
     fault::{
-        AdminFault, Fault, FaultKind, FaultSpec, InvalidFault, ScheduledFault, Shape, Targets,
+        AdminFault, Fault, FaultAction, FaultKind, FaultSpec, InvalidFault, ScheduledFault, Shape,
+        Targets,
     },
     node::Node,
     text::spaced,
     topology::Topology,
+    trigger::Trigger,
 };
 
 /// A list of faults in injection order. It extends the released [`Schedule`].
@@ -35,20 +37,31 @@ impl FaultPlan {
         self.schedule(|fault| fault.basic().cloned())
     }
 
-    /// Returns true if a fault waits for a crash point.
-    pub fn has_crash_points(&self) -> bool {
-        self.faults.iter().any(|one| one.fault.trigger.is_some())
+    /// Returns true if a fault waits for a disk operation or a packet, so that the simulated disk
+    /// must be able to hold a node.
+    pub fn holds_disks(&self) -> bool {
+        let mut triggers = self.faults.iter().flat_map(|one| &one.fault.trigger);
+        triggers.any(|trigger| !matches!(trigger, Trigger::Event(..)))
     }
 
-    /// Returns a schedule that needs the same disk backend as this plan. A crash point needs the
+    /// Returns released faults that need the same backends as this plan. A crash point needs the
     /// simulated disk, as a power loss does.
-    pub fn disk_needs(&self) -> Schedule {
-        let power_loss = || "power-loss all".parse().expect("the notation is valid");
+    pub fn needs(&self) -> Schedule {
         let mut schedule = self.basic();
-        let triggered = self.faults.iter().filter(|one| one.fault.trigger.is_some());
-        schedule
-            .faults
-            .extend(triggered.map(|one| one.planned(power_loss())));
+        for one in &self.faults {
+            let mut texts =
+                Vec::from_iter(one.fault.watches_disk().then(|| "power-loss all".into()));
+            if let FaultAction::Chase(chase) = &one.fault.action {
+                texts.push("isolate leader".to_owned());
+                texts.extend(chase.shaping.iter().map(|it| format!("packets all: {it}")));
+            }
+            let faults = texts
+                .iter()
+                .map(|it| it.parse().expect("the notation is valid"));
+            schedule
+                .faults
+                .extend(faults.map(|fault| one.planned(fault)));
+        }
         schedule
     }
 
@@ -90,7 +103,8 @@ impl FaultPlan {
     }
 
     /// Sorts the faults by injection time and numbers them from 1.
-    pub(crate) fn numbered(mut self) -> Self {
+    #[must_use]
+    pub fn numbered(mut self) -> Self {
         self.faults.sort_by_key(|one| one.at_ms);
         (1..)
             .zip(&mut self.faults)

@@ -65,7 +65,6 @@ fn invalid_settings_are_rejected() {
         "target = 'nats'; workload = 'bank'",
         "options.reads = 'local'",
         "workload = 'queue'; readers = 2",
-        "workload = 'queue'; stop_on_violation = true",
         "workload = 'set'; mix.shares.queue = 1",
         "target = 'etcd'; fault = [{ id = 1, at_ms = 1, for_ms = 1, fault = 'step-down' }]",
         "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'kill n2' }, \
@@ -151,7 +150,14 @@ fn recovery_bound_covers_the_restart_timeout() {
 
 #[test]
 fn target_sets_the_minimum_cluster_size() {
-    let result = plan("target = 'nats'\nworkload = 'set'\nnodes = 1");
+    let mut system = system::built_in("etcd").unwrap();
+    system.nodes = 2;
+    let draft = Draft {
+        system: Some(system),
+        nodes: Some(1),
+        ..Draft::default()
+    };
+    let result = draft.validate(&Targets::default(), || 1);
     assert_eq!(out_of_range(result), ("nodes", "2".to_owned()));
 }
 

@@ -2,7 +2,7 @@
 
 use super::StatusLine;
 use crate::facts::ShortTime;
-use crate::verdict::{CRASH_POINTS, EVENTS};
+use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::render::{counted, grouped};
 use serde::Deserialize;
@@ -15,6 +15,7 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
         ("faults", _) => ("faults", faults_text(finding)),
         (EVENTS, _) => ("events", finding.details.to_string()),
         (CRASH_POINTS, _) => ("points", finding.details.to_string()),
+        (CLOSING, _) => (CLOSING, finding.details.to_string()),
         ("rate", _) => ("rate", finding.details.to_string()),
         (_, Validity::Valid) => return None,
         _ => ("coverage", finding.details.to_string()),

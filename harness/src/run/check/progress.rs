@@ -3,12 +3,13 @@
 
 use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath};
-use crate::facts::{Crashes, NodeCrash, StalledGroup, StalledGroups};
+use crate::facts::{Crashes, NodeCrash, Promptness, StalledGroup, StalledGroups};
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
 use crate::run::{page_cache, steps};
 use crate::verdict::AxisVerdict;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::FaultReport;
 use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
@@ -50,13 +51,21 @@ impl<'a> ProgressChecker<'a> {
         let at = &record.phases;
         let probed_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
         let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
-        let recovery = Recovery {
+        let mut recovery = Recovery {
             diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
             backoff_ms: record.faults.iter().filter_map(recovery::backoff_ms).max(),
             unhealed: record.unhealed(),
             member_doubt: record.member_doubt.clone(),
             ..self.recovery.finish(&record.served).probed_for(probed_for)
         };
+        if record.has_died_out {
+            // The other nodes were not given the time to serve, because they could not have.
+            for (node, recovery) in (1..).map(Node).zip(&mut recovery.nodes) {
+                if record.deaths.iter().all(|it| it.death.node != node) {
+                    recovery.promptness = Promptness::Untested;
+                }
+            }
+        }
         (axis(self.evidence, &recovery), recovery.all_after())
     }
 }
@@ -102,7 +111,7 @@ fn stalled_groups(groups: &[StalledGroup], is_overloaded: bool) -> Option<Findin
 
 /// The time after a disk, damage or memory fault is healed during which a node may still exit
 /// because of it.
-const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
+pub(in crate::run) const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns true if `time` is close enough to the fault for a node to give up because of it.
 pub(super) fn excuses(record: &FaultReport, time: Time) -> bool {

@@ -14,8 +14,10 @@ use std::collections::BTreeSet;
 const GROWTH_MAX: u64 = 10;
 
 /// The classes whose only fault in a default run may find nothing to affect, for example because
-/// the system starts too slowly for a crash loop or needs no more memory.
-const CHANCY: [FaultKind; 4] = [
+/// the system starts too slowly for a crash loop or needs no more memory. Damage comes last, and
+/// waits for nodes that may not recover in time.
+const CHANCY: [FaultKind; 5] = [
+    FaultKind::Damage,
     FaultKind::CrashLoop,
     FaultKind::StartKill,
     FaultKind::SlowCpu,
@@ -39,7 +41,22 @@ impl Unreached {
         let is_mixed = plan.nemesis == Nemesis::Mixed;
         // A role such as a proxy may never use its disk.
         let disk = (plan.topology().roles.len() > 1).then_some(FaultKind::Disk);
-        let chancy = CHANCY.into_iter().chain(disk).filter(|_| is_mixed);
+        // A trigger may never fire, and a sweep's crashes may interrupt all of its commands.
+        let is_triggered = |class: &FaultKind| {
+            let mut faults = record.faults.iter().map(|it| &it.planned.fault);
+            faults.all(|it| it.class() != *class || it.trigger.is_some())
+        };
+        let triggered = plan.classes().into_keys().filter(is_triggered);
+        let is_only_sweep = plan.is_sweep()
+            && plan.nemesis.declared().len() == 1
+            && plan.nemesis.members() == [Nemesis::None];
+        let commands = [FaultKind::Admin, FaultKind::Custom].into_iter();
+        let chancy = CHANCY
+            .into_iter()
+            .chain(disk)
+            .chain(triggered)
+            .filter(|_| is_mixed);
+        let chancy = chancy.chain(commands.filter(|_| is_only_sweep));
         if !waits || record.interrupted.is_some() {
             return Unreached {
                 optional: chancy.collect(),

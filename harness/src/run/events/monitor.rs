@@ -1,23 +1,29 @@
-//! Turns the output and the SDK assertion files of a described target's nodes into events.
+//! Turns the output and the SDK assertion files of the nodes into events.
 
 use super::EventStream;
 use super::tail::{LINE_BYTES_MAX, Tail};
 use crate::facts::{Assertion, AssertionType, NodeEventKind};
-use crate::run::error::DeclarationError;
-use crate::store::RunDirectory;
+use crate::plan::Plan;
+use crate::run::RunSetting;
+use crate::run::cluster_view::ClusterView;
 use crate::target::system::{ASSERTIONS_DIR, Logs};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{EventTraps, Occurrence, Trigger};
 use regex_lite::Regex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// The interval between reads of the files.
 const READ_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The interval between reads if a fault of the plan waits for a line.
+const TRIGGER_INTERVAL: Duration = Duration::from_millis(2);
 /// The number of events that are published for one node and pattern.
 const MATCHES_MAX: u32 = 10_000;
 /// The number of characters of a log line that an event keeps.
@@ -36,23 +42,38 @@ pub(in crate::run) struct OutputMonitor {
 }
 
 impl OutputMonitor {
-    /// Starts reading the files of `nodes` nodes in `directory`.
+    /// Returns true if a run of `plan` has a use for the nodes' output.
+    pub(in crate::run) fn is_needed(plan: &Plan) -> bool {
+        plan.system.is_some() || has_log_trigger(plan)
+    }
+
+    /// Starts reading the files of the nodes of `plan`.
     pub(in crate::run) fn start(
-        logs: &Logs,
-        directory: &RunDirectory,
-        nodes: u16,
+        plan: &Plan,
+        setting: &RunSetting,
         stream: EventStream,
-        error: DeclarationError,
+        cluster: Arc<ClusterView>,
     ) -> io::Result<Self> {
-        let patterns = Patterns::of(logs);
-        let readers =
-            Node::first(nodes).map(|node| NodeReader::new(node, directory.node_log(node)));
+        let patterns = plan
+            .system
+            .as_ref()
+            .map(|system| Patterns::of(&system.logs));
+        let (directory, error) = (&setting.directory, setting.declaration_error.clone());
+        let has_trigger = has_log_trigger(plan);
+        let interval = if has_trigger {
+            TRIGGER_INTERVAL
+        } else {
+            READ_INTERVAL
+        };
+        let nodes = Node::first(plan.processes());
+        let readers = nodes.map(|node| NodeReader::new(node, directory.node_log(node)));
         let mut readers: Vec<NodeReader> = readers.collect();
         let (stop, stopped) = mpsc::channel();
         let read_all = move || loop {
-            let is_last = stopped.recv_timeout(READ_INTERVAL) != Err(RecvTimeoutError::Timeout);
+            let is_last = stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout);
             for reader in &mut readers {
-                reader.read_log(&patterns, &stream, is_last);
+                let traps = has_trigger.then_some(&cluster.traps);
+                reader.read_log(patterns.as_ref(), (&stream, traps), is_last);
                 reader
                     .read_assertions(&stream)
                     .unwrap_or_else(|message| error.raise(message));
@@ -72,6 +93,12 @@ impl OutputMonitor {
         drop(self.stop);
         self.thread.join().expect("the monitor does not panic");
     }
+}
+
+fn has_log_trigger(plan: &Plan) -> bool {
+    plan.faults().faults.iter().any(
+        |one| matches!(&one.fault.trigger, Some(Trigger::Event(wanted, _)) if wanted.is_logged()),
+    )
 }
 
 /// The compiled form of [`Logs`].
@@ -162,9 +189,20 @@ impl NodeReader {
         }
     }
 
-    fn read_log(&mut self, patterns: &Patterns, stream: &EventStream, is_last: bool) {
+    fn read_log(
+        &mut self,
+        patterns: Option<&Patterns>,
+        (stream, traps): (&EventStream, Option<&EventTraps>),
+        is_last: bool,
+    ) {
         let mut visit = |line: &str| {
-            for (pattern, event) in patterns.matches(line) {
+            if let Some(traps) = traps {
+                traps.publish(self.node, &Occurrence::Log(line.to_owned()));
+            }
+            for (pattern, event) in patterns.map_or(Vec::new(), |it| it.matches(line)) {
+                if let (Some(traps), NodeEventKind::LogEvent { name, .. }) = (traps, &event) {
+                    traps.publish(self.node, &Occurrence::Event(name.clone()));
+                }
                 let count = self.matches.entry(pattern).or_default();
                 if *count < MATCHES_MAX {
                     *count += 1;

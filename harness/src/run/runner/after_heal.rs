@@ -9,6 +9,7 @@ use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use ordeal_workloads::Request;
@@ -46,7 +47,9 @@ impl Runner<'_> {
             self.record.statuses = nodes.map(|node| self.status(node)).collect();
         }
         self.record.phases.recovered = self.setting.clock.now();
+        self.record.has_died_out = self.cluster.is_dead();
         if self.record.served.contains(&None)
+            && !self.record.has_died_out
             && let Some(admin) = self.deployment.fault_backends().admin
         {
             let (faults, topology) = (self.record.faults.clone(), self.plan.topology());
@@ -119,7 +122,8 @@ impl Runner<'_> {
                     has_died() || served.elapsed() >= silence_max || Instant::now() >= end
                 };
                 let next_cleanup = || cleanup.lock().pop_front();
-                let mut done = read_all(&mut session, &reads, should_give_up).await;
+                let reads = (&reads[..], RunPhase::Final);
+                let mut done = read_all(&mut session, reads, should_give_up).await;
                 while let Ok(true) = done
                     && let Some(requests) = next_cleanup()
                 {
@@ -138,9 +142,22 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Sends the final reads that change nothing to `leader`, or to n1 if it serves no clients.
+    /// They count as ordinary reads, so that they cannot vouch for data that a restart then loses.
+    pub(super) async fn read_through(&mut self, leader: Node) -> Result<(), RunError> {
+        let mut reads = self.setting.workload.final_requests(&self.used_keys);
+        reads.retain(Request::is_read);
+        let index = Some(usize::from(leader.0) - 1).filter(|index| *index < self.probers.len());
+        let end = Instant::now() + self.plan.recovery_bound.0;
+        let should_give_up = |_| Instant::now() >= end;
+        let session = &mut self.probers[index.unwrap_or(0)];
+        read_all(session, (&reads, RunPhase::Recovery), should_give_up).await?;
+        Ok(())
+    }
+
     /// Runs `work` concurrently on the probe session of every node, and returns the results in node
-    /// order. The second argument of `work` reports whether the node has exited; nodes are not
-    /// restarted after the last heal.
+    /// order. The second argument of `work` reports whether the node has exited, or so many
+    /// others that it cannot serve; nodes are not restarted after the last heal.
     pub(super) async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,
@@ -152,8 +169,8 @@ impl Runner<'_> {
         let tasks: Vec<_> = nodes
             .zip(self.probers.drain(..))
             .map(|(node, session)| {
-                let processes = processes.clone();
-                let has_died = move || processes.has_died(node);
+                let (processes, cluster) = (processes.clone(), self.cluster.clone());
+                let has_died = move || processes.has_died(node) || cluster.is_dead();
                 tokio::spawn(work(session, Box::new(has_died)))
             })
             .collect();
@@ -196,13 +213,13 @@ async fn probe_until_served(
 /// succeeded.
 async fn read_all(
     session: &mut ClientSession,
-    reads: &[Request],
+    (reads, phase): (&[Request], RunPhase),
     should_give_up: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
     let mut served = Instant::now();
     let mut pending: VecDeque<&Request> = reads.iter().collect();
     while let Some(read) = pending.pop_front() {
-        if session.invoke(read, RunPhase::Final).await?.ok().is_some() {
+        if session.invoke(read, phase).await?.ok().is_some() {
             served = Instant::now();
             continue;
         }

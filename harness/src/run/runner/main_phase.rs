@@ -2,6 +2,7 @@
 
 use super::Runner;
 use crate::facts::{LostFiles, Unhealed};
+use crate::plan::Plan;
 use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use crate::run::injection_context::InjectionContext;
@@ -11,11 +12,13 @@ use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::internal::{FaultReport, ScheduledFault};
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, sleep_until};
+
+const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
 
 impl Runner<'_> {
     /// Starts the workers and runs them without faults for the warm-up time.
@@ -79,6 +82,7 @@ impl Runner<'_> {
                 None
             }
             () = injection.ended() => None,
+            () = self.cluster.died_out() => Some(DIED_OUT.to_owned()),
             () = self.setting.declaration_error.raised() => None,
             () = self.setting.interrupt.requested() => Some("interrupted by a signal".to_owned()),
             violation = self.setting.violation.wait() => {
@@ -88,7 +92,7 @@ impl Runner<'_> {
         };
         let run = injection.heal().await?;
         self.setting.declaration_error.check()?;
-        let records = run.records;
+        let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
         self.record.lost_files = std::mem::take(&mut *lost_files.lock());
         let disks = self.deployment.disks.as_ref();
@@ -136,12 +140,37 @@ impl Runner<'_> {
         Ok(has_restarted)
     }
 
+    /// Starts injecting the faults of the main phase.
     pub(in crate::run) fn inject(
         &self,
         lost_files: Arc<Mutex<Vec<LostFiles>>>,
     ) -> Result<Injection, RunError> {
+        let mut plan = self.plan.clone();
+        plan.schedule
+            .faults
+            .retain(|it| !it.fault.is_in_first_start());
+        self.start_injection(plan, lost_files)
+    }
+
+    /// Injects `planned` outside the main phase, and waits until it has been healed.
+    pub(super) async fn inject_alone(
+        &self,
+        planned: ScheduledFault,
+    ) -> Result<FaultReport, RunError> {
+        let mut plan = self.plan.clone();
+        (plan.scenario, plan.schedule.faults) = (None, vec![planned]);
+        (plan.timing.await_elections, plan.timing.await_recovery) = (true, false);
+        let mut run = self.start_injection(plan, Arc::default())?.finish().await?;
+        Ok(run.records.swap_remove(0))
+    }
+
+    fn start_injection(
+        &self,
+        plan: Plan,
+        lost_files: Arc<Mutex<Vec<LostFiles>>>,
+    ) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
-            plan: self.plan.clone(),
+            plan,
             backends: self.deployment.fault_backends(),
             nodes: self.deployment.nodes.clone(),
             cluster: self.cluster.clone(),

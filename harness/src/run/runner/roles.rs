@@ -8,7 +8,8 @@ use crate::run::error::RunError;
 use crate::target::parts::Task;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::process::Lifecycle as _;
+use ordeal_nemesis::backend::Observer as _;
+use ordeal_nemesis::process::{Lifecycle as _, State};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -40,9 +41,12 @@ impl Runner<'_> {
                 after(members).iter().all(|it| done.contains(it))
             };
             for (name, members) in waiting.extract_if(.., can_start) {
-                members
-                    .iter()
-                    .try_for_each(|node| nodes.start(*node).map(drop))?;
+                // A fault of the first start may have started some already.
+                let is_down = |node: &&Node| {
+                    matches!(nodes.state(**node), State::Absent | State::Ended { .. })
+                };
+                let mut down = members.iter().filter(is_down);
+                down.try_for_each(|node| nodes.start(*node).map(drop))?;
                 started.push((name, members));
             }
             if started.is_empty() {
@@ -142,7 +146,7 @@ impl Runner<'_> {
             groups.retain(|group| found.iter().any(|one| one.group == *group));
             let has_died = |node: &Node| self.deployment.nodes.has_died(*node);
             let is_final = |one: &StalledGroup| one.silent.iter().any(has_died);
-            if found.iter().all(is_final) || clock.now() >= until {
+            if found.iter().all(is_final) || self.cluster.is_dead() || clock.now() >= until {
                 return found;
             }
             sleep(POLL_INTERVAL).await;

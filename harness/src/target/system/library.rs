@@ -25,7 +25,7 @@ macro_rules! built_in {
 const ALL: [BuiltIn; 8] = [
     built_in!("etcd": "client.py"),
     built_in!("redis": "client.py", "prepare.sh"),
-    built_in!("nats": "client.py", "sync-default.conf", "sync-always.conf"),
+    built_in!("nats": "client.py", "node.sh", "sync-default.conf", "sync-always.conf"),
     built_in!("postgres": "client.py", "prepare.sh", "run.sh"),
     built_in!("zookeeper": "client.py", "sync.sh"),
     built_in!("patroni": "client.py"),

@@ -177,7 +177,8 @@ impl Injection<'_> {
     /// fault's duration, because other active faults may block the change.
     pub(crate) fn restore_members(&self, admin: &dyn Admin) -> Result<Members, String> {
         let until = Instant::now() + self.driver.timeouts.members;
-        self.change_to(admin, &self.original_members(), &|| Instant::now() >= until)
+        let is_hopeless = || Instant::now() >= until || self.driver.observer.is_dead();
+        self.change_to(admin, &self.original_members(), &is_hopeless)
             .map_err(|change| format!("failed to restore the original members: {}", change.reason))
     }
 

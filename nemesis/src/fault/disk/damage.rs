@@ -12,7 +12,7 @@ use crate::{
     fault::injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
     node::Node,
     process::{Lifecycle, State},
-    proof::{Damaged, DamagedNode, Killed, Proof},
+    proof::{Cause, Damaged, DamagedNode, Killed, Proof},
     text::spaced,
 };
 
@@ -85,7 +85,7 @@ impl Injection<'_> {
     }
 
     fn damage_each(
-        &self,
+        &mut self,
         disks: &dyn Disks,
         killed: Vec<Killed>,
         damage: Damage,
@@ -93,7 +93,19 @@ impl Injection<'_> {
     ) -> Vec<DamagedNode> {
         let mut results = Vec::new();
         for killed in killed {
-            let damaged = disks.damage(killed.node, damage, self.seed_of(killed.node));
+            let (node, seed) = (killed.node, self.seed_of(killed.node));
+            // All nodes are damaged in the same class of files and the same region.
+            let aim = match &self.cause {
+                Some(Cause::Place(aim)) => Some(aim),
+                _ => self.planned.fault.aim.as_ref(),
+            };
+            let damaged = match aim.map(|aim| disks.damage_at(node, (damage, aim), seed)) {
+                None => disks.damage(node, damage, seed),
+                Some(aimed) => aimed.map(|(damaged, aim)| {
+                    self.cause = Some(Cause::Place(aim));
+                    damaged
+                }),
+            };
             let damaged = damaged.unwrap_or_else(|error| {
                 failures.push(error);
                 Damaged::default()

@@ -14,6 +14,7 @@ use super::Injection;
 use crate::{
     fault::{Fault, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
+    trigger::Trigger,
 };
 
 /// The time that a schedule allows for an election, at the start of the fault that causes it.
@@ -25,7 +26,10 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns true if `fault` is aimed at the leader and keeps it from leading until it is healed.
 pub fn takes_out_leader(fault: &FaultSpec) -> bool {
-    fault.basic().is_some_and(|fault| match fault {
+    // A fault that waits for an event may never happen.
+    let is_timely = !fault.restarts_at_once() && !matches!(fault.trigger, Some(Trigger::Event(..)));
+    let lasting = fault.basic().filter(|_| is_timely && fault.needs_leader());
+    lasting.is_some_and(|fault| match fault {
         Fault::Partition(shape) => matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders),
         Fault::Kill(_) | Fault::Pause(_) | Fault::Stop(_) | Fault::PowerLoss(_) => {
             fault.targets() == Some(&Targets::Leader)

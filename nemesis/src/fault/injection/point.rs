@@ -9,6 +9,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -16,17 +17,15 @@ use super::{Abort, FaultResult, Injection, POLL_INTERVAL, at_least_one_ended, ea
 use crate::{
     crash_point::{CrashPoint, PointTrigger},
     disk::crash_points::{CrashPoints, Trap},
-    fault::FaultKind,
+    fault::{FaultKind, Selector, Targets},
     node::Node,
     process::State,
-    proof::{Confirmation, Effect, FaultEffect},
+    proof::{Effect, FaultEffect},
     text::spaced,
 };
 
 /// The time for which the first node is held, so that the fault's other nodes can reach the point.
 const STRAGGLERS: Duration = Duration::from_millis(300);
-/// The time for which the nodes stay down after a crash at a point.
-const DOWNTIME: Duration = Duration::from_millis(100);
 
 /// A crash point, and the nodes that were held at it, each with the path of its operation.
 pub(super) type Reached = (CrashPoint, Vec<(Node, String)>);
@@ -39,51 +38,106 @@ enum Waited {
 }
 
 impl<'a> Injection<'a> {
-    fn crash_points(&self) -> Option<&'a CrashPoints> {
+    pub(super) fn crash_points(&self) -> Option<&'a Arc<CrashPoints>> {
         self.disks().ok()?.crash_points()
     }
 
-    /// Waits for `trigger`, and then calls `inject`, which must call [`Injection::mark_active`]
-    /// once the fault has taken effect.
+    /// Waits for `trigger` on one of `nodes`, and then injects the fault.
     pub(crate) fn at_point(
         &mut self,
         nodes: &BTreeSet<Node>,
         trigger: &PointTrigger,
-        inject: fn(&mut Self, &BTreeSet<Node>) -> FaultResult<FaultEffect>,
     ) -> FaultResult<FaultEffect> {
         let points = self.crash_points();
         let points =
             points.ok_or_else(|| Abort::skipped("crash points need the simulated disk"))?;
-        let (class, start) = (self.planned.fault.class(), Instant::now());
-        let wait = self.heal_at.saturating_duration_since(start);
+        let (fault, start) = (&self.planned.fault, Instant::now());
+        let is_first_start = fault.is_in_first_start();
         let trap = Trap {
             trigger: trigger.clone(),
             nodes: nodes.iter().map(|node| (*node, 0)).collect(),
-            variety: format!("{} {}", class.name(), nodes.len() > 1),
-            seed: self.seed_of(Node(0)),
-            rare_until: start + wait / 2,
+            variety: format!("{} {}", fault.class().name(), self.held_count(nodes) > 1),
+            seed: if is_first_start {
+                self.driver.seed
+            } else {
+                self.seed_of(Node(0))
+            },
+            is_startup: is_first_start,
+            rare_until: start + self.heal_at.saturating_duration_since(start) / 2,
             held: BTreeMap::new(),
         };
         points.arm(self.planned.id, trap);
-        let result = match self.await_point(points, nodes, trigger) {
-            Ok(Waited::Reached(reached)) => {
-                let now = Instant::now();
-                self.reached = Some(reached);
-                match class {
-                    FaultKind::Disk => self.restart_duration(now),
-                    _ => self.heal_at = now + DOWNTIME,
-                }
-                inject(self, nodes)
-            }
-            Ok(Waited::Missed(outcome)) => Ok(widen(outcome)),
-            Err(abort) => Err(abort),
+        let waited = if is_first_start {
+            self.await_first_start(points, nodes)
+        } else {
+            self.await_point(points, nodes, trigger)
         };
-        points.disarm(self.planned.id);
-        let (mut effect, healed) = result?;
-        if let FaultEffect::Installed(confirmation) = effect {
-            effect = FaultEffect::Installed(self.with_point(confirmation));
+        let result = waited.and_then(|waited| match waited {
+            Waited::Reached((point, mut paths)) => {
+                paths.truncate(self.held_count(nodes));
+                let source = paths[0].0;
+                self.reached = Some((point, paths));
+                self.inject_triggered(nodes, source)
+            }
+            Waited::Missed(outcome) => Ok(widen(outcome)),
+        });
+        self.release_trigger();
+        result
+    }
+
+    /// Returns how many of `nodes` should reach the point.
+    fn held_count(&self, nodes: &BTreeSet<Node>) -> usize {
+        match self.planned.fault.selector {
+            Some(Selector::That) => 1,
+            _ => nodes.len(),
         }
-        Ok((effect, healed))
+    }
+
+    fn poll_point(&self, points: &CrashPoints, nodes: &BTreeSet<Node>) -> Option<Reached> {
+        points.await_held(self.planned.id, 1, POLL_INTERVAL)?;
+        points.await_held(self.planned.id, self.held_count(nodes), STRAGGLERS)
+    }
+
+    /// Waits for the point until `nodes`, which were started at `since`, serve or have exited.
+    fn await_point_in_startup(
+        &self,
+        points: &CrashPoints,
+        nodes: &BTreeSet<Node>,
+        since: Instant,
+    ) -> Result<Option<Reached>, Abort> {
+        let processes = self.processes()?;
+        let is_starting = |node: &Node| match processes.state(*node) {
+            State::Running { pid } => !self.driver.observer.serves_since(*node, pid, since),
+            _ => false,
+        };
+        let mut reached = None;
+        while reached.is_none()
+            && nodes.iter().any(is_starting)
+            && since.elapsed() < self.driver.timeouts.serving
+        {
+            reached = self.poll_point(points, nodes);
+        }
+        Ok(reached)
+    }
+
+    /// Starts the nodes that are not running yet, and waits for the point. The caller of the
+    /// injector completes the first start, so the nodes stay down after the crash.
+    fn await_first_start(
+        &self,
+        points: &CrashPoints,
+        nodes: &BTreeSet<Node>,
+    ) -> Result<Waited, Abort> {
+        let (processes, since) = (self.processes()?, Instant::now());
+        let scope = self.planned.fault.scope.as_deref();
+        for node in self.driver.model.topology.members(scope) {
+            if matches!(processes.state(node), State::Absent | State::Ended { .. }) {
+                let started = processes.start(node);
+                started.map_err(|error| Abort::failed(error.to_string()))?;
+            }
+        }
+        let missed = Effect::NoEffect("the first start ended before the point".to_owned());
+        let reached = self.await_point_in_startup(points, nodes, since)?;
+        Ok(reached.map_or(Waited::Missed((missed, true)), Waited::Reached))
     }
 
     fn await_point(
@@ -93,12 +147,8 @@ impl<'a> Injection<'a> {
         trigger: &PointTrigger,
     ) -> Result<Waited, Abort> {
         let id = self.planned.id;
-        let poll = || {
-            points.await_held(id, 1, POLL_INTERVAL)?;
-            points.await_held(id, nodes.len(), STRAGGLERS)
-        };
         while !self.is_over() {
-            if let Some(reached) = poll() {
+            if let Some(reached) = self.poll_point(points, nodes) {
                 return Ok(Waited::Reached(reached));
             }
         }
@@ -110,10 +160,11 @@ impl<'a> Injection<'a> {
         if self.driver.stop.is_requested() || self.planned.fault.class() == FaultKind::Disk {
             return Ok(Waited::Missed((Effect::NoEffect(missed), true)));
         }
-        if let Some(reached) = poll() {
-            return Ok(Waited::Reached(reached));
-        }
-        let processes = self.processes()?;
+        let (processes, all) = (self.processes()?, Vec::from_iter(nodes.iter().copied()));
+        let nodes = &match self.held_count(nodes) {
+            1 => Targets::One.among(&all, None, self.seed_of(Node(0))),
+            _ => nodes.clone(),
+        };
         self.injecting_at(
             nodes,
             &format!("restart {} to reach the point", spaced(nodes)),
@@ -121,18 +172,12 @@ impl<'a> Injection<'a> {
         self.window_ns = Some(((self.driver.clock)(), (self.driver.clock)()));
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
         let (mut killed, mut failures) = killed?;
-        points.forget_held(id);
+        points.restart_count(id, nodes);
         let since = Instant::now();
         // `restart_all` below reports a node that cannot be started.
         drop(each(nodes, |node| processes.start(node)));
-        let is_starting = |node: &Node| match processes.state(*node) {
-            State::Running { pid } => !self.driver.observer.serves_since(*node, pid, since),
-            _ => false,
-        };
-        while nodes.iter().any(is_starting) && since.elapsed() < self.driver.timeouts.serving {
-            if let Some(reached) = poll() {
-                return Ok(Waited::Reached(reached));
-            }
+        if let Some(reached) = self.await_point_in_startup(points, nodes, since)? {
+            return Ok(Waited::Reached(reached));
         }
         points.disarm(id);
         // A node that crashed in its startup stays down, and is reported as an unexpected exit.
@@ -144,24 +189,5 @@ impl<'a> Injection<'a> {
         } else {
             Effect::Indeterminate(format!("{missed}; {failures}"))
         })))
-    }
-
-    /// Lets the nodes continue that are held at the fault's point.
-    pub(super) fn release_point(&self) {
-        if let Some(points) = self.reached.as_ref().and(self.crash_points()) {
-            points.disarm(self.planned.id);
-        }
-    }
-
-    /// Adds the point that was reached, if any, to `confirmation`.
-    pub(super) fn with_point(&self, confirmation: Confirmation) -> Confirmation {
-        match (confirmation, self.reached.clone()) {
-            (Confirmation::Measured(proof), Some((point, paths))) => Confirmation::CrashPoint {
-                point,
-                paths,
-                proof: Box::new(proof),
-            },
-            (confirmation, _) => confirmation,
-        }
     }
 }

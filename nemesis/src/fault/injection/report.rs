@@ -9,7 +9,8 @@ use crate::{
     crash_point::PointTrigger,
     fault::{FaultKind, FaultSpec, ScheduledFault},
     node::{Edge, Node},
-    proof::{Confirmation, FaultEffect},
+    proof::{Cause, Confirmation, FaultEffect},
+    trigger::Trigger,
 };
 
 /// One line of `faults.jsonl`.
@@ -55,11 +56,19 @@ pub struct FaultReport {
 }
 
 impl FaultReport {
-    /// Returns the planned fault, with the crash point that it reached in place of `new-point`.
+    /// Returns the planned fault, with the crash point and the files that were chosen during the
+    /// run in place of `new-point` and `any-file`.
     pub fn fault_as_injected(&self) -> FaultSpec {
         let mut fault = self.planned.fault.clone();
-        if let (Some(PointTrigger::New), Some(point)) = (&fault.trigger, self.effect.point()) {
-            fault.trigger = Some(PointTrigger::Nth(point.clone(), 1));
+        if let Some(Trigger::Point(wanted) | Trigger::FirstStart(wanted)) = &mut fault.trigger
+            && let (PointTrigger::New, Some(point)) = (&wanted, self.effect.point())
+        {
+            *wanted = PointTrigger::Nth(point.clone(), 1);
+        }
+        if let FaultEffect::Installed(Confirmation::Aimed { cause, .. }) = &self.effect
+            && let Cause::Place(aim) = cause
+        {
+            fault.aim = Some(aim.clone());
         }
         fault
     }

@@ -28,6 +28,8 @@ struct Reservation {
     heal_ms: u64,
     /// The time at which the fault released the node, or `None` while it holds it.
     released: Option<Instant>,
+    /// Whether the fault leaves the node running until its trigger fires.
+    is_triggered: bool,
 }
 
 /// A node that another fault holds or has only just released.
@@ -71,6 +73,7 @@ impl NodeReservations {
             fault: planned.id,
             heal_ms: planned.heal_ms(),
             released: None,
+            is_triggered: planned.fault.trigger.is_some(),
         };
         reservations.extend(nodes.iter().map(|node| (*node, reservation)));
         let fault = planned.id;
@@ -78,6 +81,20 @@ impl NodeReservations {
             reservations: self,
             fault,
         })
+    }
+
+    /// Ends the rest periods of all released nodes, because the cluster is known to have recovered.
+    /// Otherwise they could delay one fault of a compound fault, but not the others.
+    pub(crate) fn end_rests(&self) {
+        lock(&self.0).retain(|_, reservation| reservation.released.is_none());
+    }
+
+    /// Returns true if a triggered fault holds one of `nodes`. A command must not wait for such a
+    /// fault, because it may be what fires the trigger.
+    pub(crate) fn has_triggered(&self, nodes: &BTreeSet<Node>) -> bool {
+        let reservations = lock(&self.0);
+        let mut held = nodes.iter().filter_map(|node| reservations.get(node));
+        held.any(|one| one.is_triggered && one.released.is_none())
     }
 
     /// Returns a node whose reservation blocks `planned`, if there is one.

@@ -28,6 +28,9 @@ impl Injection<'_> {
         ended: impl IntoIterator<Item = &'a mut T>,
         failures: &mut Failures,
     ) {
+        if self.planned.fault.is_in_first_start() {
+            return;
+        }
         let started = Instant::now();
         let mut waiting = Vec::new();
         for process in ended {

@@ -22,14 +22,7 @@ const RESET_DURATION: Duration = Duration::from_millis(100);
 impl Injection<'_> {
     pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultResult {
         let Packets { scope, shaping } = fault;
-        let scope = match scope {
-            Scope::Around(targets) => &Scope::Around(Targets::Nodes(self.resolve(targets))),
-            between @ Scope::Between { .. } => between,
-        };
-        let edges = &scope.edges(self.node_count(), None, 0);
-        if edges.is_empty() {
-            return Err(Abort::skipped("the fault matches no edge in this cluster"));
-        }
+        let edges = &self.edges_of(scope)?;
         let network = self.network()?;
         let action = format!("apply {shaping} to {}", counted(edges.len(), "edge"));
         self.injecting(
@@ -52,6 +45,16 @@ impl Injection<'_> {
         let proof = Proof::Shaped(shaped);
         self.installed(&proof);
         Ok((Effect::Installed(proof), healed))
+    }
+
+    /// Resolves `scope` to its edges, and skips the fault if there are none.
+    pub(crate) fn edges_of(&self, scope: &Scope) -> Result<BTreeSet<Edge>, Abort> {
+        let scope = match scope {
+            Scope::Around(targets) => &Scope::Around(Targets::Nodes(self.resolve(targets))),
+            between @ Scope::Between { .. } => between,
+        };
+        let edges = Some(scope.edges(self.node_count(), None, 0)).filter(|it| !it.is_empty());
+        edges.ok_or_else(|| Abort::skipped("the fault matches no edge in this cluster"))
     }
 
     /// Polls the packet counts and reports the fault as confirmed once every effect has hit a
@@ -96,7 +99,7 @@ impl Injection<'_> {
         let _ = network.unshape(id);
     }
 
-    fn packet_seed(&self) -> PacketSeed {
+    pub(crate) fn packet_seed(&self) -> PacketSeed {
         let (seed, fault) = (self.driver.seed, self.planned.id);
         PacketSeed { seed, fault }
     }

@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, time::Instant};
 use super::Shape;
 use crate::{
     backend::{AdminCommand, AdminCommandKind},
-    fault::injection::{Abort, FaultResult, Injection, Stimulus},
+    fault::{
+        Selector,
+        injection::{Abort, FaultResult, Injection, Stimulus},
+    },
     grudge::Grudge,
     network::{Network, NetworkError, PartitionId, last_attempt},
     node::{Edge, Endpoint, Node},
@@ -50,7 +53,13 @@ pub(crate) fn failed_heal(error: &NetworkError) -> Abort {
 impl Injection<'_> {
     pub(crate) fn partition(&mut self, _: &BTreeSet<Node>, shape: &Shape) -> FaultResult {
         let grudge = shape.grudge(self.node_count(), &self.leaders);
-        let grudge = &grudge.unwrap_or_default();
+        let mut grudge = grudge.unwrap_or_default();
+        if self.planned.fault.selector == Some(Selector::Ahead) {
+            let is_ahead = |node: &Node| self.role_holders.contains(node);
+            let (ahead, rest) = Node::first(self.node_count()).partition(is_ahead);
+            grudge = Grudge::halves(&ahead, &rest);
+        }
+        let grudge = &grudge;
         if grudge.is_empty() {
             return Err(Abort::skipped("the partition would block no edge"));
         }

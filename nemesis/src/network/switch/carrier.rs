@@ -22,9 +22,14 @@ use rustix::{
 };
 
 use super::{
-    SharedState, delay_queue::DelayQueue, link::LinkOutput, lock, matrix::Matrix, port::Port,
+    SharedState, delay_queue::DelayQueue, link::LinkOutput, lock, matrix::Matrix, packet,
+    port::Port,
 };
-use crate::{network::CLIENT_ADDRESS, sys};
+use crate::{
+    network::{CLIENT_ADDRESS, tap::TapVerdict, veth::endpoint_index},
+    node::{Edge, Endpoint, Node},
+    sys,
+};
 
 /// Packet counts by outcome; see [`super::Traffic`].
 #[derive(Debug, Default)]
@@ -45,6 +50,8 @@ pub(super) struct Carrier {
     delayed: DelayQueue,
     /// The time for which `timer` is armed.
     timer_at: Option<Instant>,
+    /// The earliest time at which `timer` may fire again.
+    next_tick: Instant,
     /// The value of [`Matrix::healed`] when the delayed packets of healed faults were last
     /// delivered. A different value means that another packet fault has been healed since.
     released: u64,
@@ -54,6 +61,10 @@ pub(super) struct Carrier {
 
 /// The interval for reading the ports' drop counters.
 const OVERRUN_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The shortest interval between two wake-ups for delayed packets. Without it, most of the thread's
+/// CPU time would go into waking up once for each packet.
+const TICK: Duration = Duration::from_millis(1);
 
 /// The epoll tags of the eventfd and the timer. Ports are tagged with their index.
 const WAKE: u64 = u64::MAX;
@@ -87,6 +98,7 @@ impl Carrier {
             timer,
             delayed: DelayQueue::default(),
             timer_at: None,
+            next_tick: Instant::now(),
             released: 0,
             polled_at: Instant::now(),
         })
@@ -116,10 +128,12 @@ impl Carrier {
                     WAKE => {
                         let _ = read(&self.shared.wake, &mut [0; 8]);
                         self.replace_ports();
+                        self.carry_released();
                     }
                     TIMER => {
                         let _ = self.timer.wait();
                         self.timer_at = None;
+                        self.next_tick = Instant::now() + TICK;
                     }
                     port => {
                         let from = usize::try_from(port).expect("ports are few");
@@ -157,7 +171,7 @@ impl Carrier {
 
     /// Arms the timer for the first delayed packet.
     fn set_timer(&mut self) {
-        let due = self.delayed.first_due();
+        let due = self.delayed.first_due().map(|due| due.max(self.next_tick));
         if due == self.timer_at {
             return;
         }
@@ -197,10 +211,32 @@ impl Carrier {
         if !self.passes(matrix, from, to) {
             return;
         }
-        if matrix.links(from, to).is_empty() {
-            self.deliver(to, packet);
-        } else {
-            self.carry_shaped(matrix, from, to, packet);
+        let (mut tracking, mut is_withheld) = (Vec::new(), false);
+        for tap in &matrix.taps {
+            let segment = packet::segment(Edge::new(endpoint(from), endpoint(to)), packet);
+            match segment.map(|segment| tap.inspect(&segment)) {
+                None | Some(TapVerdict::Forward) => {}
+                Some(TapVerdict::Track) => tracking.push(tap),
+                Some(TapVerdict::Withhold) => is_withheld = true,
+            }
+        }
+        match (is_withheld, matrix.links(from, to)) {
+            (true, _) => {}
+            (false, []) => self.deliver(to, packet),
+            (false, _) => self.carry_shaped(matrix, from, to, packet),
+        }
+        for tap in tracking {
+            tap.delivers_at(self.delayed.last_due(from, to).unwrap_or_else(Instant::now));
+        }
+    }
+
+    /// Carries the packets that taps have released, as if they had just been sent.
+    fn carry_released(&mut self) {
+        let shared = Arc::clone(&self.shared);
+        let packets = std::mem::take(&mut *lock(&shared.released));
+        for (edge, packet) in packets {
+            let from = endpoint_index(edge.from).into();
+            self.carry_packet(&lock(&shared.matrix), from, &packet);
         }
     }
 
@@ -315,5 +351,13 @@ impl Carrier {
             [10, 77, 0, node] if (1..self.ports.len()).contains(&node.into()) => Some(node.into()),
             _ => None,
         }
+    }
+}
+
+/// Returns the endpoint behind the port with the index `port`.
+fn endpoint(port: usize) -> Endpoint {
+    match u16::try_from(port).expect("ports are few") {
+        0 => Endpoint::Clients,
+        number => Endpoint::Node(Node(number)),
     }
 }

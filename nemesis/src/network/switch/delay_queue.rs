@@ -46,6 +46,13 @@ impl DelayQueue {
         self.heap.peek().map(|Reverse(first)| first.due)
     }
 
+    /// Returns the latest due time on the edge from port `from` to port `to`.
+    pub(super) fn last_due(&self, from: usize, to: usize) -> Option<Instant> {
+        let packets = self.heap.iter().map(|Reverse(packet)| packet);
+        let on_edge = packets.filter(|packet| (packet.from, packet.to) == (from, to));
+        on_edge.map(|packet| packet.due).max()
+    }
+
     /// Removes and returns the first packet if it is due at `now`.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<DelayedPacket> {
         if self.first_due()? > now {

@@ -11,7 +11,7 @@ use std::{
 use super::{link::ShapedLink, lock};
 use crate::{
     grudge::Grudge,
-    network::{PacketSeed, veth::endpoint_index},
+    network::{PacketSeed, tap::Tap, veth::endpoint_index},
     node::Edge,
     proof::{Dropped, Shaped},
     shaping::Shaping,
@@ -67,6 +67,8 @@ pub(super) struct Matrix {
     /// The number of packet faults removed so far. When it changes, the forwarding thread delivers
     /// the delayed packets of edges that no longer have a packet fault.
     pub(super) healed: u64,
+    /// The taps, which see the packets of all edges.
+    pub(super) taps: Vec<Arc<dyn Tap>>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -84,6 +86,7 @@ impl Matrix {
             ports,
             edges: vec![EdgeFaults::default(); ports * ports],
             healed: 0,
+            taps: Vec::new(),
         }
     }
 

@@ -3,6 +3,8 @@
 //! The exported functions accept arbitrary bytes, and leave packets that they do not apply to
 //! unchanged.
 
+use crate::{network::tap::Segment, node::Edge};
+
 /// Returns the offset of the IP payload, if `packet` is an unfragmented IPv4 packet.
 fn transport_at(packet: &[u8]) -> Option<usize> {
     let first = *packet.first()?;
@@ -81,6 +83,27 @@ fn flip(bytes: &mut [u8], bit: u32) -> usize {
 fn word(bytes: &[u8], at: usize) -> u16 {
     let low = bytes.get(at + 1).copied().unwrap_or(0);
     u16::from_be_bytes([bytes[at], low])
+}
+
+/// Returns the TCP segment or UDP datagram in `packet`, which crosses `edge`.
+pub(super) fn segment(edge: Edge, packet: &[u8]) -> Option<Segment<'_>> {
+    let segment = &packet[transport_at(packet)?..];
+    let number = |at| u32::from(word(segment, at)) << 16 | u32::from(word(segment, at + 2));
+    let (tcp, header) = match (packet[9], segment.len()) {
+        (TCP, 20..) => {
+            let header = usize::from(segment[12] >> 4) * 4;
+            (Some((number(4), number(8), segment[13])), header)
+        }
+        (UDP, 8..) => (None, 8),
+        _ => return None,
+    };
+    Some(Segment {
+        edge,
+        ports: [word(segment, 0), word(segment, 2)],
+        tcp,
+        payload: segment.len().saturating_sub(header),
+        bytes: packet,
+    })
 }
 
 /// Returns true if `packet` is the SYN that opens a TCP connection.

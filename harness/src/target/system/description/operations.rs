@@ -166,6 +166,7 @@ impl Description {
         ClusterModel {
             topology: self.topology(nodes),
             admin: self.admin.kinds(),
+            events: self.logs.events.keys().cloned().collect(),
             custom: custom.collect(),
             upgrades: upgrades
                 .map(|role| (role.name.clone(), role.can_downgrade))

@@ -1,0 +1,56 @@
+//! Delays a fault until a node changes its status or prints a line.
+
+use std::{collections::BTreeSet, time::Instant};
+
+use super::{Abort, Injection, POLL_INTERVAL};
+use crate::{
+    node::Node,
+    trigger::events::{ArmedTrap, EventTraps, Occurrence},
+};
+
+impl<'a> Injection<'a> {
+    pub(crate) fn events(&self) -> Result<&'a EventTraps, Abort> {
+        let events = self.driver.observer.events();
+        events.ok_or_else(|| Abort::skipped("the nodes' status and output are not observed"))
+    }
+
+    /// Returns the nodes on which the fault's trigger may fire: those that it names, or else all
+    /// in its scope.
+    pub(super) fn watched_nodes(&self) -> BTreeSet<Node> {
+        let (fault, topology) = (&self.planned.fault, &self.driver.model.topology);
+        let named = Some(fault.named()).filter(|named| !named.is_empty());
+        named.unwrap_or_else(|| BTreeSet::from_iter(topology.members(fault.scope.as_deref())))
+    }
+
+    /// Waits for the fault's duration, or an election's if that is what it waits for. Returns true
+    /// if the event happened, and then restarts the duration.
+    pub(crate) fn await_event(&mut self, wanted: &Occurrence, nth: u32) -> Result<bool, Abort> {
+        let nodes = self.watched_nodes();
+        let armed = self.events()?.arm(self.planned.id, (wanted, nth), &nodes);
+        let mut until = self.heal_at;
+        if *wanted == Occurrence::NewLeader {
+            until = until.max(Instant::now() + self.driver.timeouts.leader);
+        }
+        let fired = self.await_trap(&armed, until);
+        if let Some((node, time)) = fired {
+            (self.source, self.noticed) = (Some(node), Some(time));
+            self.restart_duration(time);
+        }
+        Ok(fired.is_some())
+    }
+
+    /// Waits until `armed` fires, until `until`, or until a stop is requested.
+    pub(crate) fn await_trap(
+        &self,
+        armed: &ArmedTrap<'_>,
+        until: Instant,
+    ) -> Option<(Node, Instant)> {
+        // Asking for the leader makes an observer that polls at rest start to poll quickly.
+        drop(self.current_leaders());
+        let mut fired = None;
+        while fired.is_none() && Instant::now() < until && !self.driver.stop.is_requested() {
+            fired = armed.wait(POLL_INTERVAL);
+        }
+        fired
+    }
+}

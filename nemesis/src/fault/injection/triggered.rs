@@ -1,0 +1,76 @@
+//! The steps that all triggered faults share, from the moment at which the trigger fires.
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use super::{FaultResult, Injection};
+use crate::{
+    fault::Selector,
+    node::Node,
+    proof::{Cause, Confirmation, FaultEffect},
+    sync::micros,
+    trigger::Trigger,
+};
+
+/// The time for which nodes stay down after a crash at a crash point or a packet.
+const DOWNTIME: Duration = Duration::from_millis(10);
+
+impl Injection<'_> {
+    /// Injects the fault on `nodes`, now that `source` is held at a crash point or a packet.
+    pub(super) fn inject_triggered(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        source: Node,
+    ) -> FaultResult<FaultEffect> {
+        let (fault, now) = (&self.planned.fault, Instant::now());
+        self.source = Some(source);
+        self.restart_duration(now);
+        if fault.restarts_at_once() {
+            self.heal_at = now + DOWNTIME;
+        }
+        if fault.selector != Some(Selector::That) {
+            return self.inject(nodes);
+        }
+        self.leaders = vec![source];
+        self.role_holders = self.find_role_holders();
+        self.inject(&(nodes & &BTreeSet::from([source])))
+    }
+
+    /// Records how long the fault took to become active after its event, if it waited for one.
+    pub(super) fn record_delay(&mut self) {
+        if let Some((node, noticed)) = self.source.zip(self.noticed.take()) {
+            let delay_us = micros(noticed.elapsed());
+            self.cause.get_or_insert(Cause::Event { node, delay_us });
+        }
+    }
+
+    /// Lets the nodes continue that the fault's trigger holds.
+    pub(super) fn release_trigger(&self) {
+        let (id, fault) = (self.planned.id, &self.planned.fault);
+        // The tap goes first, because it can halt a disk for as long as it is installed.
+        if let (Ok(network), Some(Trigger::Send(_))) = (self.network(), &fault.trigger) {
+            network.untap(id);
+        }
+        if let Some(points) = self.crash_points().filter(|_| fault.trigger.is_some()) {
+            points.disarm(id);
+        }
+    }
+
+    /// Adds the crash point, packet, event or place of the fault, if any, to `confirmation`.
+    pub(super) fn with_trigger(&self, confirmation: Confirmation) -> Confirmation {
+        match (confirmation, self.reached.clone(), self.cause.clone()) {
+            (Confirmation::Measured(proof), Some((point, paths)), _) => Confirmation::CrashPoint {
+                point,
+                paths,
+                proof: Box::new(proof),
+            },
+            (effect, _, Some(cause)) => Confirmation::Aimed {
+                cause,
+                effect: Box::new(effect),
+            },
+            (confirmation, ..) => confirmation,
+        }
+    }
+}
