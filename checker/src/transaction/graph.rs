@@ -97,8 +97,13 @@ impl Graph {
     /// runs out. Each contains a cycle that the level forbids.
     pub(super) fn components(&self, level: Level, effort: &Effort) -> Option<Vec<Vec<u32>>> {
         if self.node_count() > COPIED_NODES_MAX {
-            return self.components_in_place(level, effort);
+            self.components_in_place(level, effort)
+        } else {
+            self.components_of_copy(level, effort)
         }
+    }
+
+    fn components_of_copy(&self, level: Level, effort: &Effort) -> Option<Vec<Vec<u32>>> {
         let (points, allowed) = (self.points(level), level.reasons());
         let edges = || {
             let rows = (0..).take(self.node_count()).map(|node| {
@@ -145,5 +150,41 @@ impl Graph {
             *cursor += 1;
             (*cursor as usize == row.len() + 1 && !points.is_end(point)).then(|| points.end(node))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::Budget;
+    use proptest::prelude::*;
+
+    const NODES: u32 = 12;
+    const REASONS: [Reasons; 5] = [
+        Reasons::WW,
+        Reasons::WR,
+        Reasons::RW,
+        Reasons::PROCESS,
+        Reasons::TIME,
+    ];
+
+    proptest! {
+        #[test]
+        fn both_searches_find_the_same_components(
+            edges in prop::collection::vec((0..NODES, 0..NODES, 0..REASONS.len()), 0..40),
+            transactions in 0..=NODES,
+        ) {
+            let effort = Effort::new(Budget::default());
+            let rows = Adjacency::gather(NODES as usize, &effort, |rows| {
+                for &(from, to, reason) in &edges {
+                    rows.add(from, Edge { to, reason: REASONS[reason] });
+                }
+            });
+            let graph = Graph { indices: (0..transactions).collect(), rows: rows.unwrap() };
+            for (_, level) in Level::NAMED {
+                let expected = graph.components_of_copy(level, &effort).unwrap();
+                prop_assert_eq!(graph.components_in_place(level, &effort), Some(expected));
+            }
+        }
     }
 }
