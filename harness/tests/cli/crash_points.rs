@@ -21,7 +21,8 @@ fn run(results: &Results, text: &str) -> Output {
     run_patched(results, ("\nis_primary =", &start), text)
 }
 
-/// Runs one node of the starter's server, with `old` replaced by `new` in its source.
+/// Runs one node of the starter's server, with `old` replaced by `new` in its source. The target
+/// declares the log event `wrote`.
 pub(crate) fn run_patched(results: &Results, (old, new): (&str, &str), text: &str) -> Output {
     let directory = results.path().join("kv");
     let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
@@ -33,6 +34,13 @@ pub(crate) fn run_patched(results: &Results, (old, new): (&str, &str), text: &st
     let source = fs::read_to_string(&server).unwrap();
     assert!(source.contains(old));
     fs::write(server, source.replacen(old, new, 1)).unwrap();
+    let description = directory.join("target.toml");
+    let events = "\n[logs]\nevents = { wrote = '^wrote entry' }\n";
+    fs::write(
+        &description,
+        fs::read_to_string(&description).unwrap() + events,
+    )
+    .unwrap();
     let settings = "nodes = 1\nconcurrency = 2\nrate = 40\nseed = 1\nrecovery_bound = '5s'";
     fs::write(&plan, format!("{settings}\n{text}")).unwrap();
     results.run(&[

@@ -1,7 +1,7 @@
 //! Faults at packets, log lines and status changes, and the steps before the final reads.
 
 use crate::crash_points::{plan, run_patched};
-use crate::{Results, cluster_slot, finding, transcript};
+use crate::{Results, cluster_slot, finding, ordeal, transcript};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -44,15 +44,73 @@ fn power_loss_after_a_reply_drops_what_was_not_synced() {
 fn log_line_fires_a_fault_only_if_it_matches() {
     let _slot = cluster_slot();
     let print = format!("{FSYNC}; print('wrote entry', len(log), flush=True)");
-    for (trigger, fires) in [("wrote entry * #2", true), ("wrote nothing", false)] {
+    for (trigger, fires) in [
+        ("log wrote entry * #2", true),
+        ("event wrote", true),
+        ("log wrote nothing", false),
+    ] {
         let results = Results::new();
-        let fault = plan(&format!("kill that on log {trigger}")).replace("500", "2000");
+        let fault = plan(&format!("kill that on {trigger}")).replace("500", "2000");
         let printed = transcript(&run_patched(&results, (FSYNC, &print), &fault));
         let causes = evidence(&results).into_iter();
         let causes = Vec::from_iter(causes.map(|proof| proof["cause"]["kind"].clone()));
         assert_eq!(causes == ["event"], fires, "{printed}");
         assert_eq!(printed.contains("did not happen"), !fires, "{printed}");
     }
+}
+
+#[test]
+fn status_change_selects_the_node() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let text = "nodes = 3\ntime = '4s'\nfault = [
+        { id = 1, at_ms = 100, for_ms = 2500, fault = 'isolate that on role leader' },
+        { id = 2, at_ms = 400, for_ms = 1500, fault = 'kill leader' },
+    ]";
+    let printed = run_bundled(&results, text);
+    let proofs = evidence(&results);
+    assert_eq!(proofs.len(), 2, "{printed}");
+    assert_eq!(proofs[0]["cause"]["kind"], "event", "{printed}");
+}
+
+#[test]
+#[ignore = "takes about twenty runs"]
+fn shrinking_keeps_the_trigger() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let forget = format!("{FSYNC}; file.truncate(0); print('wrote entry', flush=True)");
+    let text = "time = '3s'\nfault = [
+        { id = 1, at_ms = 100, for_ms = 200, fault = 'pause n1' },
+        { id = 2, at_ms = 500, for_ms = 1000, fault = 'kill that on event wrote #3' },
+    ]";
+    let output = run_patched(&results, (FSYNC, &forget), text);
+    assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
+    let run = results.latest("").canonicalize().unwrap();
+    let mut shrink = ordeal(&["shrink", "--yes", "--times", "1", "--results"]);
+    let output = shrink.arg(results.path()).arg(&run).output().unwrap();
+    assert!(output.status.success(), "{}", transcript(&output));
+    let directory = results
+        .path()
+        .join("shrinks")
+        .join(run.file_name().unwrap());
+    let shrunk = std::fs::read_to_string(directory.join("plan.toml")).unwrap();
+    assert!(shrunk.contains("on event wrote #3"), "{shrunk}");
+    assert!(!shrunk.contains("pause n1"), "{shrunk}");
+}
+
+#[test]
+fn damage_stays_within_its_region() {
+    let (_slot, results) = (cluster_slot(), Results::new());
+    let inspect = r#"
+pad = os.path.join(data, "pad")
+if not os.path.exists(pad):
+    with open(pad, "wb") as new:
+        new.write(b"a" * 9000)
+content = open(pad, "rb").read()
+print("thirds", {at // 3000 for at, byte in enumerate(content) if byte != 97}, flush=True)
+is_primary ="#;
+    let fault = plan("damage n1: bit-flip 20 in pad tail") + "\nunsurvivable = true";
+    let printed = transcript(&run_patched(&results, ("\nis_primary =", inspect), &fault));
+    let log = std::fs::read_to_string(results.latest("nodes/n1/log.txt")).expect(&printed);
+    assert!(log.contains("thirds {2}"), "{log}{printed}");
 }
 
 #[test]
