@@ -98,6 +98,11 @@ mod tests {
     }
 
     #[test]
+    fn sweep_without_time_for_a_fault_is_rejected() {
+        assert!(plan("nemesis = 'file-damage'; time = '5s'").is_err());
+    }
+
+    #[test]
     fn default_runs_have_only_the_triggers_that_the_target_and_the_backends_permit() {
         let has = |text: &str, predicate: fn(&FaultSpec) -> bool| {
             let plans = (1..=3).map(|seed| plan(&format!("seed = {seed}; {text}")).unwrap());

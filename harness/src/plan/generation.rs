@@ -57,7 +57,14 @@ pub(super) fn draw(
         model,
         detects_corruption,
     };
-    generation.combined(time_ms)
+    let schedule = generation.combined(time_ms)?;
+    if plan.is_sweep() && schedule.faults.is_empty() {
+        return Err(PlanError::Invalid(format!(
+            "a run of {time_ms} ms is too short for a fault of {}; raise --time",
+            plan.nemesis
+        )));
+    }
+    Ok(schedule)
 }
 
 impl Generation<'_> {
