@@ -96,6 +96,19 @@ impl MachineLoad {
         })
     }
 
+    /// Returns the time that is left of the period from `from` to `to` after the delays of timers,
+    /// scaled by the share of their runnable time in which threads had a CPU.
+    pub(crate) fn effective_time(&self, from: Time, to: Time) -> Duration {
+        let time = Duration::from_nanos(to.0.saturating_sub(from.0));
+        let time = time.saturating_sub(self.late_within(from, to));
+        let CpuTime { ran, waited } = self.cpu_time_within(from, to);
+        if waited.is_zero() {
+            time
+        } else {
+            time.mul_f64(ran.div_duration_f64(ran + waited))
+        }
+    }
+
     /// Returns the load between `from` and `to`, scaled so that 1.0 is the threshold of overload.
     pub(crate) fn load_ratio(&self, from: Time, to: Time) -> f64 {
         let share = |part: Duration, limit: f64| {
@@ -178,5 +191,7 @@ mod tests {
             waited_ms: 7000,
         };
         assert_eq!(load(7).overload(Time(0), Time(SECOND)), Some(overload));
+        let effective = |waited| load(waited).effective_time(Time(0), Time(8 * SECOND));
+        assert_eq!([0, 6].map(effective), [8, 2].map(Duration::from_secs));
     }
 }

@@ -50,6 +50,9 @@ pub(crate) struct RunRecord {
     pub(crate) deaths: Vec<NodeDeath>,
     /// The time at which each node, starting with n1, served the recovery probe.
     pub(crate) served: Vec<Option<Time>>,
+    /// The start of the recovery probe, if it was extended because the machine was overloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) extended_probe_start: Option<Time>,
     /// A description of the faults that remained after healing. If it is set, recovery was not
     /// probed. Use [`RunRecord::unhealed`] for the typed form.
     #[serde(rename = "not_asked")]

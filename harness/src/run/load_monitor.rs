@@ -7,9 +7,11 @@
 
 use crate::clock::RunClock;
 use crate::evidence::{CpuTime, MachineLoad};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 use tokio::time::sleep;
@@ -23,15 +25,22 @@ const TICKS_PER_SAMPLE: u32 = 20;
 /// A background task that measures the load until it is stopped.
 pub(super) struct LoadMonitor {
     stop: CancellationToken,
-    task: JoinHandle<MachineLoad>,
+    task: JoinHandle<()>,
+    load: Arc<Mutex<MachineLoad>>,
 }
 
 impl LoadMonitor {
     /// Starts measuring. The task shares a runtime with the workers, so it sees the same delays.
     pub(super) fn start(clock: RunClock) -> Self {
         let stop = CancellationToken::new();
-        let task = tokio::spawn(measure(clock, stop.clone()));
-        LoadMonitor { stop, task }
+        let load = Arc::<Mutex<MachineLoad>>::default();
+        let task = tokio::spawn(measure(clock, stop.clone(), load.clone()));
+        LoadMonitor { stop, task, load }
+    }
+
+    /// Returns the measurements so far.
+    pub(super) fn current(&self) -> MachineLoad {
+        self.load.lock().clone()
     }
 
     /// Stops the task and returns its measurements.
@@ -40,18 +49,19 @@ impl LoadMonitor {
     /// If the task panicked.
     pub(super) async fn stop(self) -> Result<MachineLoad, JoinError> {
         self.stop.cancel();
-        self.task.await
+        self.task.await?;
+        Ok(std::mem::take(&mut self.load.lock()))
     }
 }
 
-async fn measure(clock: RunClock, stop: CancellationToken) -> MachineLoad {
-    let (mut load, mut threads) = (MachineLoad::default(), ThreadCpuTimes::default());
+async fn measure(clock: RunClock, stop: CancellationToken, load: Arc<Mutex<MachineLoad>>) {
+    let mut threads = ThreadCpuTimes::default();
     let mut ticks = 0;
     while !stop.is_cancelled() {
         let start = clock.now();
         sleep(TICK).await;
         let slept = Duration::from_nanos(clock.now().0.saturating_sub(start.0));
-        load.record_delay(start, slept.saturating_sub(TICK));
+        load.lock().record_delay(start, slept.saturating_sub(TICK));
         ticks += 1;
         if ticks % TICKS_PER_SAMPLE == 0 {
             let sampling = spawn_blocking(move || {
@@ -63,10 +73,9 @@ async fn measure(clock: RunClock, stop: CancellationToken) -> MachineLoad {
                 break;
             };
             threads = known;
-            load.record_cpu_time(clock.now(), sample);
+            load.lock().record_cpu_time(clock.now(), sample);
         }
     }
-    load
 }
 
 /// The CPU times of each thread at the previous sample.

@@ -2,8 +2,8 @@
 //! exit unexpectedly, and a scenario's expectations must hold.
 
 use crate::clock::nanos;
-use crate::evidence::{Evidence, NodeDeath};
-use crate::facts::{Crashes, NodeCrash, Promptness, StalledGroup, StalledGroups};
+use crate::evidence::{Evidence, NodeDeath, RunRecord};
+use crate::facts::{Crashes, NodeCrash, Overload, Promptness, StalledGroup, StalledGroups};
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
 use crate::run::{page_cache, steps};
 use crate::verdict::AxisVerdict;
@@ -71,8 +71,8 @@ impl<'a> ProgressChecker<'a> {
 }
 
 fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
-    let (record, at) = (&evidence.record, &evidence.record.phases);
-    let overload = record.machine_load.overload(at.last_heal, at.recovered);
+    let record = &evidence.record;
+    let overload = excusing_overload(record, evidence.plan.recovery_bound.0);
     let stalled = stalled_groups(&record.stalled_groups, overload.is_some());
     let mut findings = vec![recovery.finding(overload)];
     findings.extend(stalled);
@@ -85,6 +85,20 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     ));
     findings.extend(steps::check_expectations(evidence));
     AxisVerdict::of(findings)
+}
+
+/// Returns the overload that can explain a missed recovery `bound`. It explains no outage that
+/// lasted until the nodes had had the bound's worth of CPU time.
+fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
+    let (load, at) = (&record.machine_load, &record.phases);
+    let Some(start) = record.extended_probe_start else {
+        return load.overload(at.last_heal, at.recovered);
+    };
+    let is_outlasted = record.served.iter().all(Option::is_none)
+        && load.effective_time(start, at.recovered) >= bound;
+    let first_end = Time(start.0.saturating_add(nanos(bound)));
+    load.overload(at.last_heal, first_end)
+        .filter(|_| !is_outlasted)
 }
 
 /// Returns a finding if some groups did not recover. It is unknown if the machine was overloaded.
@@ -202,5 +216,28 @@ mod tests {
         assert!(slow.findings[0].details["overload"].is_null());
         let overload = json!({ "type": "timer_delay", "late_ms": 4000, "period_ms": 15_000 });
         assert_eq!(starved.findings[0].details["overload"], overload);
+    }
+
+    #[test]
+    fn overload_excuses_an_outage_until_the_extended_probe_outlasts_it() {
+        let at = |seconds: u64| Time(seconds * 1_000_000_000);
+        for (end, served, is_excused) in [
+            (18, None, true),
+            (18, Some(at(18)), true),
+            (30, Some(at(30)), true),
+            (30, None, false),
+        ] {
+            let mut record = RunRecord {
+                served: vec![served],
+                extended_probe_start: Some(at(0)),
+                ..RunRecord::default()
+            };
+            record.phases.recovered = at(end);
+            record
+                .machine_load
+                .record_delay(at(1), Duration::from_millis(3500));
+            let overload = excusing_overload(&record, Duration::from_secs(15));
+            assert_eq!(overload.is_some(), is_excused, "{end} s, {served:?}");
+        }
     }
 }

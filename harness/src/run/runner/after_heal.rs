@@ -26,6 +26,8 @@ const PROBE_RETRY_DELAY: Duration = Duration::from_millis(25);
 /// The delay before a failed final read is retried.
 const FINAL_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// The number of times that the recovery probe is repeated, at most, on an overloaded machine.
+const PROBE_EXTENSIONS_MAX: usize = 8;
 /// The number of log lines stored with a node's status.
 const LOG_LINES: usize = 3;
 
@@ -33,11 +35,13 @@ impl Runner<'_> {
     /// Probes all nodes concurrently until each serves requests. Skips the probe if a fault is
     /// still active.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
+        self.record.extended_probe_start = None;
         if self.record.probe_skip_reason.is_none() {
             self.live.phase("recovery");
             // The probe gets the full bound even if the last heal was long ago.
             let start = self.setting.clock.now().max(self.record.phases.last_heal);
             self.record.served = self.served(start).await?;
+            let start = self.extend_probe(start).await?;
             self.record.stalled_groups = self.stalled_groups(start).await;
             let nodes = Node::first(self.plan.nodes);
             let tasks = &self.deployment.nodes.tasks;
@@ -61,6 +65,35 @@ impl Runner<'_> {
             self.record.member_doubt = doubt.await?;
         }
         Ok(())
+    }
+
+    /// Repeats the probe that began at `start` while no node serves and overload can explain that,
+    /// until the nodes have had as much CPU time as an idle machine gives them within the bound.
+    /// Returns the start of the last probe.
+    async fn extend_probe(&mut self, start: Time) -> Result<Time, RunError> {
+        let mut last_start = start;
+        let first_end = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        for _ in 0..PROBE_EXTENSIONS_MAX {
+            let (load, now) = (self.load_monitor.current(), self.setting.clock.now());
+            let has_died = |node| self.deployment.nodes.has_died(node);
+            if self.record.served.iter().any(Option::is_some)
+                || Node::first(self.plan.nodes).any(has_died)
+                || self.setting.interrupt.is_requested()
+                || load
+                    .overload(self.record.phases.last_heal, first_end)
+                    .is_none()
+                || load.effective_time(start, now) >= self.plan.recovery_bound.0
+            {
+                break;
+            }
+            if self.record.extended_probe_start.replace(start).is_none() {
+                let warning = "no node serves, and the machine is overloaded; probing for longer";
+                self.live.log("warning", warning);
+            }
+            self.record.served = self.served(now).await?;
+            last_start = now;
+        }
+        Ok(last_start)
     }
 
     /// Returns the current status of `node`. It is captured before shutdown messages reach the log.
