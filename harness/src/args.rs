@@ -2,18 +2,26 @@
 
 mod campaign;
 mod check;
+mod clean;
+mod heal;
+mod maelstrom;
 mod manual;
 mod mutants;
 mod replay;
 mod scenario;
 mod serve;
+mod target;
 
 pub(crate) use campaign::{CampaignArgs, CampaignOptions, MergeArgs};
 pub(crate) use check::{CheckArgs, Limit};
+pub(crate) use clean::CleanArgs;
+pub(crate) use heal::HealArgs;
+pub(crate) use maelstrom::MaelstromCommand;
 pub(crate) use manual::{CompletionsArgs, ManArgs};
 pub(crate) use mutants::MutantsArgs;
 pub(crate) use replay::{ReplayArgs, RerunArgs, ShrinkArgs};
 pub(crate) use serve::ServeArgs;
+pub(crate) use target::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 
 use crate::evidence::resolve_plan;
 use crate::failure::Failure;
@@ -82,6 +90,11 @@ pub(crate) enum Command {
     /// Create a target for your own system, or test its client
     #[command(subcommand)]
     Target(TargetCommand),
+    /// Test a node that was written for Maelstrom
+    #[command(subcommand)]
+    Maelstrom(MaelstromCommand),
+    /// Undo the faults that a killed run left in an external cluster
+    Heal(HealArgs),
     /// Measure how many seeded defects default runs detect
     Mutants(MutantsArgs),
     /// Test which classes of faults this machine can inject
@@ -98,68 +111,6 @@ pub(crate) enum Command {
     /// Prepare and start one node of a target that is configured by a target.toml
     #[command(hide = true)]
     Launch(LaunchArgs),
-}
-
-/// The subcommands of `ordeal target`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum TargetCommand {
-    /// Create a directory with a working example: a target.toml, a client and a server
-    New(NewArgs),
-    /// Test a target's client: run each operation once, then break its connections
-    Check(TargetCheckArgs),
-}
-
-/// Flags of `ordeal target new`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct NewArgs {
-    /// Directory to create; it may exist if it is empty
-    #[arg(value_name = "DIR")]
-    pub(crate) dir: PathBuf,
-    /// Language of the client
-    #[arg(long, value_enum, default_value_t = Language::Python)]
-    pub(crate) client: Language,
-    /// Start from a copy of a built-in system; see `ordeal list`
-    #[arg(long, value_name = "NAME", conflicts_with = "client")]
-    pub(crate) like: Option<String>,
-}
-
-/// The language of a starter client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Language {
-    /// `client.py`
-    Python,
-    /// `client.go`, which must be compiled
-    Go,
-    /// `client.rs`, which must be compiled
-    Rust,
-    /// `client.sh`
-    Shell,
-    /// `client.mjs`, for Node.js
-    #[value(name = "javascript")]
-    JavaScript,
-}
-
-/// Flags of `ordeal target check`.
-#[derive(Args, Clone, Debug)]
-#[command(after_help = "\
-Exit codes:
-  0   all checks passed
-  1   the client reported a wrong result or outcome
-  64  invalid target.toml, or a missing executable
-  70  the node did not serve requests, or the client violated the protocol")]
-pub(crate) struct TargetCheckArgs {
-    /// Path of a target.toml or its directory, or a name from `ordeal list`
-    #[arg(value_name = "NAME|PATH")]
-    pub(crate) target: String,
-    /// Set an option of the target; repeatable
-    #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
-    pub(crate) options: Vec<(String, String)>,
-    /// Number of nodes to start [default: the target's minimum]
-    #[arg(long, value_name = "N")]
-    pub(crate) nodes: Option<u32>,
-    /// Keep the node logs and other files of the check in DIR/runs
-    #[arg(long, value_name = "DIR")]
-    pub(crate) results: Option<PathBuf>,
 }
 
 /// Arguments of `ordeal launch`.
@@ -235,34 +186,6 @@ pub(crate) struct RunArgs {
 pub(crate) struct ScenarioArgs {
     #[command(flatten)]
     pub(crate) run: RunArgs,
-}
-
-/// Flags of `ordeal clean`.
-#[derive(Args, Clone, Debug)]
-#[command(after_help = "\
-Never removes a run in progress, the target of a symlink, a renamed run, or a directory that is \
-not a run.
-
-Exit codes:
-  0   success
-  64  the results directory cannot be read
-  70  something could not be removed")]
-pub(crate) struct CleanArgs {
-    /// Results directory
-    #[arg(long, value_name = "DIR", default_value = RESULTS)]
-    pub(crate) results: PathBuf,
-    /// Also remove old runs, except for the most recent ones and those that found a violation
-    #[arg(long)]
-    pub(crate) runs: bool,
-    /// With --runs: number of recent runs to keep
-    #[arg(long, value_name = "N", default_value_t = 10, requires = "runs")]
-    pub(crate) keep: usize,
-    /// With --runs: also remove old runs that found a violation
-    #[arg(long, requires = "runs")]
-    pub(crate) violated: bool,
-    /// Print the files that would be removed, without removing them
-    #[arg(long)]
-    pub(crate) dry_run: bool,
 }
 
 /// Flags of `ordeal report`.

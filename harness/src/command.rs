@@ -6,7 +6,9 @@ mod check;
 mod clean;
 mod doctor;
 mod export;
+mod heal;
 mod list;
+mod maelstrom;
 mod manual;
 mod merge;
 mod mutants;
@@ -47,6 +49,8 @@ pub(crate) fn execute(command: Command, targets: &Targets) -> ExitCode {
         Command::List => Ok(list::list(targets)),
         Command::Completions(args) => Ok(manual::completions(&args, targets)),
         Command::Man(args) => manual::man(&args),
+        Command::Heal(args) => return heal::heal(&args, targets),
+        Command::Maelstrom(command) => return maelstrom::maelstrom(&command, targets),
         Command::Node(args) => return target_node::run(args),
         Command::Launch(args) => return launch(&args.json),
     };

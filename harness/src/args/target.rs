@@ -1,0 +1,67 @@
+//! The flags of `ordeal target`.
+
+use super::option;
+use clap::{Args, Subcommand};
+use std::path::PathBuf;
+
+/// The subcommands of `ordeal target`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum TargetCommand {
+    /// Create a directory with a working example: a target.toml, a client and a server
+    New(NewArgs),
+    /// Test a target's client: run each operation once, then break its connections
+    Check(TargetCheckArgs),
+}
+
+/// Flags of `ordeal target new`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct NewArgs {
+    /// Directory to create; it may exist if it is empty
+    #[arg(value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+    /// Language of the client
+    #[arg(long, value_enum, default_value_t = Language::Python)]
+    pub(crate) client: Language,
+    /// Start from a copy of a built-in system; see `ordeal list`
+    #[arg(long, value_name = "NAME", conflicts_with = "client")]
+    pub(crate) like: Option<String>,
+}
+
+/// The language of a starter client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Language {
+    /// `client.py`
+    Python,
+    /// `client.go`, which must be compiled
+    Go,
+    /// `client.rs`, which must be compiled
+    Rust,
+    /// `client.sh`
+    Shell,
+    /// `client.mjs`, for Node.js
+    #[value(name = "javascript")]
+    JavaScript,
+}
+
+/// Flags of `ordeal target check`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Exit codes:
+  0   all checks passed
+  1   the client reported a wrong result or outcome
+  64  invalid target.toml, or a missing executable
+  70  the node did not serve requests, or the client violated the protocol")]
+pub(crate) struct TargetCheckArgs {
+    /// Path of a target.toml or its directory, or a name from `ordeal list`
+    #[arg(value_name = "NAME|PATH")]
+    pub(crate) target: String,
+    /// Set an option of the target; repeatable
+    #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
+    pub(crate) options: Vec<(String, String)>,
+    /// Number of nodes to start [default: the target's minimum]
+    #[arg(long, value_name = "N")]
+    pub(crate) nodes: Option<u32>,
+    /// Keep the node logs and other files of the check in DIR/runs
+    #[arg(long, value_name = "DIR")]
+    pub(crate) results: Option<PathBuf>,
+}
