@@ -64,6 +64,7 @@ pub(crate) struct Description {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) version: Vec<String>,
     /// The workloads that the client implements.
+    #[serde(default)]
     pub(crate) workloads: Vec<WorkloadName>,
     /// What the system guarantees, unless an option says otherwise.
     #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
@@ -103,6 +104,28 @@ pub(crate) struct Description {
     upgrade: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "is_default")]
     can_downgrade: bool,
+    image: Option<String>,
+    entrypoint: Option<Vec<String>>,
+    workdir: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    volumes: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    scratch: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    mounts: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    hostnames: Vec<String>,
+    /// The digest of each image, by the value of `image`. A run records them in its plan.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    image_digests: BTreeMap<String, String>,
+    /// The directory of each image in the cache, once it is unpacked.
+    #[serde(skip)]
+    unpacked_images: BTreeMap<String, PathBuf>,
+    /// Whether the images' Antithesis test commands replace the client and the workload.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) test_commands: bool,
+    /// The template whose test commands run. Without it, the seed selects one.
+    pub(crate) test_template: Option<String>,
     /// Commands that initialize the cluster once all nodes are ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) bootstrap: Vec<Vec<String>>,
@@ -143,6 +166,8 @@ pub(crate) struct Description {
     #[serde(rename(serialize = "vary"))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) random_flags: Vec<Vec<String>>,
+    #[serde(default = "ClientProgram::absent")]
+    #[serde(skip_serializing_if = "ClientProgram::is_absent")]
     pub(crate) client: ClientProgram,
     /// Fault classes that the system is not designed to tolerate, each with the reason.
     #[serde(rename(serialize = "without"))]

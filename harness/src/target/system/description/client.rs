@@ -73,6 +73,15 @@ impl<'de> Deserialize<'de> for ClientProgram {
 }
 
 impl ClientProgram {
+    /// Returns the value for a description without a `[client]` table.
+    pub(super) fn absent() -> Self {
+        toml::from_str("command = []").expect("only the command is required")
+    }
+
+    pub(super) fn is_absent(&self) -> bool {
+        self.command.is_empty()
+    }
+
     pub(crate) fn protocol(&self) -> Protocol {
         self.protocol.unwrap_or(Protocol::V1)
     }
