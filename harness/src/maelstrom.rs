@@ -1,1 +1,35 @@
-//! maelstrom
+//! Runs nodes that were written for Maelstrom. They exchange JSON messages on stdin and stdout.
+//!
+//! ```text
+//!   harness                          each node's namespace
+//!   workers ─▶ hub ◀──── TCP ────▶ adapter ◀─ stdio ─▶ the user's program
+//!   services ◀──┘                     ▲
+//!                                     └─ UDP, through the faults ─▶ the other adapters
+//! ```
+//!
+//! A plan has a target description whose command is the adapter, and a `[maelstrom]` table. The
+//! table selects the requests, and makes the hub the client. `docs/maelstrom.md` is the manual.
+
+mod adapter;
+mod checks;
+mod client;
+mod datagram;
+mod description;
+mod facts;
+mod hub;
+mod link;
+mod measurements;
+mod network;
+mod render;
+mod services;
+mod settings;
+mod translation;
+mod workload;
+
+pub(crate) use adapter::run_node;
+pub(crate) use client::with_hub;
+pub(crate) use description::{TARGET, describe};
+pub(crate) use facts::{AVAILABILITY, MESSAGES, MESSAGES_FILE, MessageCounts, STABILITY};
+pub(crate) use measurements::Measurements;
+pub(crate) use settings::{MaelstromWorkload, Settings};
+pub(crate) use workload::load;

@@ -54,6 +54,7 @@ use crate::capacity::Capacity;
 use crate::custom::{self, Definition, OperationKinds};
 use crate::guarantees::Guarantees;
 use crate::level::RequestedLevels;
+use crate::maelstrom;
 use crate::span::Span;
 use crate::target::parts::Parts;
 use crate::target::system::Description;
@@ -179,6 +180,8 @@ pub(crate) struct Plan {
     pub(crate) mix: Option<Mix>,
     /// The user's own workload, if `workload` is `custom`.
     pub(crate) custom: Option<Definition>,
+    /// The settings of a Maelstrom test, which replace the workload's requests and the client.
+    pub(crate) maelstrom: Option<maelstrom::Settings>,
     /// The guarantees that the run is checked for.
     #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
     pub(crate) guarantees: Guarantees,
@@ -203,6 +206,9 @@ impl Plan {
             return custom::load(definition);
         }
         let settings = self.request_settings();
+        if let Some(test) = &self.maelstrom {
+            return maelstrom::load(test, self.concurrency, settings);
+        }
         match &self.mix {
             Some(mix) => mix.build_with(self.concurrency, settings),
             None => self.workload.build_with(self.concurrency, settings),
@@ -219,6 +225,9 @@ impl Plan {
 
     /// Returns the name of the workload as reports show it.
     pub(crate) fn workload_name(&self) -> &str {
+        if let Some(test) = &self.maelstrom {
+            return test.workload.name();
+        }
         let custom = self.custom.as_ref();
         custom.map_or(self.workload.as_str(), |custom| &custom.name)
     }
@@ -239,11 +248,16 @@ impl Plan {
             Some(system) => {
                 let system = System::new(system.clone(), &self.options);
                 let system = Arc::new(system.expect("a validated plan has a valid description"));
-                Parts {
+                let parts = Parts {
                     target: system.clone(),
                     programs: system.clone(),
                     driver: system,
-                }
+                };
+                let Some(test) = &self.maelstrom else {
+                    return parts;
+                };
+                let has_faults = !self.faults().faults.is_empty();
+                maelstrom::with_hub(parts, test, (self.nodes, self.seed, has_faults))
             }
         }
     }

@@ -9,6 +9,7 @@ use crate::capacity::Capacity;
 use crate::custom::Definition;
 use crate::guarantees::Guarantees;
 use crate::level::{LevelParser, RequestedLevels};
+use crate::maelstrom;
 use crate::span::Span;
 use crate::target::system::Description;
 use clap::Args;
@@ -203,6 +204,8 @@ pub(crate) struct Draft {
     pub(crate) mix: Option<Mix>,
     #[arg(skip)]
     pub(crate) custom: Option<Definition>,
+    #[arg(skip)]
+    pub(crate) maelstrom: Option<maelstrom::Settings>,
     #[arg(skip)]
     pub(crate) guarantees: Option<Guarantees>,
     #[arg(skip)]

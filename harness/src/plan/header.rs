@@ -96,6 +96,9 @@ impl Plan {
         if let Some(custom) = &self.custom {
             return format!("{}: from a workload file", custom.name);
         }
+        if let Some(test) = &self.maelstrom {
+            return test.to_string();
+        }
         let workload = self.workload;
         match &self.mix {
             Some(mix) => format!("{workload}: {mix}"),

@@ -93,7 +93,8 @@ impl Plan {
         if let Err(error) = plan.guarantees.check() {
             return invalid(error);
         }
-        if let Err(error) = check_custom(Some(plan.workload.as_str()), plan.custom.as_ref()) {
+        let workload = Some(plan.workload.as_str()).filter(|_| plan.maelstrom.is_none());
+        if let Err(error) = check_custom(workload, plan.custom.as_ref()) {
             return invalid(error);
         }
         if let Err(error) = Nemeses::parse(&plan.nemesis.to_string(), &plan.model()) {

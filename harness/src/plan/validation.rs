@@ -128,11 +128,11 @@ impl Draft {
             scenario: None,
             mix: self.mix,
             custom: self.custom,
+            maelstrom: self.maelstrom,
             options: self.options.unwrap_or_default(),
             system: self.system,
             has_released_defaults: self.has_released_defaults,
         };
-
         let given = self.fault.map(|faults| (faults, self.excluded_faults));
         with_faults(plan, target, self.scenario, given)
     }

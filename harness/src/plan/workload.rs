@@ -3,11 +3,12 @@
 use super::draft::read_text;
 use super::{Draft, PlanError};
 use crate::custom::{self, Definition};
+use crate::maelstrom;
 use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
 use ordeal_workloads::internal::mix_of_all;
-use ordeal_workloads::mix::KeyLifetimes;
+use ordeal_workloads::mix::{KeyLifetimes, RequestSettings};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Mix, WorkloadName};
 use std::path::{Path, PathBuf};
@@ -19,6 +20,9 @@ impl Draft {
         &mut self,
         target: &dyn Target,
     ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
+        if let Some(settings) = &self.maelstrom {
+            return self.select_maelstrom(settings);
+        }
         check_custom(self.workload.as_deref(), self.custom.as_ref()).map_err(PlanError::Invalid)?;
         if let Some(definition) = &self.custom {
             return self.select_custom(definition);
@@ -109,6 +113,33 @@ impl Draft {
         };
         let name = &definition.name;
         Err(PlanError::Invalid(format!("workload {name} {problem}")))
+    }
+
+    fn select_maelstrom(
+        &self,
+        settings: &maelstrom::Settings,
+    ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
+        let (name, base) = (settings.workload.name(), settings.workload.base());
+        let is_other = self.workload.as_ref().is_some_and(|it| it != base.as_str());
+        if is_other || self.mix.is_some() || self.custom.is_some() {
+            return Err(PlanError::Invalid(format!(
+                "the [maelstrom] table selects the workload {name}; remove the plan's `workload`, \
+                 or start another test with `ordeal maelstrom test`"
+            )));
+        }
+        if self
+            .system
+            .as_ref()
+            .is_none_or(|it| it.name != maelstrom::TARGET)
+        {
+            let message = "a [maelstrom] table requires the target that `ordeal maelstrom test` \
+                           describes; remove --target";
+            return Err(PlanError::Invalid(message.to_owned()));
+        }
+        Ok((
+            base,
+            maelstrom::load(settings, 1, RequestSettings::default()),
+        ))
     }
 
     /// Loads the target description if `target` is a path, and the mix or the custom workload if

@@ -1,5 +1,6 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
+use crate::maelstrom::AVAILABILITY;
 use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
@@ -33,6 +34,7 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         }
         Exit::NoProgress if has_failed("unplanned_deaths") => "a node exited unexpectedly",
         Exit::NoProgress if has_failed("expectations") => "a scenario expectation failed",
+        Exit::NoProgress if has_failed(AVAILABILITY) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",
         _ => return format!("{NO_VIOLATIONS}, but {}", undecided_reason(verdict)),
     };

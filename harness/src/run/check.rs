@@ -14,6 +14,7 @@ mod corrupt_reads;
 mod durability;
 mod exercised;
 mod history;
+mod maelstrom;
 mod progress;
 mod witness;
 
@@ -147,6 +148,7 @@ pub(crate) fn check_run(
         responders_known: record.responders_known,
         not_exercised: Some(exercised.finish()),
     };
+    maelstrom::add_findings(&mut verdict, evidence)?;
     attach_witnesses(&mut verdict, evidence)?;
     Ok(CheckedRun {
         verdict,

@@ -5,7 +5,7 @@ use crate::printable;
 use ordeal_checker::format::{Format, FormatError, events};
 use ordeal_checker::history::Event;
 use std::io::{self, BufReader};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// A completely written `history.jsonl`.
 #[derive(Clone, Debug)]
@@ -39,6 +39,11 @@ impl HistoryFile {
             path: directory.file("history.jsonl"),
             len,
         }
+    }
+
+    /// Returns the run directory that holds the file.
+    pub(crate) fn directory(&self) -> &Path {
+        self.path.parent().expect("the file is in a directory")
     }
 
     /// Returns the number of events.

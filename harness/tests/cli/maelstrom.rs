@@ -1,1 +1,249 @@
-//! maelstrom
+//! `ordeal maelstrom test`, with the example node in its correct and its broken forms.
+
+use crate::{Results, cluster_slot, cluster_slots, finding, findings, ordeal, stdout, transcript};
+use serde_json::{Value, json};
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Output, Stdio};
+
+const PAGE: &str = include_str!("../../../docs/maelstrom.md");
+const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/maelstrom_node.py");
+
+/// Runs the command `line` in the results directory, and asserts its exit code.
+fn exits(results: &Results, line: &str, code: i32) -> Output {
+    let words = line.split_whitespace();
+    let words = words.map(|word| if word == "NODE" { NODE } else { word });
+    let mut command = ordeal(&Vec::from_iter(words));
+    command.env("ORDEAL_STATE_DIR", results.path().join("state"));
+    command.current_dir(results.path()).stdin(Stdio::null());
+    let output = command.output().unwrap();
+    let text = transcript(&output);
+    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
+    output
+}
+
+/// Runs a short test of the example node. `flags` may override the defaults, and name a defect.
+fn run(workload: &str, flags: &str, code: i32) -> (Results, Output) {
+    let (results, _cluster) = (Results::new(), cluster_slot());
+    let line = format!(
+        "maelstrom test -w {workload} --bin NODE {workload} --node-count 2 --time-limit 1 \
+         --rate 100 --settle-time 1 --seed 1 --results . {flags}"
+    );
+    let output = exits(&results, &line, code);
+    (results, output)
+}
+
+fn details(results: &Results, check: &str) -> Value {
+    finding(&results.verdict(), check)["details"].clone()
+}
+
+fn has_anomaly(results: &Results, kind: &str) -> bool {
+    let verdict = results.verdict();
+    let lists = findings(&verdict).filter_map(|finding| finding["anomalies"].as_array());
+    lists.flatten().any(|anomaly| anomaly["kind"] == kind)
+}
+
+#[test]
+fn correct_node_passes_every_other_workload() {
+    for workload in [
+        "echo",
+        "g-set",
+        "g-counter",
+        "lin-kv",
+        "txn-list-append",
+        "kafka",
+    ] {
+        let (results, _) = run(workload, "", 0);
+        assert_eq!(results.verdict()["workload"], workload);
+    }
+    run("pn-counter", "--latency 2 --latency-dist exponential", 0);
+    run(
+        "txn-rw-register",
+        "--consistency-models read-uncommitted,read-committed",
+        0,
+    );
+}
+
+#[test]
+fn defects_are_reported_as_their_anomalies() {
+    for (workload, flags, kind) in [
+        ("echo", "forget", "wrong_echo"),
+        ("unique-ids", "local", "duplicate-id"),
+        ("pn-counter", "forget", "unexplained-final-value"),
+        ("lin-kv", "weak-store", "nonlinearizable"),
+        ("kafka", "local", "inconsistent-offsets"),
+        (
+            "txn-rw-register",
+            "dirty --consistency-models read-committed --key-count 2",
+            "G1b",
+        ),
+    ] {
+        let (results, output) = run(workload, flags, 1);
+        assert!(has_anomaly(&results, kind), "{kind}: {}", stdout(&output));
+    }
+}
+
+#[test]
+fn partition_loses_messages_that_are_not_retried() {
+    let flags = "--time-limit 3 --nemesis partition";
+    let (results, _) = run("broadcast", &format!("{flags} no-retry"), 1);
+    assert!(has_anomaly(&results, "stale_read"));
+    exits(&results, "check runs/latest", 1);
+    let (results, _) = run("broadcast", flags, 0);
+    assert!(details(&results, "stability")["max_ms"].as_u64() > Some(300));
+}
+
+#[test]
+fn partition_of_silent_nodes_is_confirmed() {
+    let flags = "--time-limit 3 --nemesis partition --availability total";
+    let (results, _) = run("unique-ids", flags, 0);
+    assert!(results.has_proof("cut"));
+    assert_eq!(details(&results, "messages")["per_operation"], 0.0);
+}
+
+#[test]
+fn refused_requests_violate_total_availability() {
+    let flags = "refuse --time-limit 4 --nemesis partition --availability total \
+                 --consistency-models read-committed";
+    let (results, _) = run("txn-rw-register", flags, 3);
+    assert!(has_anomaly(&results, "unavailable"));
+}
+
+#[test]
+fn service_messages_are_counted_and_delayed() {
+    let (results, _) = run("lin-kv", "--latency 20 --concurrency 3n", 0);
+    let (messages, history) = (
+        details(&results, "messages"),
+        results.json_lines("history.jsonl"),
+    );
+    let operations = history.len() / 2;
+    // Each operation is one request to the service. Each node also answers `init`.
+    let expected = json!([2 * operations, 0, 2 * operations + 4, 2.0]);
+    let counts = ["service", "node", "client", "per_operation"].map(|name| &messages[name]);
+    assert_eq!(json!(counts), expected);
+    let times = history.iter().map(|event| event["time"].as_u64().unwrap());
+    let first = Vec::from_iter(times.take(2));
+    assert!(first[1] - first[0] >= 40_000_000);
+}
+
+#[test]
+fn killed_node_is_initialized_again() {
+    let flags = "--node-count 3 --time-limit 2 --nemesis kill --log-net-recv";
+    let (results, _) = run("lin-kv", flags, 0);
+    let log = |node| fs::read_to_string(results.latest(&format!("nodes/n{node}/log.txt")));
+    let logs = [1, 2, 3].map(|node| log(node).unwrap());
+    assert!(logs[0].contains(r#""node_id":"n0","node_ids":["n0","n1","n2"]"#));
+    assert!(logs.concat().matches(r#""type":"init""#).count() > 3);
+}
+
+#[test]
+fn protocol_errors_are_reported_with_their_line() {
+    for (defect, line) in [
+        ("garbage", "`got request 10`"),
+        ("malformed", r#""type":"echo_ok"}"#),
+        ("crash", "RuntimeError: request 10 is too many"),
+    ] {
+        let (results, _) = run("echo", &format!("{defect} --node-count 1"), 3);
+        let verdict = results.verdict();
+        let message = &finding(&verdict, "unplanned_deaths")["anomalies"][0]["message"];
+        assert!(message.as_str().unwrap().contains(line), "{message}");
+    }
+}
+
+#[test]
+fn errors_before_the_first_request_give_no_verdict() {
+    let (results, _cluster) = (Results::new(), cluster_slot());
+    let reply = |body| format!(r#"read l; echo '{{"src":"n0","dest":{body}}}'; read l"#);
+    for (script, quoted) in [
+        ("echo hello; read l".to_owned(), "`hello`"),
+        (reply(r#""n7","body":{}"#), r#"id "n7""#),
+        (
+            reply(r#""c0","body":{"type":"ok","in_reply_to":1}"#),
+            "`init_ok`",
+        ),
+    ] {
+        fs::write(results.path().join("node.sh"), script).unwrap();
+        let script = results.path().join("node.sh").display().to_string();
+        let line = format!("maelstrom test -w echo --node-count 1 --bin /bin/sh {script}");
+        let text = transcript(&exits(&results, &line, 70));
+        assert!(text.contains(quoted), "{text}");
+    }
+}
+
+#[test]
+fn invalid_flags_are_usage_errors() {
+    let results = Results::new();
+    let plain = results.path().join("plain");
+    fs::write(&plain, "").unwrap();
+    fs::set_permissions(plain, fs::Permissions::from_mode(0o644)).unwrap();
+    for flags in [
+        "--bin missing",
+        "--bin plain",
+        "--bin .",
+        "--bin NODE --availability 1.5",
+        "--bin NODE --concurrency 0",
+        "--bin NODE --time-limit nan",
+        "--bin NODE --nemesis power-loss",
+        "--bin NODE -w txn-rw-register --consistency-models linearizable",
+        "--bin NODE -w txn-rw-register --consistency-models serializable,strong-read-committed",
+    ] {
+        exits(&results, &format!("maelstrom test --dry-run {flags}"), 64);
+    }
+}
+
+/// Returns the flags and the defect of each challenge in the manual.
+fn challenges() -> Vec<(&'static str, &'static str)> {
+    let (_, table) = PAGE.split_once("| challenge |").unwrap();
+    let rows = table.lines().map(|row| Vec::from_iter(row.split('`')));
+    let rows = rows.filter(|cells| cells[0].starts_with('|') && cells.len() == 5);
+    rows.map(|cells| (cells[1], cells[3])).collect()
+}
+
+#[test]
+fn plan_of_every_challenge_can_be_read_again() {
+    let results = Results::new();
+    assert_eq!(challenges().len(), 13);
+    for (flags, _) in challenges() {
+        let line = format!("maelstrom test {flags} --bin NODE --dry-run");
+        let plan = stdout(&exits(&results, &line, 0));
+        assert_eq!(plan.contains("[[fault]]"), flags.contains("--nemesis"));
+        fs::write(results.path().join("plan.toml"), &plan).unwrap();
+        assert_eq!(stdout(&exits(&results, "run plan.toml --dry-run", 0)), plan);
+    }
+    exits(&results, "run plan.toml --dry-run --workload set", 64);
+    exits(&results, "run plan.toml --dry-run --target etcd", 64);
+}
+
+#[test]
+#[ignore = "takes 12 min"]
+fn every_challenge_passes_and_fails_at_full_size() {
+    let (results, _cluster) = (Results::new(), cluster_slots(4));
+    for (flags, defect) in challenges() {
+        let workload = flags.split(' ').nth(1).unwrap();
+        let line = format!("maelstrom test {flags} --bin NODE {workload}");
+        exits(&results, &line, 0);
+        let code = if defect == "refuse" { 3 } else { 1 };
+        exits(&results, &format!("{line} {defect}"), code);
+    }
+}
+
+#[test]
+#[ignore = "takes about twenty runs"]
+fn violation_can_be_replayed_and_shrunk() {
+    let flags = "no-retry --node-count 3 --topology line --time-limit 6 --nemesis partition";
+    let (results, _) = run("broadcast", flags, 1);
+    let _cluster = cluster_slot();
+    let run = results.latest("").canonicalize().unwrap();
+    let flags = format!("{} --jobs 1 --times 2 --results .", run.display());
+    exits(&results, &format!("replay {flags}"), 1);
+    exits(&results, &format!("shrink {flags}"), 0);
+    let shrunk = results
+        .path()
+        .join("shrinks")
+        .join(run.file_name().unwrap());
+    let plan = fs::read_to_string(shrunk.join("plan.toml")).unwrap();
+    assert!(
+        plan.contains("[maelstrom]") && plan.matches("[[fault]]").count() == 1,
+        "{plan}"
+    );
+}

@@ -2,6 +2,7 @@
 
 use super::StatusLine;
 use crate::facts::ShortTime;
+use crate::maelstrom::{MESSAGES, STABILITY};
 use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::render::{counted, grouped};
@@ -16,6 +17,8 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
         (EVENTS, _) => ("events", finding.details.to_string()),
         (CRASH_POINTS, _) => ("points", finding.details.to_string()),
         (CLOSING, _) => (CLOSING, finding.details.to_string()),
+        (MESSAGES, _) => (MESSAGES, finding.details.to_string()),
+        (STABILITY, _) => (STABILITY, finding.details.to_string()),
         ("rate", _) => ("rate", finding.details.to_string()),
         (_, Validity::Valid) => return None,
         _ => ("coverage", finding.details.to_string()),

@@ -160,7 +160,8 @@ impl RequestRate {
                 median_latency_ms: achieved.median_ns / 1_000_000,
             },
         };
-        let validity = if share < UNKNOWN_BELOW {
+        // Maelstrom's rate is only an upper limit.
+        let validity = if share < UNKNOWN_BELOW && plan.maelstrom.is_none() {
             Validity::Unknown
         } else {
             Validity::Valid

@@ -30,7 +30,7 @@ impl Runner<'_> {
         let reads = requests.iter().filter(|request| request.is_read());
         let mut pending = Arc::new(Vec::from_iter(reads.cloned()));
         let serving = Vec::from_iter(self.record.served.iter().map(Option::is_some));
-        if !serving.contains(&true) {
+        if pending.is_empty() || !serving.contains(&true) {
             return Ok(());
         }
         let mut progress = Instant::now();

@@ -1,0 +1,100 @@
+//! Translates the flags of `ordeal maelstrom test` into the settings of a plan.
+
+use super::MaelstromArgs;
+use crate::failure::Failure;
+use crate::level::RequestedLevels;
+use crate::maelstrom::{MaelstromWorkload, Settings, describe};
+use crate::plan::Draft;
+use crate::span::Span;
+use ordeal_checker::check::Level;
+use std::time::Duration;
+
+/// The time that a client waits for a reply.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+impl MaelstromArgs {
+    /// Returns the plan of the test.
+    pub(crate) fn draft(&self) -> Result<Draft, Failure> {
+        let mut settings = self.settings.clone();
+        settings.ids_from_zero = self.node_count.is_some();
+        let (workload, nodes) = (settings.workload, u32::from(self.node_count.unwrap_or(5)));
+        let has_wait = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
+        let settle = Some(self.settle_time).filter(|_| has_wait);
+        let (count, is_per_node) = self.concurrency;
+        let nemesis = nemesis(&self.nemesis, nodes);
+        // A short run must still have time for a whole fault.
+        let mean = self.nemesis_interval.min(self.time_limit / 2).as_millis();
+        let range = format!("{}ms..{}ms", (mean / 2).max(1), (mean * 3 / 2).max(1));
+        let range = range.parse().ok().filter(|_| nemesis != "none");
+        let op_timeout = op_timeout(&settings);
+        // The nodes get as long to agree as they get to settle.
+        let bound = self.settle_time.clamp(TIMEOUT, Duration::from_secs(600));
+        // A log is read with many polls, which may lag for the settle time.
+        let full_read = match workload {
+            MaelstromWorkload::Kafka => (bound + TIMEOUT).min(Duration::from_secs(600)),
+            _ => op_timeout,
+        };
+        Ok(Draft {
+            system: Some(describe(&self.bin, nodes, settle.unwrap_or_default())?),
+            node_flags: Some(self.arguments.clone()),
+            level: level(self)?.map(|level| RequestedLevels(vec![(None, level)])),
+            nodes: Some(nodes),
+            time: Some(Span(self.time_limit)),
+            warm_up: Some(Span(Duration::ZERO)),
+            rate: Some(self.rate),
+            concurrency: Some(count.saturating_mul(if is_per_node { nodes } else { 1 })),
+            op_timeout: Some(Span(op_timeout)),
+            full_read_timeout: Some(Span(full_read)),
+            recovery_bound: workload.is_eventual().then_some(Span(bound)),
+            fault_duration: range,
+            fault_interval: range.filter(|_| nemesis != "flip-flop"),
+            nemesis: Some(nemesis),
+            final_restart: Some(false),
+            seed: self.seed,
+            maelstrom: Some(settings),
+            ..Draft::default()
+        })
+    }
+}
+
+fn op_timeout(settings: &Settings) -> Duration {
+    match settings.workload {
+        MaelstromWorkload::LinKv => {
+            let millis = u64::from(settings.latency) * 10;
+            Duration::from_millis(millis.clamp(1_000, 60_000))
+        }
+        _ => TIMEOUT,
+    }
+}
+
+/// Returns the list of ordeal's nemeses for the given `names`. Maelstrom's partitions never affect
+/// clients, and one node cannot be partitioned.
+fn nemesis(names: &[String], nodes: u32) -> String {
+    let expand = |name| match (name, nodes) {
+        ("partition", 1) => None,
+        ("partition", 2 | 3) => Some("isolate"),
+        ("partition", _) => Some("halves,isolate,ring"),
+        _ => Some(name),
+    };
+    match Vec::from_iter(names.iter().map(String::as_str).filter_map(expand)) {
+        names if names.is_empty() => "none".to_owned(),
+        names => names.join(","),
+    }
+}
+
+/// Returns the level at which the workload is checked, if it has levels other than its strictest.
+fn level(args: &MaelstromArgs) -> Result<Option<Level>, Failure> {
+    let workload = args.settings.workload;
+    if !workload.is_transactional() {
+        return Ok(workload.is_eventual().then_some(Level::Eventual));
+    }
+    let levels = || args.consistency_models.0.iter().map(|(_, level)| *level);
+    let strongest = levels().find(|one| levels().all(|other| one.implies(other)));
+    strongest.map(Some).ok_or_else(|| {
+        Failure::usage(format!(
+            "--consistency-models {}: none of these implies all others; name one, and check the \
+             run for another with `ordeal check RUN --level LEVEL`",
+            String::from(args.consistency_models.clone())
+        ))
+    })
+}

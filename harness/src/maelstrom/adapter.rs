@@ -1,0 +1,320 @@
+//! `ordeal maelstrom node`: runs the user's program, and connects its stdio to the network.
+//!
+//! A message waits for its delay here and is then sent, so a partition applies at its due time. If
+//! the program violates the protocol, the adapter logs why and exits, which the run reports.
+
+use super::datagram::{self, Reassembly};
+use super::facts::{MESSAGES_FILE, MessageCounts};
+use super::link::{FROM_CLIENT, FROM_SERVICE, LINE_BYTES_MAX, Lines, Outbox, PORT, excerpt};
+use super::network::{Network, Party};
+use crate::console::print_error_line;
+use nix::sys::socket::{setsockopt, sockopt};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::network::{CLIENT_ADDRESS, NODES_MAX, address};
+use rand::rngs::ChaCha8Rng;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+use tokio::net::unix::pipe;
+use tokio::net::{TcpStream, UdpSocket};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+
+/// The interval between two empty datagrams, which go to each peer in turn if the plan has faults.
+/// Without them, a partition of nodes that send each other nothing could not be confirmed.
+const HEARTBEAT: Duration = Duration::from_millis(50);
+/// The interval between two writes of the message counts.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The size of the receive buffer for one peer, if the kernel permits it.
+const BUFFER_BYTES: usize = 16 << 20;
+
+/// Runs the node `command` until it exits, violates the protocol or is stopped.
+pub(crate) fn run_node(command: &[String]) -> ExitCode {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().build();
+    let code = runtime.and_then(|runtime| runtime.block_on(supervise(command)));
+    ExitCode::from(code.unwrap_or_else(|error| {
+        print_error_line(format_args!("ordeal: error: {error}"));
+        1
+    }))
+}
+
+/// Returns the exit code of the node.
+async fn supervise(command: &[String]) -> io::Result<u8> {
+    let mut stop = signal(SignalKind::terminate())?;
+    let context = |action: String| move |error| io::Error::other(format!("{action}: {error}"));
+    let joined = join().await;
+    let (mut adapter, hub, peers) = joined.map_err(context("cannot join a run".to_owned()))?;
+    let mut program = Command::new(&command[0]);
+    program.args(&command[1..]);
+    let child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut child = child.map_err(context(format!("cannot start {}", command[0])))?;
+    let stdin = OwnedFd::from(child.stdin.take().expect("stdin is piped"));
+    let stdout = OwnedFd::from(child.stdout.take().expect("stdout is piped"));
+    adapter.stdin = Some(Outbox::new(Box::new(pipe::Sender::from_owned_fd(stdin)?)));
+    let stdout = Lines::new(Box::new(pipe::Receiver::from_owned_fd(stdout)?));
+    let result = tokio::select! {
+        biased;
+        _ = stop.recv() => Ok(0),
+        routed = adapter.route(stdout, hub, peers) => match routed {
+            Ok(()) => exit_code(&mut child).await,
+            Err(violation) => Err(io::Error::other(violation)),
+        },
+    };
+    // The reason for the exit must be the last line of the log.
+    drop(child.kill().and_then(|()| child.wait()));
+    adapter.save_counts();
+    result
+}
+
+/// Waits for the exit of a program whose stdout has ended. A signal yields 128 plus its number.
+async fn exit_code(child: &mut Child) -> io::Result<u8> {
+    for _ in 0..500 {
+        if let Some(status) = child.try_wait()? {
+            let code = status.code().or(status.signal().map(|signal| 128 + signal));
+            return Ok(code.and_then(|code| code.try_into().ok()).unwrap_or(1));
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    Err(io::Error::other("the node closed its stdout"))
+}
+
+/// Opens the sockets and connects to the hub. Also returns the messages of the hub and the peers.
+///
+/// The hub responds once all adapters have connected, so no message goes to a closed port.
+async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
+    let (received, peers) = unbounded_channel();
+    let mut sockets = Vec::new();
+    // Each peer has its own buffer, because the kernel may limit one to a few hundred messages.
+    for peer in 1..=NODES_MAX {
+        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT + peer)).await?;
+        setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_BYTES)
+            .or_else(|_| setsockopt(&socket, sockopt::RcvBuf, &BUFFER_BYTES))?;
+        sockets.push(Arc::new(socket));
+    }
+    let stream = TcpStream::connect((CLIENT_ADDRESS, PORT)).await?;
+    stream.set_nodelay(true)?;
+    let (reader, writer) = stream.into_split();
+    let mut hub = Lines::new(Box::new(reader));
+    let welcome = hub.next().await.unwrap_or_default();
+    let (number, network): (u16, Network) = serde_json::from_slice(&welcome)?;
+    sockets.truncate(network.nodes.into());
+    for socket in &sockets {
+        tokio::spawn(receive(socket.clone(), received.clone()));
+    }
+    let node = Node(number);
+    print_error_line(format_args!(
+        "ordeal: {node} has the id {}",
+        network.id(node)
+    ));
+    // An earlier process of this node may have left its counts.
+    let counts = serde_json::from_slice(&fs::read(MESSAGES_FILE).unwrap_or_default());
+    let adapter = Adapter {
+        rng: ordeal_workloads::seed::derive(network.seed, "latency", number.into()),
+        node,
+        network,
+        stdin: None,
+        hub: Outbox::new(Box::new(writer)),
+        sockets,
+        delayed: BTreeMap::new(),
+        sequence: u64::from(std::process::id()) << 32,
+        counts: counts.unwrap_or_default(),
+    };
+    Ok((adapter, hub, peers))
+}
+
+async fn receive(socket: Arc<UdpSocket>, received: UnboundedSender<Vec<u8>>) {
+    let (mut buffer, mut reassembly) = (vec![0; datagram::BYTES_MAX], Reassembly::default());
+    while let Ok(length) = socket.recv(&mut buffer).await {
+        if let Some(message) = reassembly.receive(&buffer[..length]) {
+            drop(received.send(message));
+        }
+    }
+}
+
+/// The fields of a message that determine its route.
+#[derive(Deserialize)]
+struct Envelope {
+    id: Option<IgnoredAny>,
+    src: String,
+    dest: String,
+    #[serde(rename = "body")]
+    _body: BTreeMap<String, IgnoredAny>,
+}
+
+struct Adapter {
+    node: Node,
+    network: Network,
+    /// The program's input, once it has started.
+    stdin: Option<Outbox>,
+    hub: Outbox,
+    /// The socket for each node, starting with n1.
+    sockets: Vec<Arc<UdpSocket>>,
+    rng: ChaCha8Rng,
+    /// The messages that wait for their delay and their receivers, by due time and sequence number.
+    delayed: BTreeMap<(Instant, u64), (Party, Vec<u8>)>,
+    /// The last sequence number. Its upper half differs between the processes of a node.
+    sequence: u64,
+    counts: MessageCounts,
+}
+
+impl Adapter {
+    /// Routes messages until the program's stdout ends. An error describes a protocol violation.
+    async fn route(
+        &mut self,
+        mut stdout: Lines,
+        mut hub: Lines,
+        mut peers: UnboundedReceiver<Vec<u8>>,
+    ) -> Result<(), String> {
+        let (mut heartbeat, mut save) = (interval(HEARTBEAT), interval(SAVE_INTERVAL));
+        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut next_peer = Node::first(self.network.nodes).cycle();
+        // Messages from peers wait until the program has shown that it has read `init`.
+        let mut has_printed = false;
+        loop {
+            while let Some(first) = self.delayed.first_entry()
+                && first.key().0 <= Instant::now()
+            {
+                let ((_, sequence), (receiver, line)) = first.remove_entry();
+                self.deliver(sequence, receiver, line).await;
+            }
+            let due = self.delayed.keys().next().map(|(due, _)| *due);
+            tokio::select! {
+                line = stdout.next() => {
+                    let Some(line) = line else { return Ok(()) };
+                    has_printed = true;
+                    self.send(line.trim_ascii())?;
+                }
+                line = hub.next() => self.receive(&line.ok_or("the harness has exited")?)?,
+                Some(line) = peers.recv(), if has_printed => self.write(line),
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+                _ = heartbeat.tick(), if self.network.has_faults => {
+                    self.transmit(next_peer.next().unwrap_or(self.node), &[]).await;
+                }
+                _ = save.tick() => self.save_counts(),
+            }
+        }
+    }
+
+    /// Validates a line of the program's output, and schedules its delivery.
+    fn send(&mut self, line: &[u8]) -> Result<(), String> {
+        let violation = |problem: &str| {
+            let line = excerpt(&String::from_utf8_lossy(line));
+            format!("the node printed `{line}` on stdout, {problem}")
+        };
+        let not_a_message = |cause: &dyn std::fmt::Display| {
+            violation(&format!(
+                "which is not a JSON object with `src`, `dest` and `body` ({cause}); print \
+                 anything else on stderr"
+            ))
+        };
+        match line.first() {
+            None => return Ok(()),
+            Some(b'{') if line.len() + 64 < LINE_BYTES_MAX => {}
+            Some(b'{') => return Err(violation("which is longer than 64 MiB")),
+            Some(_) => return Err(not_a_message(&"expected `{`")),
+        }
+        let envelope: Envelope = serde_json::from_slice(line).map_err(|it| not_a_message(&it))?;
+        let party = |id: &str| {
+            let unknown =
+                || violation(&format!("but no node, client or service has the id {id:?}"));
+            self.network.party(id).ok_or_else(unknown)
+        };
+        let (sender, receiver) = (party(&envelope.src)?, party(&envelope.dest)?);
+        if self.network.settings.log_net_send {
+            print_error_line(format_args!("send {}", String::from_utf8_lossy(line)));
+        }
+        let has_client = sender == Party::Client || receiver == Party::Client;
+        let counts = &mut self.counts;
+        *match receiver {
+            _ if has_client => &mut counts.client,
+            Party::Service => &mut counts.service,
+            _ => &mut counts.node,
+        } += 1;
+        // The hub's ids are multiples of 100.
+        let id = (counts.client + counts.service + counts.node) * 100 + u64::from(self.node.0);
+        let line = match envelope.id {
+            Some(_) => line.to_vec(),
+            None => [format!("{{\"id\":{id},").as_bytes(), &line[1..]].concat(),
+        };
+        self.schedule(receiver, line, !has_client);
+        Ok(())
+    }
+
+    /// Handles a line from the hub.
+    fn receive(&mut self, line: &[u8]) -> Result<(), String> {
+        let (tag, message) = line.split_first().ok_or("the harness sent an empty line")?;
+        match *tag {
+            FROM_CLIENT => self.counts.client += 1,
+            FROM_SERVICE => self.counts.service += 1,
+            _ => return Err(String::from_utf8_lossy(message).into_owned()),
+        }
+        self.schedule(
+            Party::Node(self.node),
+            message.to_vec(),
+            *tag == FROM_SERVICE,
+        );
+        Ok(())
+    }
+
+    fn schedule(&mut self, receiver: Party, line: Vec<u8>, is_delayed: bool) {
+        let delay = is_delayed.then(|| self.network.delay(&mut self.rng));
+        self.sequence += 1;
+        let due = Instant::now() + delay.unwrap_or_default();
+        self.delayed.insert((due, self.sequence), (receiver, line));
+    }
+
+    async fn deliver(&self, sequence: u64, receiver: Party, line: Vec<u8>) {
+        match receiver {
+            Party::Client | Party::Service => self.hub.send(line),
+            Party::Node(node) if node == self.node => self.write(line),
+            Party::Node(peer) => {
+                for datagram in datagram::split(sequence, &line) {
+                    self.transmit(peer, &datagram).await;
+                }
+            }
+        }
+    }
+
+    async fn transmit(&self, peer: Node, datagram: &[u8]) {
+        let socket = &self.sockets[usize::from(peer.0) - 1];
+        let target = (address(peer), PORT + self.node.0);
+        // A partition can make the call fail, which is a loss like any other.
+        drop(socket.send_to(datagram, target).await);
+    }
+
+    /// Passes a message to the program.
+    fn write(&self, line: Vec<u8>) {
+        if self.network.settings.log_net_recv {
+            print_error_line(format_args!("recv {}", String::from_utf8_lossy(&line)));
+        }
+        if let Some(stdin) = &self.stdin {
+            stdin.send(line);
+        }
+    }
+
+    /// Replaces the file with the counts. They do not affect the verdict, so errors are ignored.
+    fn save_counts(&mut self) {
+        self.counts.overflowed = overflowed_datagrams().unwrap_or(0);
+        let json = serde_json::to_vec(&self.counts).expect("counts serialize to JSON");
+        let part = format!("{MESSAGES_FILE}.part");
+        drop(fs::write(&part, json).and_then(|()| fs::rename(&part, MESSAGES_FILE)));
+    }
+}
+
+/// Returns the number of datagrams that this network namespace dropped at a full receive buffer.
+fn overflowed_datagrams() -> Option<u64> {
+    let table = fs::read_to_string("/proc/net/snmp").ok()?;
+    let mut rows = table.lines().filter(|row| row.starts_with("Udp: "));
+    let mut columns = rows.next()?.split(' ').zip(rows.next()?.split(' '));
+    let (_, count) = columns.find(|(name, _)| *name == "RcvbufErrors")?;
+    count.parse().ok()
+}

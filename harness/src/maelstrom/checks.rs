@@ -1,0 +1,105 @@
+//! The checks of Maelstrom's workloads: those of the built-in ones, limited to what nodes promise.
+
+use super::facts::{Echoes, NoDurability, WrongEcho};
+use super::settings::MaelstromWorkload as Kind;
+use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_checker::history::Event;
+use ordeal_workloads::Axis;
+use ordeal_workloads::check::{CheckResult, Checker, HistoryCheck, HistoryError};
+use ordeal_workloads::pairing::Pairing;
+use ordeal_workloads::workload::Workload;
+
+/// Returns the checks of `kind`. `base` is its built-in workload.
+pub(super) fn of(kind: Kind, base: Option<&dyn Workload>) -> Vec<HistoryCheck> {
+    let echo = || HistoryCheck::new("echo", Axis::Consistency, || Box::<EchoChecker>::default());
+    let mut checks = base.map_or_else(|| vec![echo()], Workload::checks);
+    let is_checked: fn(&Event) -> bool = match kind {
+        // Reads may be stale until the end.
+        Kind::Broadcast | Kind::GSet => {
+            |event| event.f != "read-set" || event.phase.as_deref() == Some("final")
+        }
+        // Nodes need not agree on the committed offsets.
+        Kind::Kafka => |event| !matches!(&*event.f, "commit" | "committed"),
+        // The weak isolation levels do not even require that nodes replicate their writes.
+        Kind::Echo | Kind::TxnListAppend | Kind::TxnRwRegister => {
+            checks.retain(|check| check.axis() == Axis::Consistency);
+            checks.push(HistoryCheck::new("", Axis::Durability, || {
+                Box::new(NoDurability)
+            }));
+            return checks;
+        }
+        _ => return checks,
+    };
+    let filter = |check: HistoryCheck| {
+        HistoryCheck::new(check.workload(), check.axis(), move || {
+            Box::new(Filtered(check.start(), is_checked))
+        })
+    };
+    checks.into_iter().map(filter).collect()
+}
+
+/// A checker that receives only the events that the function accepts.
+struct Filtered(Box<dyn Checker>, fn(&Event) -> bool);
+
+impl Checker for Filtered {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
+        if (self.1)(event) {
+            self.0.observe(line, event)?;
+        }
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
+        self.0.finish(budget)
+    }
+}
+
+impl Checker for NoDurability {
+    fn observe(&mut self, _: usize, _: &Event) -> Result<(), HistoryError> {
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>, _: &Budget) -> CheckResult {
+        Finding::new("nothing", Validity::Valid, &*self).into()
+    }
+}
+
+/// Checks that each reply equals its request.
+#[derive(Default)]
+struct EchoChecker {
+    pairing: Pairing,
+    replies: u64,
+    anomalies: Vec<Anomaly>,
+}
+
+impl Checker for EchoChecker {
+    fn observe(&mut self, _: usize, event: &Event) -> Result<(), HistoryError> {
+        if let Some(operation) = self.pairing.observe(event.clone())
+            && let Some(reply) = operation.success()
+        {
+            let (sent, returned) = (&operation.invocation.value, &reply.value);
+            self.replies += 1;
+            if sent != returned {
+                let anomaly = Anomaly::new("wrong_echo", &WrongEcho { sent, returned });
+                let events = [operation.invocation.index];
+                self.anomalies.push(anomaly.with_events(events));
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>, _: &Budget) -> CheckResult {
+        let (replies, wrong) = (self.replies, self.anomalies.len());
+        let validity = match (replies, wrong) {
+            (0, _) => Validity::Unknown,
+            (_, 0) => Validity::Valid,
+            _ => Validity::Invalid,
+        };
+        let mut finding = Finding::new("echo", validity, &Echoes { replies, wrong });
+        finding.property = Some("equality of request and reply".to_owned());
+        finding.counts.operations = Some(replies);
+        finding.anomalies = self.anomalies;
+        finding.into()
+    }
+}

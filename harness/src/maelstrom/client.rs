@@ -1,0 +1,236 @@
+//! The driver of a Maelstrom target, whose clients send their requests through the hub.
+
+use super::hub::{Hub, Session};
+use super::link::{PORT, excerpt};
+use super::network::Network;
+use super::settings::Settings;
+use super::translation;
+use crate::target::parts::{Driver, NodePrograms, Parts, Start, StatusProbe, Task, TaskError};
+use crate::target::{
+    BoxFuture, Client, ClientError, NodeProgram, NodeReport, NodeSpec, Outcome, Probe, Reply,
+};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::network::address;
+use ordeal_workloads::{Key, Request};
+use parking_lot::Mutex;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The delay after a final poll that returned nothing new.
+const POLL_DELAY: Duration = Duration::from_millis(50);
+
+/// Returns the `described` target with the hub in the place of its client program.
+pub(crate) fn with_hub(
+    described: Parts,
+    settings: &Settings,
+    (nodes, seed, has_faults): (u16, u64, bool),
+) -> Parts {
+    let network = Network {
+        settings: settings.clone(),
+        nodes,
+        seed,
+        has_faults,
+    };
+    let times = described.target.times();
+    let parts = Arc::new(WithHub {
+        programs: described.programs,
+        hub: Hub::new(network, times.serve),
+        startup_timeout: times.start,
+        logs: Arc::new(Logs {
+            ends: Mutex::default(),
+            patience: times.settle,
+            first_final_read: OnceLock::new(),
+        }),
+    });
+    Parts {
+        programs: parts.clone(),
+        driver: parts,
+        ..described
+    }
+}
+
+struct WithHub {
+    programs: Arc<dyn NodePrograms>,
+    hub: Arc<Hub>,
+    startup_timeout: Duration,
+    logs: Arc<Logs>,
+}
+
+/// The knowledge about the `kafka` workload's logs that all clients share.
+struct Logs {
+    /// The offset after the highest one that a send or a poll has returned.
+    ends: Mutex<BTreeMap<Key, u64>>,
+    /// The time after `first_final_read` for which polls may still lag.
+    patience: Duration,
+    first_final_read: OnceLock<Instant>,
+}
+
+impl NodePrograms for WithHub {
+    fn begin(&self, directory: &Path, all: &[Ipv4Addr], members: u16) -> Result<(), ClientError> {
+        self.programs.begin(directory, all, members)?;
+        let failed = |error| ClientError::new(format!("cannot listen on port {PORT}: {error}"));
+        self.hub.clone().listen().map_err(failed)
+    }
+
+    fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {
+        self.programs.command(node)
+    }
+
+    fn configure(&self, node: Node, start: &Start) -> io::Result<()> {
+        self.programs.configure(node, start)
+    }
+}
+
+impl WithHub {
+    fn node_at(&self, address: SocketAddr) -> Result<Node, ClientError> {
+        let unknown = || ClientError::new(format!("{address} is not a node of the cluster"));
+        self.hub.node_at(address.ip()).ok_or_else(unknown)
+    }
+}
+
+impl Driver for WithHub {
+    fn address(&self, ip: Ipv4Addr) -> SocketAddr {
+        (ip, PORT).into()
+    }
+
+    fn client(
+        &self,
+        node: SocketAddr,
+        _: Duration,
+    ) -> BoxFuture<'_, Result<Box<dyn Client>, ClientError>> {
+        Box::pin(async move {
+            // If the cluster does not start, the requests fail, and the run reports that.
+            drop(timeout(self.startup_timeout, self.hub.started()).await);
+            Ok(Box::new(HubClient {
+                session: Session::new(self.hub.clone()),
+                node: self.node_at(node)?,
+                logs: self.logs.clone(),
+                responder: None,
+            }) as Box<dyn Client>)
+        })
+    }
+
+    fn status(&self, node: SocketAddr, _: Duration) -> Result<Box<dyn StatusProbe>, ClientError> {
+        let probe: Box<dyn Probe> = Box::new(Readiness(self.hub.clone(), self.node_at(node)?));
+        Ok(Box::new(probe))
+    }
+
+    fn declares(&self, _: Node, _: &Task) -> Option<String> {
+        None
+    }
+
+    fn perform<'a>(
+        &'a self,
+        _: (Node, Ipv4Addr),
+        _: &'a Task,
+    ) -> BoxFuture<'a, Result<String, TaskError>> {
+        Box::pin(async { Err(TaskError::Refused("the target has no tasks".to_owned())) })
+    }
+}
+
+/// A probe that reports a node as up once it has answered its greetings.
+struct Readiness(Arc<Hub>, Node);
+
+impl Probe for Readiness {
+    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
+        let report = self.0.is_ready(self.1).then(|| NodeReport {
+            role: "up".to_owned(),
+            ..NodeReport::default()
+        });
+        Box::pin(async { report })
+    }
+}
+
+struct HubClient {
+    session: Session,
+    node: Node,
+    logs: Arc<Logs>,
+    /// The node that sent the last reply.
+    responder: Option<Node>,
+}
+
+impl HubClient {
+    /// Sends one message, and stops the responder if its reply is malformed.
+    async fn exchange(&mut self, request: &Request) -> Reply {
+        let hub = &self.session.hub;
+        if !hub.is_ready(self.node) {
+            return Reply::fail("REFUSED", "the node is not running");
+        }
+        let workload = hub.network.settings.workload;
+        let body = translation::body(workload, request);
+        let (responder, reply) = self.session.call(self.node, body).await;
+        self.responder = Some(responder);
+        let outcome = translation::outcome(workload, request, &reply).unwrap_or_else(|problem| {
+            let kind = translation::message_type(workload, request.f);
+            let reply = excerpt(&reply.to_string());
+            let problem = format!("the node answered `{kind}` with {reply}, but {problem}");
+            hub.reject(responder, &problem);
+            Reply::info("MALFORMED", problem)
+        });
+        let end = match (request.f, &outcome.outcome) {
+            ("send", Outcome::Ok(offset)) => offset.as_u64().map(|offset| offset + 1),
+            ("poll", Outcome::Ok(Value::Array(records))) => end_of(records),
+            _ => None,
+        };
+        if let Some((key, end)) = request.key.zip(end) {
+            let mut ends = self.logs.ends.lock();
+            let known = ends.entry(key).or_default();
+            *known = end.max(*known);
+        }
+        outcome
+    }
+
+    /// Polls the log `key` from its start until it reaches the highest known offset, or until the
+    /// final reads have lagged for too long.
+    async fn read_log(&mut self, key: Key) -> Reply {
+        let deadline = *self.logs.first_final_read.get_or_init(Instant::now) + self.logs.patience;
+        let end = self.logs.ends.lock().get(&key).copied().unwrap_or(0);
+        let (mut all, mut next) = (Vec::new(), 0);
+        loop {
+            let reply = self.exchange(&Request::of("poll", key, next)).await;
+            let Outcome::Ok(Value::Array(records)) = reply.outcome else {
+                return reply;
+            };
+            let advanced = end_of(&records).filter(|reached| *reached > next);
+            // A poll that returned only earlier messages is an anomaly, which the check reports.
+            let is_stuck =
+                advanced.is_none() && (!records.is_empty() || Instant::now() >= deadline);
+            all.extend(records);
+            next = advanced.unwrap_or(next);
+            if next >= end || is_stuck {
+                return Reply::ok(all);
+            }
+            if advanced.is_none() {
+                sleep(POLL_DELAY).await;
+            }
+        }
+    }
+}
+
+/// Returns the offset after the highest one in `records`.
+fn end_of(records: &[Value]) -> Option<u64> {
+    let offsets = records.iter().filter_map(|record| record[0].as_u64());
+    Some(offsets.max()? + 1)
+}
+
+impl Client for HubClient {
+    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> BoxFuture<'a, Reply> {
+        self.responder = None;
+        Box::pin(async move {
+            match (request.f, request.key) {
+                ("read-log", Some(key)) => self.read_log(key).await,
+                _ => self.exchange(request).await,
+            }
+        })
+    }
+
+    fn answered_by(&self) -> Option<IpAddr> {
+        self.responder.map(|node| address(node).into())
+    }
+}

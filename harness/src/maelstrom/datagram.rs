@@ -1,0 +1,67 @@
+//! Splits a message into UDP datagrams, and joins them again. A message that lacks one is lost.
+//!
+//! ```text
+//!   message number: u64 │ index: u16 │ count: u16 │ payload
+//! ```
+
+use std::collections::BTreeMap;
+
+/// The size of the largest datagram.
+pub(super) const BYTES_MAX: usize = 60_000;
+const HEADER: usize = 12;
+/// The number of incomplete messages that are kept.
+const INCOMPLETE_MAX: usize = 64;
+
+/// Returns the datagrams of `message`. `number` must differ from that of the sender's other ones.
+pub(super) fn split(number: u64, message: &[u8]) -> Vec<Vec<u8>> {
+    let parts = message.chunks(BYTES_MAX - HEADER);
+    let count = u16::try_from(parts.len()).expect("the length of a line is limited");
+    let (number, count) = (number.to_be_bytes(), count.to_be_bytes());
+    let datagram =
+        |(index, part): (u16, _)| [&number[..], &index.to_be_bytes(), &count, part].concat();
+    (0..).zip(parts).map(datagram).collect()
+}
+
+/// The incomplete messages of one sender: their parts by number and index.
+#[derive(Default)]
+pub(super) struct Reassembly(BTreeMap<u64, BTreeMap<u16, Vec<u8>>>);
+
+impl Reassembly {
+    /// Returns the message that `datagram` completes. One without a header is ignored.
+    pub(super) fn receive(&mut self, datagram: &[u8]) -> Option<Vec<u8>> {
+        let (number, rest) = datagram.split_first_chunk()?;
+        let (index, rest) = rest.split_first_chunk()?;
+        let (count, payload) = rest.split_first_chunk()?;
+        let number = u64::from_be_bytes(*number);
+        let parts = self.0.entry(number).or_default();
+        parts.insert(u16::from_be_bytes(*index), payload.to_vec());
+        if parts.len() == usize::from(u16::from_be_bytes(*count)) {
+            return Some(Vec::from_iter(self.0.remove(&number)?.into_values()).concat());
+        }
+        if self.0.len() > INCOMPLETE_MAX {
+            self.0.pop_first();
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reordered_parts_are_joined_and_incomplete_messages_are_lost() {
+        let message = Vec::from_iter((0..=250).cycle().take(150_000));
+        let mut reassembly = Reassembly::default();
+        for number in 0..100 {
+            assert_eq!(reassembly.receive(&split(number, &message)[0]), None);
+        }
+        let parts = split(100, &message);
+        assert!(parts.iter().all(|part| part.len() <= BYTES_MAX));
+        let received = [2, 0, 0, 1].map(|index| reassembly.receive(&parts[index]));
+        assert_eq!(received, [None, None, None, Some(message)]);
+        assert_eq!(reassembly.receive(&split(101, b"{}")[0]).unwrap(), b"{}");
+        assert_eq!(reassembly.receive(b""), None);
+        assert!(reassembly.0.len() <= INCOMPLETE_MAX);
+    }
+}

@@ -1,0 +1,243 @@
+//! The harness's end of the network: the clients and the services.
+//!
+//! Each adapter has one TCP connection to the hub, which faults between nodes do not affect.
+//! Messages are routed by `dest` alone, so any node can answer a client.
+
+use super::link::{FROM_CLIENT, FROM_SERVICE, Lines, Outbox, PORT, VIOLATION, excerpt};
+use super::network::{Network, Party};
+use super::services::Services;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::network::{CLIENT_ADDRESS, address};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+/// The interval between two checks of whether the nodes have started.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+pub(super) struct Hub {
+    pub(super) network: Network,
+    /// The time that a node has to answer each greeting at the start of the run.
+    init_timeout: Duration,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// The latest connection of each node, and whether that node is initialized and running.
+    links: BTreeMap<Node, (Outbox, bool)>,
+    /// Whether all nodes have been initialized, or one has exited.
+    has_started: bool,
+    /// The `msg_id` of each client's open request, and the channel for the responder and the reply.
+    pending: BTreeMap<String, (u64, oneshot::Sender<(Node, Value)>)>,
+    services: Services,
+    clients: u64,
+    messages: u64,
+}
+
+impl Hub {
+    pub(super) fn new(network: Network, init_timeout: Duration) -> Arc<Self> {
+        let state = Mutex::new(State {
+            links: BTreeMap::new(),
+            has_started: false,
+            pending: BTreeMap::new(),
+            services: Services::new(network.seed),
+            clients: 0,
+            messages: 0,
+        });
+        Arc::new(Hub {
+            network,
+            init_timeout,
+            state,
+        })
+    }
+
+    /// Starts accepting the connections of adapters.
+    pub(super) fn listen(self: Arc<Self>) -> io::Result<()> {
+        let listener = std::net::TcpListener::bind((CLIENT_ADDRESS, PORT))?;
+        listener.set_nonblocking(true)?;
+        let listener = TcpListener::from_std(listener)?;
+        tokio::spawn(async move {
+            loop {
+                match listener.accept().await {
+                    Ok((stream, from)) => {
+                        let serve = |node| tokio::spawn(self.clone().serve(node, stream));
+                        drop(self.node_at(from.ip()).map(serve));
+                    }
+                    Err(_) => sleep(POLL_INTERVAL).await,
+                }
+            }
+        });
+        Ok(())
+    }
+
+    pub(super) fn node_at(&self, ip: IpAddr) -> Option<Node> {
+        Node::first(self.network.nodes).find(|node| address(*node) == ip)
+    }
+
+    pub(super) fn is_ready(&self, node: Node) -> bool {
+        self.state.lock().links.get(&node).is_some_and(|it| it.1)
+    }
+
+    /// Waits until all nodes have been initialized, or one has exited. An earlier request could
+    /// reach a node that does not know its neighbors yet.
+    pub(super) async fn started(&self) {
+        while !self.state.lock().has_started {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Stops `node` because of a protocol violation, which `problem` describes on one line.
+    pub(super) fn reject(&self, node: Node, problem: &str) {
+        if let Some((outbox, _)) = self.state.lock().links.get(&node) {
+            outbox.send_tagged(VIOLATION, problem);
+        }
+    }
+
+    async fn serve(self: Arc<Self>, node: Node, stream: TcpStream) {
+        drop(stream.set_nodelay(true));
+        let (reader, writer) = stream.into_split();
+        let (mut lines, outbox) = (Lines::new(Box::new(reader)), Outbox::new(Box::new(writer)));
+        let link = (outbox.clone(), false);
+        self.state.lock().links.insert(node, link);
+        let greet = async {
+            match self.greet(node, &outbox).await {
+                Ok(()) => self.set_ready(node, &outbox, true),
+                Err(problem) => outbox.send_tagged(VIOLATION, &problem),
+            }
+            std::future::pending().await
+        };
+        let read = async {
+            while let Some(line) = lines.next().await {
+                match serde_json::from_slice(&line) {
+                    Ok(message) => self.route(node, message),
+                    Err(error) => {
+                        self.reject(node, &format!("the node sent invalid JSON: {error}"))
+                    }
+                }
+            }
+        };
+        tokio::select! { () = greet => {}, () = read => {} }
+        self.set_ready(node, &outbox, false);
+    }
+
+    /// Records the state of `node`, unless it has restarted since it connected as `outbox`.
+    fn set_ready(&self, node: Node, outbox: &Outbox, is_ready: bool) {
+        let mut state = self.state.lock();
+        if let Some(link) = state.links.get_mut(&node).filter(|it| it.0.is(outbox)) {
+            link.1 = is_ready;
+        }
+        let are_all_ready = state.links.values().all(|(_, is_ready)| *is_ready);
+        state.has_started |= are_all_ready || !is_ready;
+    }
+
+    /// Initializes `node` once all adapters have connected. An error describes a violation.
+    async fn greet(self: &Arc<Self>, node: Node, outbox: &Outbox) -> Result<(), String> {
+        while self.state.lock().links.len() < self.network.nodes.into() {
+            sleep(POLL_INTERVAL).await;
+        }
+        outbox.send(json!([node.0, self.network]).to_string().into());
+        // After a restart, a fault may delay the node for any time.
+        let is_restart = self.state.lock().has_started;
+        let limit = if is_restart {
+            Duration::MAX
+        } else {
+            self.init_timeout
+        };
+        let session = Session::new(self.clone());
+        for body in self.network.greetings(node) {
+            let kind = body["type"].as_str().unwrap_or_default().to_owned();
+            let Ok((_, reply)) = timeout(limit, session.call(node, body)).await else {
+                return Err(format!(
+                    "the node did not answer `{kind}` within {limit:?}; print `{kind}_ok` with \
+                     `in_reply_to` on one line, and flush stdout"
+                ));
+            };
+            if reply["type"] != format!("{kind}_ok") {
+                let reply = excerpt(&reply.to_string());
+                return Err(format!(
+                    "the node answered `{kind}` with {reply}, but the type must be `{kind}_ok`"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles a `message` to a client or a service, which arrived from the node `via`.
+    fn route(&self, via: Node, mut message: Value) {
+        let mut state = self.state.lock();
+        let mut body = message["body"].take();
+        let [src, mut dest] = ["src", "dest"].map(|it| message[it].as_str().unwrap_or_default());
+        if self.network.party(dest) == Some(Party::Service) {
+            let Some(mut reply) = state.services.handle(dest, src, &body) else {
+                return;
+            };
+            reply["in_reply_to"] = body["msg_id"].take();
+            if let Some(Party::Node(node)) = self.network.party(src) {
+                return state.send(node, FROM_SERVICE, [dest, src], &reply);
+            }
+            (dest, body) = (src, reply);
+        }
+        // A client ignores everything except the reply to its open request.
+        let open = state.pending.get(dest);
+        if open.is_some_and(|(id, _)| body["in_reply_to"] == *id)
+            && let Some((_, reply)) = state.pending.remove(dest)
+        {
+            drop(reply.send((via, body)));
+        }
+    }
+}
+
+impl State {
+    fn send(&mut self, node: Node, tag: u8, [src, dest]: [&str; 2], body: &Value) {
+        self.messages += 1;
+        let (id, src, dest) = (self.messages * 100, json!(src), json!(dest));
+        if let Some((outbox, _)) = self.links.get(&node) {
+            let message = format!(r#"{{"id":{id},"src":{src},"dest":{dest},"body":{body}}}"#);
+            outbox.send_tagged(tag, &message);
+        }
+    }
+}
+
+/// A client id, which has one request open at a time.
+pub(super) struct Session {
+    pub(super) hub: Arc<Hub>,
+    id: String,
+}
+
+impl Session {
+    pub(super) fn new(hub: Arc<Hub>) -> Self {
+        let mut state = hub.state.lock();
+        let id = format!("c{}", state.clients);
+        state.clients += 1;
+        drop(state);
+        Session { hub, id }
+    }
+
+    /// Sends the request `body` to `node`, and waits for the responder and the body of its reply.
+    pub(super) async fn call(&self, node: Node, mut body: Value) -> (Node, Value) {
+        let (sender, reply) = oneshot::channel();
+        {
+            let mut state = self.hub.state.lock();
+            let msg_id = state.messages + 1;
+            body["msg_id"] = msg_id.into();
+            state.pending.insert(self.id.clone(), (msg_id, sender));
+            let dest = self.hub.network.id(node);
+            state.send(node, FROM_CLIENT, [&self.id, &dest], &body);
+        }
+        let reply = reply.await;
+        reply.expect("only a reply or the session removes its request")
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.hub.state.lock().pending.remove(&self.id);
+    }
+}

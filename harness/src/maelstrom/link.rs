@@ -1,0 +1,83 @@
+//! Streams of lines: the TCP link between the hub and an adapter, and the pipes of a node.
+//!
+//! An adapter sends the hub the node's messages to clients and services. The hub first sends the
+//! node's number and the network as JSON. Each of its later lines starts with a tag.
+
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+/// The TCP port of the hub. An adapter receives from node number `n` on the UDP port `PORT + n`.
+pub(super) const PORT: u16 = 7000;
+
+/// The tag of a message from a client.
+pub(super) const FROM_CLIENT: u8 = b'c';
+/// The tag of a message from a service.
+pub(super) const FROM_SERVICE: u8 = b's';
+/// The tag of the description of a protocol violation, for which the node is stopped.
+pub(super) const VIOLATION: u8 = b'!';
+
+/// The length at which a line is cut off.
+pub(super) const LINE_BYTES_MAX: usize = 64 << 20;
+
+/// A reader of lines.
+pub(super) struct Lines {
+    reader: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
+    /// The part of the next line that has been read.
+    line: Vec<u8>,
+}
+
+impl Lines {
+    pub(super) fn new(reader: Box<dyn AsyncRead + Send + Unpin>) -> Self {
+        Lines {
+            reader: BufReader::with_capacity(1 << 16, reader),
+            line: Vec::new(),
+        }
+    }
+
+    /// Returns the next line without its newline, or `None` at the end. It is cancellation safe.
+    pub(super) async fn next(&mut self) -> Option<Vec<u8>> {
+        let mut limited = (&mut self.reader).take((LINE_BYTES_MAX - self.line.len()) as u64);
+        limited.read_until(b'\n', &mut self.line).await.ok()?;
+        let mut line = Some(std::mem::take(&mut self.line)).filter(|line| !line.is_empty())?;
+        line.pop_if(|last| *last == b'\n');
+        Some(line)
+    }
+}
+
+/// A writer of lines that never blocks. Lines are dropped once the stream is closed.
+#[derive(Clone)]
+pub(super) struct Outbox(UnboundedSender<Vec<u8>>);
+
+impl Outbox {
+    pub(super) fn new(mut writer: Box<dyn AsyncWrite + Send + Unpin>) -> Self {
+        let (sender, mut receiver) = unbounded_channel::<Vec<u8>>();
+        tokio::spawn(async move {
+            while let Some(line) = receiver.recv().await
+                && writer.write_all(&line).await.is_ok()
+            {}
+        });
+        Outbox(sender)
+    }
+
+    pub(super) fn send(&self, mut line: Vec<u8>) {
+        line.push(b'\n');
+        drop(self.0.send(line));
+    }
+
+    pub(super) fn send_tagged(&self, tag: u8, text: &str) {
+        self.send([&[tag], text.as_bytes()].concat());
+    }
+
+    /// Returns true if `other` writes to the same stream.
+    pub(super) fn is(&self, other: &Outbox) -> bool {
+        self.0.same_channel(&other.0)
+    }
+}
+
+/// Returns the start of `line`, for an error message.
+pub(super) fn excerpt(line: &str) -> String {
+    match line.char_indices().nth(300) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_owned(),
+    }
+}

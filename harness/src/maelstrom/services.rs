@@ -1,0 +1,200 @@
+//! The four services that nodes can use. The weak stores return stale values, as the seed decides.
+
+use rand::RngExt;
+use rand::rngs::ChaCha8Rng;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The ids of the services.
+pub(super) const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
+
+/// The number of states of `seq-kv` on which a request can run.
+const STATES: u64 = 32;
+/// The number of replicas of `lww-kv`.
+const REPLICAS: usize = 5;
+
+/// A value, and the number of the write that stored it.
+type Versioned = (u64, Value);
+
+/// The state of all services. Keys are JSON text.
+pub(super) struct Services {
+    rng: ChaCha8Rng,
+    linearizable: BTreeMap<String, Value>,
+    /// The values of each key of `seq-kv` in the states that are kept, oldest first.
+    sequential: BTreeMap<String, Vec<Versioned>>,
+    /// The number of the newest state of `seq-kv`.
+    newest: u64,
+    /// The number of the last state that each sender has seen.
+    seen: BTreeMap<String, u64>,
+    replicated: BTreeMap<String, [Option<Versioned>; REPLICAS]>,
+    /// The number of timestamps that `lin-tso` has issued.
+    timestamps: u64,
+}
+
+impl Services {
+    pub(super) fn new(seed: u64) -> Self {
+        Services {
+            rng: ordeal_workloads::seed::derive(seed, "services", 0),
+            linearizable: BTreeMap::new(),
+            sequential: BTreeMap::new(),
+            newest: 0,
+            seen: BTreeMap::new(),
+            replicated: BTreeMap::new(),
+            timestamps: 0,
+        }
+    }
+
+    /// Returns the reply of `service` to the request `body`, without `in_reply_to`. A request of an
+    /// unknown type gets none.
+    pub(super) fn handle(&mut self, service: &str, sender: &str, body: &Value) -> Option<Value> {
+        let key = body["key"].to_string();
+        match service {
+            "lin-kv" => {
+                let (reply, written) = apply(self.linearizable.get(&key), body, true)?;
+                self.linearizable.extend(written.map(|value| (key, value)));
+                Some(reply)
+            }
+            "seq-kv" => self.sequential(sender, key, body),
+            "lww-kv" => self.replicated(key, body),
+            _ => (body["type"] == "ts").then(|| {
+                self.timestamps += 1;
+                json!({"type": "ts_ok", "ts": self.timestamps - 1})
+            }),
+        }
+    }
+
+    /// Tries the request on a random state that is not older than the sender's last one. If it
+    /// would change that state, runs it on the newest.
+    fn sequential(&mut self, sender: &str, key: String, body: &Value) -> Option<Value> {
+        let seen = self.seen.entry(sender.to_owned()).or_default();
+        let oldest = self.newest.saturating_sub(STATES - 1);
+        *seen = self.rng.random_range(oldest.max(*seen)..=self.newest);
+        let versions = self.sequential.entry(key).or_default();
+        let old = versions.iter().rfind(|(state, _)| state <= seen);
+        let old = old.map(|(_, value)| value);
+        let (reply, written) = apply(old, body, true)?;
+        if written.is_none() || written.as_ref() == old {
+            return Some(reply);
+        }
+        let (reply, written) = apply(versions.last().map(|(_, value)| value), body, true)?;
+        if let Some(value) = written {
+            self.newest += 1;
+            let unreachable = versions.partition_point(|(state, _)| *state <= oldest);
+            versions.drain(..unreachable.saturating_sub(1));
+            versions.push((self.newest, value));
+        }
+        *seen = self.newest;
+        Some(reply)
+    }
+
+    /// Runs the request on a random replica, which first receives the key from another.
+    fn replicated(&mut self, key: String, body: &Value) -> Option<Value> {
+        let replicas = self.replicated.entry(key).or_default();
+        let [own, other] = [(); 2].map(|()| self.rng.random_range(0..REPLICAS));
+        let version = |replica: &Option<Versioned>| replica.as_ref().map_or(0, |it| it.0);
+        if version(&replicas[other]) > version(&replicas[own]) {
+            replicas[own] = replicas[other].clone();
+        }
+        let current = replicas[own].as_ref().map(|(_, value)| value);
+        let (reply, written) = apply(current, body, false)?;
+        if let Some(value) = written {
+            let last = replicas.iter().map(version).max().unwrap_or(0);
+            replicas[own] = Some((last + 1, value));
+        }
+        Some(reply)
+    }
+}
+
+/// Applies the request `body` to a key with the `current` value. Returns the reply and the value
+/// that it writes, or `None` for an unknown type.
+fn apply(
+    current: Option<&Value>,
+    body: &Value,
+    can_create: bool,
+) -> Option<(Value, Option<Value>)> {
+    let error =
+        |code: u8, text: String| (json!({"type": "error", "code": code, "text": text}), None);
+    let write = |kind: &str, field: &str| (json!({"type": kind}), Some(body[field].clone()));
+    Some(match (body["type"].as_str()?, current) {
+        ("write", _) => write("write_ok", "value"),
+        ("read", Some(value)) => (json!({"type": "read_ok", "value": value}), None),
+        ("cas", Some(value)) if *value == body["from"] => write("cas_ok", "to"),
+        ("cas", Some(value)) => error(22, format!("the value is {value}, not {}", body["from"])),
+        ("cas", None) if can_create && body["create_if_not_exists"] == true => {
+            write("cas_ok", "to")
+        }
+        ("read" | "cas", None) => error(20, "the key is absent".to_owned()),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write(services: &mut Services, service: &str, sender: &str, value: u64) {
+        let body = json!({"type": "write", "key": [1], "value": value});
+        let reply = services.handle(service, sender, &body).unwrap();
+        assert_eq!(reply["type"], "write_ok");
+    }
+
+    /// Returns the value that `sender` reads, or 0 if the key is absent.
+    fn read(services: &mut Services, service: &str, sender: &str) -> u64 {
+        let reply = services.handle(service, sender, &json!({"type": "read", "key": [1]}));
+        reply.unwrap()["value"].as_u64().unwrap_or(0)
+    }
+
+    #[test]
+    fn stores_report_absent_keys_and_other_values() {
+        for (service, expected) in [
+            ("lin-kv", json!([20, null, 22, null])),
+            ("seq-kv", json!([20, null, 22, null])),
+            ("lww-kv", json!([20, 20, 20, 20])),
+        ] {
+            let mut services = Services::new(1);
+            let codes = [(0, false), (0, true), (0, true), (1, false)].map(|(from, create)| {
+                let body = json!({"type": "cas", "key": "k", "from": from, "to": 1,
+                                  "create_if_not_exists": create});
+                services.handle(service, "n1", &body).unwrap()["code"].take()
+            });
+            assert_eq!(json!(codes), expected, "{service}");
+            assert_eq!(services.handle(service, "n1", &json!({"type": "ts"})), None);
+        }
+    }
+
+    #[test]
+    fn sequential_store_is_stale_but_never_goes_back() {
+        let (mut services, mut last, mut stale) = (Services::new(1), 0, 0);
+        for value in 1..=500 {
+            write(&mut services, "seq-kv", "n1", value);
+            assert_eq!(read(&mut services, "seq-kv", "n1"), value);
+            let seen = read(&mut services, "seq-kv", "n2");
+            assert!(seen >= last);
+            (last, stale) = (seen, stale + u32::from(seen < value));
+            let newcomer = read(&mut services, "seq-kv", &format!("c{value}"));
+            assert!(newcomer + STATES > value, "{newcomer} of {value}");
+        }
+        assert!(stale > 100, "{stale}");
+        assert!(services.sequential["[1]"].len() <= 33);
+    }
+
+    #[test]
+    fn replicas_are_stale_and_then_converge_on_the_last_write() {
+        let mut services = Services::new(1);
+        (1..=3).for_each(|value| write(&mut services, "lww-kv", "n1", value));
+        let reads = Vec::from_iter((0..300).map(|_| read(&mut services, "lww-kv", "n1")));
+        assert!(reads.iter().any(|value| *value != 3));
+        assert!(reads[200..].iter().all(|value| *value == 3));
+    }
+
+    #[test]
+    fn timestamps_count_from_zero() {
+        let mut services = Services::new(1);
+        let mut next = |body| services.handle("lin-tso", "n1", &body);
+        assert_eq!(next(json!({"type": "read"})), None);
+        assert_eq!(
+            [0, 1].map(|_| next(json!({"type": "ts"})).unwrap()["ts"].take()),
+            [0, 1]
+        );
+    }
+}

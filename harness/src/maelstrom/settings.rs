@@ -1,0 +1,131 @@
+//! The `[maelstrom]` table of a plan. Its keys are also flags of `ordeal maelstrom test`.
+
+use clap::{Args, ValueEnum};
+use ordeal_workloads::WorkloadName;
+use serde::{Deserialize, Serialize};
+use std::num::NonZeroU16;
+
+/// The settings of a Maelstrom test that other plans do not have.
+#[derive(Args, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Settings {
+    /// Workload to run
+    #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
+    pub(crate) workload: MaelstromWorkload,
+    /// Mean delay of a message between nodes or with a service, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    pub(crate) latency: u32,
+    /// Distribution of that delay
+    #[arg(long, value_name = "NAME", default_value = "constant")]
+    pub(super) latency_dist: Distribution,
+    /// Neighbors that the broadcast workload suggests
+    #[arg(long, value_name = "NAME", default_value = "grid")]
+    pub(super) topology: Topology,
+    /// Share of the operations that must succeed: total, or a number from 0 to 1 [default: not
+    /// checked]
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    pub(super) availability: Option<f64>,
+    /// Number of keys that transactions and logs use at a time
+    #[arg(long, value_name = "N", default_value = "10")]
+    pub(super) key_count: NonZeroU16,
+    /// Maximum number of steps in a transaction
+    #[arg(long, value_name = "N", default_value = "4")]
+    pub(super) max_txn_length: NonZeroU16,
+    /// Number of writes after which transactions and logs move to a new key
+    #[arg(long, value_name = "N", default_value = "16")]
+    pub(super) max_writes_per_key: NonZeroU16,
+    /// Write each message that a node sends to its log
+    #[arg(long)]
+    pub(super) log_net_send: bool,
+    /// Write each message that a node receives to its log
+    #[arg(long)]
+    pub(super) log_net_recv: bool,
+    /// Whether the nodes' ids start at `n0` instead of `n1`.
+    #[arg(skip)]
+    pub(crate) ids_from_zero: bool,
+}
+
+fn share(text: &str) -> Result<f64, &'static str> {
+    let number = if text == "total" { "1" } else { text };
+    let share = number.parse().ok().filter(|it| (0.0..=1.0).contains(it));
+    share.ok_or("expected `total` or a number from 0 to 1")
+}
+
+/// One of Maelstrom's workloads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum MaelstromWorkload {
+    Echo,
+    UniqueIds,
+    Broadcast,
+    GSet,
+    GCounter,
+    PnCounter,
+    LinKv,
+    TxnListAppend,
+    TxnRwRegister,
+    Kafka,
+}
+
+impl MaelstromWorkload {
+    /// Returns the workload's name, and that of the built-in workload whose checks apply.
+    fn names(self) -> (&'static str, Option<&'static str>) {
+        match self {
+            Self::Echo => ("echo", None),
+            Self::UniqueIds => ("unique-ids", Some("unique-ids")),
+            Self::Broadcast => ("broadcast", Some("set")),
+            Self::GSet => ("g-set", Some("set")),
+            Self::GCounter => ("g-counter", Some("counter")),
+            Self::PnCounter => ("pn-counter", Some("counter")),
+            Self::LinKv => ("lin-kv", Some("register")),
+            Self::TxnListAppend => ("txn-list-append", Some("append")),
+            Self::TxnRwRegister => ("txn-rw-register", Some("txn")),
+            Self::Kafka => ("kafka", Some("log")),
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        self.names().0
+    }
+
+    /// Returns the `workload` of the plan: the built-in one whose checks apply, or else `custom`.
+    pub(crate) fn base(self) -> WorkloadName {
+        let parse = |name: &str| name.parse().expect("the workload is built in");
+        self.names().1.map_or(WorkloadName::CUSTOM, parse)
+    }
+
+    pub(super) fn is_set(self) -> bool {
+        matches!(self, Self::Broadcast | Self::GSet)
+    }
+
+    /// Returns true if only the final reads are checked.
+    pub(crate) fn is_eventual(self) -> bool {
+        self.is_set() || matches!(self, Self::GCounter | Self::PnCounter)
+    }
+
+    pub(crate) fn is_transactional(self) -> bool {
+        matches!(self, Self::TxnListAppend | Self::TxnRwRegister)
+    }
+}
+
+/// The distribution of the delay of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Distribution {
+    Constant,
+    Uniform,
+    Exponential,
+}
+
+/// The graph of neighbors in the `topology` message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Topology {
+    Grid,
+    Line,
+    Total,
+    #[value(alias = "tree")]
+    Tree2,
+    Tree3,
+    Tree4,
+}
