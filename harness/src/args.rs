@@ -162,6 +162,9 @@ pub(crate) struct RunArgs {
     /// Execute the commands that the plan embeds without asking
     #[arg(long)]
     pub(crate) yes: bool,
+    /// Allow faults on the hosts of an external cluster
+    #[arg(long)]
+    pub(crate) allow_faults: bool,
     /// Print the plan and exit without starting anything. Assumes that this machine can inject
     /// every fault
     #[arg(long)]

@@ -17,6 +17,7 @@ mod closing;
 mod disk;
 mod draft;
 mod error;
+mod external;
 mod generation;
 mod guarantees;
 mod header;

@@ -89,10 +89,9 @@ pub(crate) struct RunSetting {
     /// The run directory.
     pub(crate) directory: RunDirectory,
     pub(crate) clock: RunClock,
-    /// The namespaces that contain the run's processes.
-    pub(crate) sandbox: Sandbox,
-    /// The network backend.
-    pub(crate) backend: Backend,
+    /// The namespaces that contain the run's processes and their network backend, unless the
+    /// cluster is external.
+    pub(crate) sandbox: Option<(Sandbox, Backend)>,
     /// The disk backend, if the plan has disk faults or asks for a real file system.
     pub(crate) disks: Option<DiskKind>,
     /// The request to stop early, made by Ctrl-C or another signal.

@@ -44,6 +44,9 @@ pub(crate) struct CampaignArgs {
     /// Execute the commands that a plan or a resumed campaign embeds without asking
     #[arg(long)]
     pub(crate) yes: bool,
+    /// Allow faults on the hosts of an external cluster
+    #[arg(long)]
+    pub(crate) allow_faults: bool,
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
 }

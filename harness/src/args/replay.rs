@@ -20,6 +20,9 @@ pub(crate) struct RerunArgs {
     /// Execute the commands that the plan embeds without asking
     #[arg(long)]
     pub(crate) yes: bool,
+    /// Allow faults on the hosts of an external cluster
+    #[arg(long)]
+    pub(crate) allow_faults: bool,
 }
 
 /// Flags of `ordeal replay`.

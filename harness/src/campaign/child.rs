@@ -84,6 +84,8 @@ fn command(plan: &Path, is_generated: bool, directory: &Path) -> Command {
     let own = std::process::id().to_string();
     command.args(["run", "--with-parent", &own]).arg(plan);
     command.args(is_generated.then_some("--drawn"));
+    // This process has already checked the permission.
+    command.arg("--allow-faults");
     command.arg("--results").arg(directory);
     command
 }

@@ -174,11 +174,36 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
 /// # Errors
 /// If the workload is not approved.
 pub(super) fn require_workload(custom: Option<&Definition>, yes: bool) -> Result<(), Failure> {
-    let (commands, record) = (Commands::of_workload(custom.cloned()), record());
+    require_commands(&Commands::of_workload(custom.cloned()), yes)
+}
+
+/// Requires approval of all commands of a stored plan, as [`require_workload`] does.
+pub(super) fn require(plan: &Plan, yes: bool) -> Result<(), Failure> {
+    require_commands(&Commands::of(plan).unwrap_or_default(), yes)
+}
+
+fn require_commands(commands: &Commands, yes: bool) -> Result<(), Failure> {
+    let record = record();
     if commands.is_in(&record) {
         return Ok(());
     }
-    confirm(&commands, &record, || Some(yes || ask() == Some(true))).map(drop)
+    confirm(commands, &record, || Some(yes || ask() == Some(true))).map(drop)
+}
+
+/// Checks that `plan` has no faults on an external cluster, unless the user passed the flag. No
+/// file can give this permission.
+pub(super) fn permit_faults(plan: &Plan, is_allowed: bool) -> Result<(), Failure> {
+    let Some(external) = plan.external() else {
+        return Ok(());
+    };
+    if is_allowed || !plan.has_external_faults() {
+        return Ok(());
+    }
+    let hosts = Vec::from_iter(external.nodes.iter().map(|node| node.host())).join(", ");
+    Err(Failure::usage(format!(
+        "the plan injects faults into the external nodes {hosts}; pass --allow-faults if they may \
+         be disrupted, or run without faults (--nemesis none)"
+    )))
 }
 
 /// Implements [`admit`]. `answer` returns the user's decision, or `None` without a terminal.

@@ -52,7 +52,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
     } else {
         origin(&campaign)?
     };
-    let mut all = admitted_cases(&campaign, origin, args.yes, targets)?;
+    let mut all = admitted_cases(&campaign, origin, args.yes, args.allow_faults, targets)?;
     keep_released_plans(&directory, &campaign, targets, &mut all);
     run_campaign(&campaign, all, &directory, &args.campaign, shard)
 }
@@ -69,10 +69,12 @@ fn admitted_cases(
     campaign: &Campaign,
     origin: Origin,
     yes: bool,
+    allow_faults: bool,
     targets: &Targets,
 ) -> Result<Vec<Case>, Failure> {
     let (all, mut seen) = (campaign.cases(targets)?, Vec::new());
     for case in &all {
+        approval::permit_faults(&case.plan, allow_faults)?;
         let commands = Commands::of(&case.plan);
         if !seen.contains(&commands) {
             approval::admit(&case.plan, origin, yes)?;
@@ -125,7 +127,13 @@ pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit,
     let campaign = with_seeds(args, runs, shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
     let directory = args.results.join(name);
-    let mut all = admitted_cases(&campaign, origin(&campaign)?, args.yes, targets)?;
+    let mut all = admitted_cases(
+        &campaign,
+        origin(&campaign)?,
+        args.yes,
+        args.allow_faults,
+        targets,
+    )?;
     keep_released_plans(&directory, &campaign, targets, &mut all);
     run_campaign(&campaign, all, &directory, &args.campaign, shard)
 }

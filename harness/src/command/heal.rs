@@ -1,9 +1,94 @@
-//! `ordeal heal`.
+//! `ordeal heal`: replays the undo log of a run against an external cluster.
 
+use super::approval;
+use super::run::runtime_failure;
 use crate::args::HealArgs;
+use crate::console::{exit_after_printing, print, print_error_line};
+use crate::evidence::resolve_run;
+use crate::external::{Commands, UndoLog};
+use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::store::{RunDirectory, TemporaryDirectory, lock_directory};
 use crate::target::Targets;
+use crate::target::system::System;
+use crate::verdict::Exit;
+use ordeal_nemesis::Node;
+use std::path::Path;
 use std::process::ExitCode;
+use tokio::runtime::Runtime;
 
-pub(super) fn heal(_: &HealArgs, _: &Targets) -> ExitCode {
-    ExitCode::FAILURE
+/// Executes `ordeal heal`.
+pub(super) fn heal(args: &HealArgs, targets: &Targets) -> ExitCode {
+    let exit = replay(args, targets).unwrap_or_else(Failure::report);
+    exit.code().into()
+}
+
+fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
+    let invalid = |message: &dyn ToString| Failure::in_file(&args.run, message.to_string());
+    let run = resolve_run(&args.run).ok_or_else(|| invalid(&"this is not a run directory"))?;
+    let held = lock_directory(&run).map_err(|error| invalid(&error))?;
+    let busy = "the run is still in progress; interrupt it, and it heals its own faults";
+    let _held = held.ok_or_else(|| invalid(&busy))?;
+    let mut plan = Plan::stored(&run.join("plan.toml"))?;
+    let local = "the run's cluster was not external, so its faults ended with it";
+    let count = plan.external().ok_or_else(|| invalid(&local))?.nodes.len();
+    if count != usize::from(plan.nodes) {
+        return Err(invalid(
+            &"the plan's `nodes` differs from its list of nodes",
+        ));
+    }
+    let pending = UndoLog::pending(&run, plan.nodes).map_err(|error| invalid(&error))?;
+    if pending.is_empty() {
+        let printed = print("nothing to heal\n");
+        return Ok(exit_after_printing(printed, Exit::Valid));
+    }
+    if let Some(system) = &mut plan.system {
+        system.resolve_programs(&run)?;
+        System::new(system.clone(), &plan.options).map_err(|error| invalid(&error))?;
+    }
+    approval::require(&plan, args.yes)?;
+
+    // The run directory is untrusted, so the commands and their files get a new one.
+    let scratch = TemporaryDirectory::create()?;
+    let runtime = Runtime::new().map_err(runtime_failure)?;
+    let commands = commands(plan, targets, scratch.path(), &runtime)?;
+    let log = UndoLog::open(&run).and_then(|log| log.end_line().map(|()| log));
+    let mut exit = Exit::Valid;
+    for undo in pending {
+        match commands.heal(&undo) {
+            Ok(_) => {
+                // A read-only log must not keep the cluster from being healed.
+                drop(log.as_ref().map(|log| log.remove(&undo)));
+                exit = exit_after_printing(print(&format!("healed {undo}\n")), exit);
+            }
+            Err(error) => {
+                print_error_line(format_args!("ordeal: cannot heal {undo}: {error}"));
+                exit = Exit::Harness;
+            }
+        }
+    }
+    Ok(exit)
+}
+
+/// Prepares `directory` for the commands of the valid `plan`.
+fn commands(
+    mut plan: Plan,
+    targets: &Targets,
+    directory: &Path,
+    runtime: &Runtime,
+) -> Result<Commands, Failure> {
+    let external = plan.external().expect("the cluster is external");
+    let addresses = external.resolve().map_err(Failure::harness)?;
+    // The faults may keep the version command from working.
+    plan.system.iter_mut().for_each(|it| it.version.clear());
+    let parts = plan.resolve_target(targets);
+    let begun = parts.programs.begin(directory, &addresses, plan.nodes);
+    begun.map_err(Failure::harness)?;
+    let directory = RunDirectory::existing(directory.to_owned());
+    Node::first(plan.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+    Ok(Commands {
+        driver: parts.driver,
+        addresses,
+        runtime: runtime.handle().clone(),
+    })
 }

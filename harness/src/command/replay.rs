@@ -53,6 +53,7 @@ fn replays<'a>(
     signature: Signature,
     pool: &'a RunPool,
 ) -> Result<(Replays<'a>, File), Failure> {
+    approval::permit_faults(&run.evidence.plan, args.allow_faults)?;
     approval::admit(&run.evidence.plan, Origin::Plan, args.yes)?;
     let directory = confined::inside(&args.results.join(kind), run.directory.name())?;
     let held = campaign::claim(&directory)?;

@@ -126,6 +126,7 @@ fn attempt(
         let printed = print_document(&text);
         return Ok(exit_after_printing(printed, Exit::Valid));
     }
+    approval::permit_faults(&plan, args.allow_faults)?;
     let is_approved = match args.with_parent {
         // The parent has already shown the commands.
         Some(_) => approval::is_approved(&plan),
@@ -233,7 +234,7 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
 
 /// Returns the plan and the first `operations` requests of each worker. Probes no backend.
 fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations: u32) -> String {
-    if is_generated && plan.nemesis.is_combined() {
+    if is_generated && plan.nemesis.is_combined() && plan.external().is_none() {
         print_error_line(format_args!(
             "ordeal: this schedule uses every fault class of {}; a real run generates a new one \
              without any class that this machine does not support (see `ordeal doctor`)",
@@ -270,8 +271,15 @@ pub(super) fn set_up(
     }
     // Processes outside the sandbox are not visible from inside it.
     let outer = ProcessIdentity::of(std::process::id());
-    let sandbox = enter().map_err(Failure::harness)?;
-    let (backend, disks, backends) = select_backends(&mut plan, is_generated, &sandbox)?;
+    let outer = outer.filter(|_| plan.external().is_none());
+    let (sandbox, disks, backends) = if plan.external().is_some() {
+        // Clients and commands need the user's own network and identity.
+        (None, None, BackendChoices::default())
+    } else {
+        let sandbox = enter().map_err(Failure::harness)?;
+        let (backend, disks, backends) = select_backends(&mut plan, is_generated, &sandbox)?;
+        (Some((sandbox, backend)), disks, backends)
+    };
     let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
     let directory = RunDirectory::create(results, &name)?;
     outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
@@ -290,7 +298,6 @@ pub(super) fn set_up(
         directory,
         clock,
         sandbox,
-        backend,
         disks,
         interrupt: Interrupt::default(),
         violation: FirstViolation::default(),

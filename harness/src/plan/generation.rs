@@ -232,6 +232,7 @@ impl Generation<'_> {
         let is_simulated = matches!(plan.disk, DiskSetting::Backend(backend)
             if backend != DiskBackendPreference::Seccomp);
         fault.class().basic().is_none_or(has)
+            && plan.external_obstacle(fault).is_none()
             && (!fault.is_crash() || has(FaultClass::Kill))
             && (!has_delay || has(FaultClass::Packet))
             && (fails_over || !(is_chase || takes_out_leader(fault)))

@@ -30,6 +30,7 @@ impl Plan {
         let stop = || "at the first violation".to_owned();
         let binary = self.node_binary.as_ref();
         let network = backends.network.clone();
+        let network = network.or_else(|| Some(self.network.to_string()));
         let phases = format!(
             "{} warm-up, {} of faults, recovery within {}",
             self.warm_up, self.time, self.recovery_bound
@@ -61,10 +62,8 @@ impl Plan {
             ("promote", self.promote_after.map(promotion)),
             ("phases", Some(phases)),
             ("stop", self.stop_on_violation.then(stop)),
-            (
-                "network",
-                network.or_else(|| Some(self.network.to_string())),
-            ),
+            ("network", network.filter(|_| self.external().is_none())),
+            ("expiry", self.describe_expiry()),
             ("disks", backends.disk.clone()),
             ("seed", Some(self.seed.to_string())),
         ]
@@ -73,6 +72,7 @@ impl Plan {
     fn describe_cluster(&self) -> String {
         let cluster = format!("{}, {}", self.target, counted(self.nodes, "node"));
         match self.processes() - self.nodes {
+            0 if self.external().is_some() => format!("{cluster}, external"),
             0 => cluster,
             spares => format!("{cluster} and {}", counted(spares, "spare")),
         }

@@ -16,7 +16,7 @@ use ordeal_nemesis::planner::internal::CRASH_POINTS;
 use ordeal_nemesis::planner::{Nemesis, atlas};
 use ordeal_workloads::seed;
 use rand::seq::SliceRandom;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The duration of the power loss that `--crash-first-start` adds.
 const FIRST_CRASH_MS: u64 = 1000;
@@ -127,7 +127,17 @@ fn generate(plan: &Plan, detects_corruption: bool) -> Result<FaultPlan, PlanErro
         }
     }
     faults.retain(|planned| !(plan.nemesis.is_combined() && plan.disk.lacks(&planned.fault)));
+    // A requested class of which no fault is possible stays, so that it is reported.
+    let is_possible = |it: &ScheduledFault| plan.external_obstacle(&it.fault).is_none();
+    let classes = BTreeSet::from_iter(faults.iter().filter(|it| is_possible(it)).map(class_of));
+    faults.retain(|it| {
+        is_possible(it) || !(plan.nemesis.is_combined() || classes.contains(&class_of(it)))
+    });
     validate(plan, FaultPlan { faults })
+}
+
+fn class_of(planned: &ScheduledFault) -> FaultKind {
+    planned.fault.class()
 }
 
 /// Returns the faults that `--crash-first-start` adds. In a sweep of crash points, the seed selects

@@ -5,6 +5,7 @@ mod tests;
 
 use super::draft::{Draft, FULL_READ};
 use super::error::{PlanError, within};
+use super::external::limited_nemesis;
 use super::generation::declared_ms;
 use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
@@ -54,12 +55,15 @@ impl Draft {
         let has_random_flags = draft.node_flags.is_none();
         let is_generated = draft.fault.is_none() && draft.scenario.is_none();
         let waits = [draft.await_elections, draft.await_recovery];
-        let closing = draft.closing_keys();
+        let (closing, has_bound) = (draft.closing_keys(), draft.recovery_bound.is_some());
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
         if is_generated {
             plan.follow_target(&*target, waits);
         }
         plan.set_closing_steps(closing, is_generated);
+        if !has_bound {
+            plan.allow_for_tcp_backoff(*RECOVERY.end());
+        }
         if has_random_flags && plan.schedule.classes().contains(&FaultKind::Memory) {
             plan.node_flags.retain(|flag| !target.saves_memory(flag));
         }
@@ -198,7 +202,15 @@ impl Draft {
             self.system.as_ref(),
         );
         let min = system.map_or(1, |system| system.min_nodes(&options));
-        let default = min.max(system.map_or(5, Description::default_nodes));
+        let listed = system
+            .map(Description::external_nodes)
+            .filter(|count| *count > 0);
+        if let Some((listed, nodes)) = listed.zip(self.nodes).filter(|(it, nodes)| it != nodes) {
+            return Err(PlanError::Invalid(format!(
+                "the external cluster has {listed} nodes, but `nodes` is {nodes}; remove it"
+            )));
+        }
+        let default = listed.unwrap_or(min.max(system.map_or(5, Description::default_nodes)));
         let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
         Ok(u16::try_from(nodes).expect("the node count is within NODES"))
     }
@@ -217,6 +229,11 @@ impl Draft {
     }
 
     fn nemesis(&self, model: &ClusterModel) -> Result<Nemeses, PlanError> {
+        let system = self.system.as_ref().filter(|_| self.scenario.is_none());
+        let named = self.nemesis.as_deref();
+        if let Some(limited) = system.and_then(|system| limited_nemesis(system, named, model)) {
+            return limited;
+        }
         Ok(match &self.nemesis {
             Some(name) => Nemeses::parse(name, model)?,
             None if self.scenario.is_some() => Nemesis::None.into(),
@@ -245,7 +262,8 @@ fn with_faults(
     } else {
         schedule::assign(&mut plan, target, given)?;
     }
-    check_admin_commands(plan.check_disk()?.check_network()?, target)
+    let plan = plan.check_external()?.check_disk()?;
+    check_admin_commands(plan.check_network()?, target)
 }
 
 /// Returns `plan` if the target supports every admin command that its faults use.

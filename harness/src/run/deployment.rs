@@ -1,6 +1,8 @@
 //! The cluster under test: its network, processes, disks and clocks.
 
 mod administration;
+mod external;
+mod machines;
 mod nodes;
 mod roster;
 
@@ -9,7 +11,6 @@ pub(super) use nodes::Nodes;
 use super::RunSetting;
 use super::backoff;
 use super::cluster_view::ClusterView;
-use super::disks::DiskKind;
 use super::error::RunError;
 use super::guard::disk_full_error;
 use super::live::Live;
@@ -20,15 +21,15 @@ use crate::plan::Plan;
 use crate::target::NodeSpec;
 use crate::target::system::Description;
 use administration::Administration;
+use external::Attachment;
+use machines::{Hosts, Machines, addresses};
 use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, FaultBackends};
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::Disks;
 use ordeal_nemesis::network::Network;
-use ordeal_nemesis::process::{
-    Lifecycle, NodeCommand, Processes, SpawnOptions, State, UnexpectedExit,
-};
+use ordeal_nemesis::process::{Lifecycle, NodeCommand, State, UnexpectedExit};
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::Rng;
@@ -59,6 +60,7 @@ pub(super) struct Deployment {
     deaths: Deaths,
     /// The client address of each node, starting with n1.
     pub(super) client_addresses: Vec<SocketAddr>,
+    hosts: Hosts,
 }
 
 impl Deployment {
@@ -70,29 +72,21 @@ impl Deployment {
         cluster: &Arc<ClusterView>,
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
-        let (parts, count) = (&setting.parts, plan.processes());
-        let network = setting
-            .backend
-            .create(&setting.sandbox, count, plan.tcp_backoff)?;
-        let network: Arc<dyn Network> = network.into();
-        let addresses: Vec<Ipv4Addr> = Node::first(count)
-            .map(|node| network.address(node))
-            .collect();
-        prepare_files(plan, setting, &addresses)?;
-        let commands = commands(plan, setting, &addresses)?;
-        let clocks = clocks(plan);
-        let create = |kind: DiskKind| {
-            kind.create(plan, &setting.sandbox, &setting.directory, clocks.clone())
-        };
-        let (disks, prepare) = setting.disks.map(create).transpose()?.unzip();
+        let parts = &setting.parts;
         let (deaths, roster) = (Deaths::default(), Arc::new(Roster::new(cluster.clone())));
-        let records = (deaths.clone(), roster.clone());
-        let on_exit = exit_handler(plan, setting, live, records, cluster);
-        let options = SpawnOptions {
-            prepare: backoff::with_backoff_hook(plan, &network, prepare.flatten()),
-            clocks: clocks.clone(),
+        let machines = match &setting.sandbox {
+            Some(sandbox) => {
+                let records = (deaths.clone(), roster.clone());
+                let on_exit = exit_handler(plan, setting, live, records, cluster);
+                Machines::in_sandbox(plan, setting, sandbox, on_exit)?
+            }
+            None => Machines::external(Attachment::start(plan, setting, cluster.clone(), live)?),
         };
-        let processes = Processes::with_options(&*network, commands, on_exit, &options);
+        let network = machines.network;
+        let (processes, leases): (Arc<dyn Lifecycle>, _) = match &machines.hosts {
+            Hosts::Sandbox(processes) => (processes.clone(), None),
+            Hosts::External(it) => (it.processes.clone(), Some(it.leases.clone())),
+        };
         let tasks = Arc::new(Tasks {
             driver: parts.driver.clone(),
             network: network.clone(),
@@ -103,6 +97,7 @@ impl Deployment {
         });
         let nodes = Arc::new(Nodes::new(
             processes,
+            leases,
             tasks,
             plan.topology(),
             parts.programs.clone(),
@@ -118,7 +113,7 @@ impl Deployment {
             leaders: Mutex::default(),
         });
         Ok(Deployment {
-            client_addresses: addresses
+            client_addresses: addresses(&*network)
                 .iter()
                 .map(|ip| parts.driver.address(*ip))
                 .collect(),
@@ -126,9 +121,10 @@ impl Deployment {
             network,
             nodes,
             roster,
-            disks,
-            clocks,
+            disks: machines.disks,
+            clocks: machines.clocks,
             deaths,
+            hosts: machines.hosts,
         })
     }
 
@@ -154,22 +150,25 @@ impl Deployment {
             None => "real",
         };
         let flags = &plan.node_flags;
-        let all = [
+        let mut all = vec![
             ("ordeal", Some(env!("CARGO_PKG_VERSION").to_owned())),
             ("kernel", Some(kernel)),
             ("version", target.version()),
             ("roles", plan.describe_roles()),
             ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
-            ("network", Some(self.network.mechanism())),
-            ("TCP back-off", Some(backoff)),
-            ("processes", Some("signals, sent through pidfds".to_owned())),
-            ("disks", Some(disks)),
-            ("clocks", Some(clocks.to_owned())),
-            (
-                "leader",
-                plan.describe_substitute_leader(target.tells_leader()),
-            ),
         ];
+        match &self.hosts {
+            Hosts::Sandbox(_) => all.extend([
+                ("network", Some(self.network.mechanism())),
+                ("TCP back-off", Some(backoff)),
+                ("processes", Some("signals, sent through pidfds".to_owned())),
+                ("disks", Some(disks)),
+                ("clocks", Some(clocks.to_owned())),
+            ]),
+            Hosts::External(attachment) => all.extend(attachment.facts.clone()),
+        }
+        let substitute = plan.describe_substitute_leader(target.tells_leader());
+        all.push(("leader", substitute));
         let known = |(name, value): (&str, Option<String>)| Some((name.to_owned(), value?));
         all.into_iter().filter_map(known).collect()
     }
@@ -185,9 +184,12 @@ impl Deployment {
         }
     }
 
-    /// Returns a report entry if the network dropped packets that no fault was meant to drop.
-    /// Neither the target nor the plan is responsible for them.
-    pub(super) fn unplanned_packet_loss(&self) -> Option<(String, String)> {
+    /// Returns a report entry if the backends did not do exactly what the faults' records say, as
+    /// when the network drops packets that no fault was meant to drop.
+    pub(super) fn irregularity(&self) -> Option<(String, String)> {
+        if let Hosts::External(attachment) = &self.hosts {
+            return attachment.warnings();
+        }
         let lost = self.network.lost_unasked().filter(|lost| *lost > 0)?;
         let value = format!("{lost} packets dropped because the machine was overloaded");
         Some(("unplanned packet loss".to_owned(), value))
@@ -224,12 +226,16 @@ impl Deployment {
     }
 
     /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the
-    /// simulated disks and leaves their contents in the nodes' data directories.
+    /// simulated disks and leaves their contents in the nodes' data directories. An external
+    /// cluster keeps running.
     pub(super) fn stop(&self) -> Result<(), RunError> {
+        let Hosts::Sandbox(processes) = &self.hosts else {
+            return Ok(());
+        };
         std::thread::scope(|scope| {
             for node in Node::first(self.network.nodes()) {
                 // Stopping fails if the node has already exited, and that exit is recorded.
-                scope.spawn(move || drop(self.nodes.processes.stop(node, STOP_TIMEOUT)));
+                scope.spawn(move || drop(processes.stop(node, STOP_TIMEOUT)));
             }
         });
         if let Some(disks) = &self.disks {

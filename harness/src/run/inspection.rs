@@ -71,14 +71,15 @@ pub(crate) async fn inspect(
     run_examples(&*setting.parts.target, node, requests, report).await?;
     let status = runner.deployment().nodes.tasks.cluster.status(Node(1));
     report(status_result(&*setting.parts.target, status.as_ref()));
-    broken::inspect(
-        setting.parts.target.clone(),
-        node,
-        requests,
-        &*network,
-        report,
-    )
-    .await?;
+    if setting.sandbox.is_some() {
+        let target = setting.parts.target.clone();
+        broken::inspect(target, node, requests, &*network, report).await?;
+    } else {
+        report(InspectionResult {
+            name: "broken connections, faults".to_owned(),
+            result: Ok("not tested, because the cluster is external".to_owned()),
+        });
+    }
     if has_declared {
         runner.await_members().await?;
         let run = runner.inject(Arc::default())?.finish().await?;

@@ -28,9 +28,14 @@ pub(super) struct LoadMonitor {
 
 impl LoadMonitor {
     /// Starts measuring. The task shares a runtime with the workers, so it sees the same delays.
-    pub(super) fn start(clock: RunClock) -> Self {
+    /// Unless `is_sandboxed`, only this process is measured, since most others are unrelated.
+    pub(super) fn start(clock: RunClock, is_sandboxed: bool) -> Self {
         let stop = CancellationToken::new();
-        let task = tokio::spawn(measure(clock, stop.clone()));
+        let threads = ThreadCpuTimes {
+            only: (!is_sandboxed).then(|| std::process::id().to_string()),
+            known: BTreeMap::new(),
+        };
+        let task = tokio::spawn(measure(clock, threads, stop.clone()));
         LoadMonitor { stop, task }
     }
 
@@ -44,8 +49,12 @@ impl LoadMonitor {
     }
 }
 
-async fn measure(clock: RunClock, stop: CancellationToken) -> MachineLoad {
-    let (mut load, mut threads) = (MachineLoad::default(), ThreadCpuTimes::default());
+async fn measure(
+    clock: RunClock,
+    mut threads: ThreadCpuTimes,
+    stop: CancellationToken,
+) -> MachineLoad {
+    let mut load = MachineLoad::default();
     let mut ticks = 0;
     while !stop.is_cancelled() {
         let start = clock.now();
@@ -71,7 +80,11 @@ async fn measure(clock: RunClock, stop: CancellationToken) -> MachineLoad {
 
 /// The CPU times of each thread at the previous sample.
 #[derive(Debug, Default)]
-struct ThreadCpuTimes(BTreeMap<PathBuf, CpuTime>);
+struct ThreadCpuTimes {
+    known: BTreeMap<PathBuf, CpuTime>,
+    /// The id of the only process that counts, if not all do.
+    only: Option<String>,
+}
 
 impl ThreadCpuTimes {
     /// Returns the CPU times that all processes under `proc` accumulated since the previous call.
@@ -80,19 +93,20 @@ impl ThreadCpuTimes {
     fn sample(&mut self, proc: &Path) -> CpuTime {
         let mut all = CpuTime::default();
         let mut known = BTreeMap::new();
-        for process in entries(proc).filter(|path| is_number(path)) {
+        let counts = |path: &Path| self.only.as_ref().is_none_or(|id| path.ends_with(id));
+        for process in entries(proc).filter(|path| is_number(path) && counts(path)) {
             for thread in entries(&process.join("task")) {
                 let text = fs::read_to_string(thread.join("schedstat"));
                 let Some(now) = text.ok().as_deref().and_then(parse) else {
                     continue;
                 };
-                let before = self.0.get(&thread).copied().unwrap_or_default();
+                let before = self.known.get(&thread).copied().unwrap_or_default();
                 all.ran += now.ran.saturating_sub(before.ran);
                 all.waited += now.waited.saturating_sub(before.waited);
                 known.insert(thread, now);
             }
         }
-        self.0 = known;
+        self.known = known;
         all
     }
 }

@@ -5,6 +5,7 @@
 mod after_heal;
 mod closing;
 mod convergence;
+mod empty_keys;
 mod first_start;
 mod first_write;
 mod main_phase;
@@ -73,7 +74,7 @@ impl<'a> Runner<'a> {
         setting: &'a RunSetting,
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
-        let load_monitor = LoadMonitor::start(setting.clock);
+        let load_monitor = LoadMonitor::start(setting.clock, setting.sandbox.is_some());
         let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
@@ -175,7 +176,7 @@ impl<'a> Runner<'a> {
         self.live.end();
         let (mut record, deployment, observers) = (self.record, self.deployment, self.observers);
         record.machine_load = self.load_monitor.stop().await?;
-        record.facts.extend(deployment.unplanned_packet_loss());
+        record.facts.extend(deployment.irregularity());
         let points = deployment.disks.as_ref().and_then(|it| it.crash_points());
         record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {

@@ -95,6 +95,8 @@ impl Tasks {
         match task {
             Task::Ready => drop(self.state.lock().unready.insert(node, message.clone())),
             Task::BootstrapRole(_) | Task::BootstrapCluster(_) | Task::Recover => {}
+            // The fault reports the failure.
+            Task::External(_) => {}
             _ if !is_unexplained() => {}
             Task::Custom(_, CustomStep::Inject | CustomStep::Heal) => {
                 self.error.raise(message.clone());

@@ -11,9 +11,9 @@
 use super::{
     AdminFailure, BoxFuture, Client, ClientError, NodeProgram, NodeReport, NodeSpec, Probe, Target,
 };
-use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{AdminCommand, NodeStatus};
 use ordeal_nemesis::internal::CustomStep;
+use ordeal_nemesis::{FaultClass, Node};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -126,6 +126,53 @@ pub(crate) enum Task {
     Admin(AdminCommand),
     /// Run one step of the custom fault with this name.
     Custom(String, CustomStep),
+    /// Run one command of a kill, pause or partition in an external cluster.
+    External(ExternalStep),
+}
+
+impl Task {
+    /// Returns true if the task tests whether a fault has had its effect.
+    pub(crate) fn is_confirmation(&self) -> bool {
+        match self {
+            Task::External(step) => step.action == ExternalAction::Confirm,
+            task => matches!(task, Task::Custom(_, CustomStep::Confirm)),
+        }
+    }
+}
+
+/// One command of a fault in an external cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ExternalStep {
+    pub(crate) class: FaultClass,
+    pub(crate) action: ExternalAction,
+    /// The name that identifies the fault on its node.
+    pub(crate) name: String,
+    /// For a partition, the nodes whose packets the node drops.
+    pub(crate) sources: Vec<Node>,
+}
+
+/// The purpose of such a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ExternalAction {
+    /// Tests before the run that the fault is possible.
+    Check,
+    Inject,
+    Confirm,
+    /// Keeps the fault from expiring.
+    Renew,
+    Heal,
+}
+
+impl ExternalAction {
+    pub(crate) const ALL: [Self; 5] = {
+        use ExternalAction::*;
+        [Check, Inject, Confirm, Renew, Heal]
+    };
+
+    /// Returns the command's key.
+    pub(crate) fn name(self) -> &'static str {
+        ["check", "inject", "confirm", "renew", "heal"][self as usize]
+    }
 }
 
 /// The reason why a task did not succeed, with a message.

@@ -1,6 +1,6 @@
 """A client of etcd: one JSON object a line in, one a line out.
 
-    client.py IP:PORT [--reads=linearizable|serializable]
+    client.py IP:PORT [--reads=linearizable|serializable] [--prefix=TEXT]
 
 ok    it happened, and this is the answer.
 fail  it surely did not happen and never will: no connection came about, so nothing was sent; or
@@ -50,6 +50,12 @@ REFUSED = {
 
 # As many as `at_once` in target.toml.
 AT_ONCE = 8
+
+parser = argparse.ArgumentParser()
+parser.add_argument("node")
+parser.add_argument("--reads", choices=["linearizable", "serializable"], default="linearizable")
+parser.add_argument("--prefix", default="", help="the start of every key in an external cluster")
+ARGS = parser.parse_args()
 
 
 class Refused(Exception):
@@ -137,6 +143,11 @@ def encoded(text):
     return base64.b64encode(str(text).encode()).decode()
 
 
+def named(key):
+    """Returns the encoded key, with the run's prefix."""
+    return encoded(ARGS.prefix + key)
+
+
 def held(data):
     """What a key holds. Whatever was never written there is handed on: others judge it."""
     text = data.decode(errors="backslashreplace")
@@ -154,7 +165,7 @@ def number(data):
 
 def elements(found):
     """Those of a set, of which each is a key."""
-    return [number(base64.b64decode(one["key"])[len("s/") :]) for one in found]
+    return [number(base64.b64decode(one["key"])[len(ARGS.prefix + "s/") :]) for one in found]
 
 
 def values(found):
@@ -163,9 +174,9 @@ def values(found):
 
 
 # All of them. "0" is the character after "/".
-SET = {"key": encoded("s/"), "range_end": encoded("s0")}
-QUEUE = {"key": encoded("q/"), "range_end": encoded("q0")}
-REGISTERS = {"key": encoded("r/"), "range_end": encoded("r0")}
+SET = {"key": named("s/"), "range_end": named("s0")}
+QUEUE = {"key": named("q/"), "range_end": named("q0")}
+REGISTERS = {"key": named("r/"), "range_end": named("r0")}
 
 # The key that holds the registers' changes up to the last compaction. See `do_compact`.
 ARCHIVE = "archive"
@@ -213,24 +224,24 @@ class Etcd:
     def do_read(self, key, _):
         if key is None:
             return self.balances()
-        found = self.range(key=encoded(f"r/{key}"))
+        found = self.range(key=named(f"r/{key}"))
         return number(base64.b64decode(found[0].get("value", ""))) if found else None
 
     def do_write(self, key, value):
-        self.connection.post("kv/put", {"key": encoded(f"r/{key}"), "value": encoded(value)})
+        self.connection.post("kv/put", {"key": named(f"r/{key}"), "value": encoded(value)})
 
     def do_delete(self, key, _):
-        self.connection.post("kv/deleterange", {"key": encoded(f"r/{key}")})
+        self.connection.post("kv/deleterange", {"key": named(f"r/{key}")})
 
     def do_watch(self, key, _):
         """All that the key has held, from its first revision on to the one that it has now."""
-        key, seen = encoded(f"r/{key}"), []
+        key, seen = named(f"r/{key}"), []
         found = self.range(key=key)
         if not found:
             return seen
         first, last = int(found[0]["create_revision"]), int(found[0]["mod_revision"])
         # An archive that is older than the key has none of its changes.
-        if stored := self.range(key=encoded(ARCHIVE), min_mod_revision=first):
+        if stored := self.range(key=named(ARCHIVE), min_mod_revision=first):
             archive = json.loads(base64.b64decode(stored[0]["value"]))
             seen, first = archive["changes"].get(key, []), max(first, archive["revision"] + 1)
         return seen + [value for _, value in self.changes({"key": key}, first, last)]
@@ -263,7 +274,7 @@ class Etcd:
         raise ConnectionError("the watch ended before the last change")
 
     def do_cas(self, key, value):
-        key, (old, new) = encoded(f"r/{key}"), value
+        key, (old, new) = named(f"r/{key}"), value
         if old is None:
             holds = {"key": key, "target": "CREATE", "create_revision": "0"}
         else:
@@ -274,19 +285,19 @@ class Etcd:
 
     def do_add(self, key, value):
         if key is None:
-            self.connection.post("kv/put", {"key": encoded(f"s/{value}")})
+            self.connection.post("kv/put", {"key": named(f"s/{value}")})
         else:
             self.revise([f"r/{key}"], lambda seen: [(seen[0] or 0) + value])
 
     def do_remove(self, _, value):
-        self.connection.post("kv/deleterange", {"key": encoded(f"s/{value}")})
+        self.connection.post("kv/deleterange", {"key": named(f"s/{value}")})
 
     def do_read_set(self, _, __):
         return elements(self.range(**SET, keys_only=True))
 
     def seen(self, keys):
         """What these keys hold at one moment, each with its last revision."""
-        ranges = [{"key": encoded(key), "serializable": self.serializable} for key in keys]
+        ranges = [{"key": named(key), "serializable": self.serializable} for key in keys]
         asked = {"success": [{"request_range": one} for one in ranges]}
         found = self.connection.post("kv/txn", asked)["responses"]
         found = [one["response_range"].get("kvs", [{}])[0] for one in found]
@@ -302,11 +313,11 @@ class Etcd:
             revisions, values = zip(*self.seen(keys))
             new = change(list(values))
             same = [
-                {"key": encoded(key), "target": "MOD", "mod_revision": revision}
+                {"key": named(key), "target": "MOD", "mod_revision": revision}
                 for key, revision in zip(keys, revisions)
             ]
             puts = [
-                {"request_put": {"key": encoded(key), "value": encoded(json.dumps(value))}}
+                {"request_put": {"key": named(key), "value": encoded(json.dumps(value))}}
                 for key, value, old in zip(keys, new, values)
                 if all_of_them or value != old
             ]
@@ -354,7 +365,7 @@ class Etcd:
 
     def do_enqueue(self, _, value):
         name = str(value).partition(":")[0]  # the number that a long text begins with
-        self.connection.post("kv/put", {"key": encoded(f"q/{name}"), "value": encoded(value)})
+        self.connection.post("kv/put", {"key": named(f"q/{name}"), "value": encoded(value)})
 
     def waiting(self, **which):
         """The elements of the queue, the first that came in first."""
@@ -381,7 +392,7 @@ class Etcd:
 
     def do_acquire(self, key, holder):
         """The revision at which a lock is taken is its token: it only grows."""
-        key = encoded(f"l/{key}")
+        key = named(f"l/{key}")
         free = {"key": key, "target": "CREATE", "create_revision": "0"}
         take = {"request_put": {"key": key, "value": encoded(holder)}}
         answer = self.connection.post("kv/txn", {"compare": [free], "success": [take]})
@@ -390,7 +401,7 @@ class Etcd:
         return int(answer["header"]["revision"])
 
     def do_release(self, key, holder):
-        key = encoded(f"l/{key}")
+        key = named(f"l/{key}")
         own = {"key": key, "target": "VALUE", "value": encoded(holder)}
         free = {"request_delete_range": {"key": key}}
         answer = self.connection.post("kv/txn", {"compare": [own], "success": [free]})
@@ -402,7 +413,9 @@ class Etcd:
         leads = status.get("leader") == status["header"]["member_id"]
         report = {"is_leader": leads, "term": int(status.get("raftTerm", 0))}
         report["applied"] = int(status.get("raftAppliedIndex", 0))
-        if leads:  # Only the leader's view confirms a change, so followers save the request.
+        # Only the leader's view confirms a change, so followers save the request. The members of
+        # an external cluster never change, and may have other addresses than clients use.
+        if leads and not ARGS.prefix:
             members = self.members()
             report["members"] = [ip_of(one) for one in members if not one.get("isLearner")]
             report["learners"] = [ip_of(one) for one in members if one.get("isLearner")]
@@ -462,16 +475,12 @@ class Etcd:
 
 
 def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("node")
-    parser.add_argument("--reads", choices=["linearizable", "serializable"], default="linearizable")
-    args = parser.parse_args()
     own, one_line = threading.local(), threading.Lock()
 
     def serve(line):
         try:
             if not hasattr(own, "etcd"):
-                own.etcd = Etcd(args.node, args.reads)
+                own.etcd = Etcd(ARGS.node, ARGS.reads)
             asked = json.loads(line)
             answer = json.dumps({"id": asked["id"], **own.etcd.do(asked)})
             with one_line:

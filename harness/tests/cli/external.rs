@@ -1,1 +1,282 @@
-//! external
+//! Tests external clusters against one that consists of files, and so needs no engine.
+
+mod engines;
+
+use crate::{Results, cluster_slot, ordeal, stderr, stdout, transcript};
+use serde_json::{Value, json};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+/// Returns a plan with the main phase `time` and `faults`, each with its start and duration in
+/// milliseconds.
+fn plan(time: &str, faults: &[(u64, u64, &str)]) -> String {
+    let mut text = format!("workload = 'register'\nseed = 1\nrate = 50\ntime = '{time}'\n");
+    text += "concurrency = 3\nlong_timeout_clients = 0\nwarm_up = '200ms'\n";
+    if faults.is_empty() {
+        text += "nemesis = 'none'\n";
+    }
+    for (id, (at_ms, for_ms, fault)) in (1..).zip(faults) {
+        text += &format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = {for_ms}\n");
+        text += &format!("fault = '{fault}'\n");
+    }
+    text
+}
+
+/// Waits until `condition` holds, and returns the time that this took.
+fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Duration {
+    let start = Instant::now();
+    while !condition() {
+        assert!(start.elapsed().as_secs() < 90, "timed out: {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    start.elapsed()
+}
+
+#[track_caller]
+fn assert_exit(output: &Output, code: i32, message: &str) {
+    let printed = transcript(output);
+    assert_eq!(output.status.code(), Some(code), "{printed}");
+    assert!(printed.contains(message), "no {message:?} in {printed}");
+}
+
+/// Returns the last proof of each fault that was confirmed and healed.
+fn proofs(results: &Results) -> Vec<Value> {
+    let events = results.json_lines("faults.jsonl").into_iter();
+    let healed = events.filter(|event| event["what"] == "healed");
+    healed.map(|event| event["proof"].clone()).collect()
+}
+
+/// The cluster of `tests/external/target.toml`.
+struct Files(Results);
+
+impl Files {
+    /// Creates a cluster. Concurrent tests need different ports, or they wait for each other.
+    fn new(port: u16) -> Self {
+        let files = Files(Results::new());
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/external");
+        for name in ["target.toml", "client.py"] {
+            fs::copy(source.join(name), files.at(name)).unwrap();
+        }
+        fs::create_dir(files.at("state")).unwrap();
+        files.edit("STATE", files.at("state").to_str().unwrap());
+        files.edit("PORT", &port.to_string());
+        files.edit(":1\"", &format!(":{}\"", port + 1000));
+        files
+    }
+
+    fn at(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.at(name)).unwrap_or_default()
+    }
+
+    fn edit(&self, from: &str, to: &str) {
+        let text = self.read("target.toml");
+        assert!(text.contains(from), "{from}");
+        fs::write(self.at("target.toml"), text.replace(from, to)).unwrap();
+    }
+
+    fn ordeal(&self, args: &str) -> Command {
+        let mut command = ordeal(&Vec::from_iter(args.split(' ')));
+        command.env("ORDEAL_STATE_DIR", self.at("approvals"));
+        command.current_dir(self.0.path());
+        command
+    }
+
+    fn output(&self, args: &str) -> Output {
+        self.ordeal(args).output().unwrap()
+    }
+
+    fn run(&self, plan: &str) -> Command {
+        fs::write(self.at("input.toml"), plan).unwrap();
+        self.ordeal("run input.toml --target ./target.toml --results . --allow-faults")
+    }
+}
+
+#[test]
+fn commands_inject_confirm_renew_and_heal_faults() {
+    let (_guard, files) = (cluster_slot(), Files::new(1));
+    let faults = [
+        (0, 2200, "one-way n1 n2 -> n3"),
+        (100, 300, "kill n3"),
+        (900, 100, "custom mark n2"),
+    ];
+    let output = files.run(&plan("3s", &faults)).output().unwrap();
+    assert_exit(&output, 0, "kill, custom: never");
+    let mut all = proofs(&files.0).into_iter();
+    let partition = all.find(|it| it["kind"] == "cut").unwrap();
+    assert_eq!(partition["packets"], json!({"n1 -> n3": 1, "n2 -> n3": 2}));
+    assert!(files.0.has_proof("killed") && proofs(&files.0).len() == 3);
+    let injected = "127.0.0.3:1001 127.0.0.1,192.0.2.2 a,b 3\n";
+    assert_eq!(files.read("state/injected"), injected);
+    assert!(files.read("state/renewed").starts_with("c\nc\n"));
+    assert!(!files.at("state/c.down").exists() && !files.at("state/b.marked").exists());
+    assert_exit(&files.output("heal ."), 0, "nothing to heal");
+}
+
+#[test]
+fn faults_need_the_flag_in_every_command() {
+    let files = Files::new(2);
+    let campaign = "seeds = 1\n[run]\ntarget = './target.toml'";
+    fs::write(files.at("campaign.toml"), campaign).unwrap();
+    for command in [
+        "run --target ./target.toml",
+        "run --target ./target.toml --nemesis mark",
+        "run --target ./target.toml --runs 2",
+        "campaign campaign.toml",
+    ] {
+        assert_exit(&files.output(command), 64, "a, b, c; pass --allow-faults");
+    }
+    assert_eq!(fs::read_dir(files.at("state")).unwrap().count(), 0);
+}
+
+#[test]
+fn each_run_needs_empty_keys_of_its_own() {
+    let (_guard, files) = (cluster_slot(), Files::new(3));
+    fs::write(files.at("input.toml"), plan("1s", &[])).unwrap();
+    let command = "run input.toml --target ./target.toml --results .";
+    assert_exit(
+        &files.output(&format!("{command} --runs 2 --jobs 2")),
+        0,
+        "",
+    );
+    assert_exit(&files.output("target check ./target.toml"), 0, "external");
+    files.edit("\"{prefix}\"", "\"shared\", \"{prefix}\"");
+    assert_exit(&files.output(command), 0, "all start with ordeal_");
+    assert_exit(&files.output(command), 70, "keys are not empty");
+}
+
+#[test]
+fn heal_replays_the_undo_log_of_a_killed_run() {
+    let (_guard, files) = (cluster_slot(), Files::new(4));
+    let faults = [(0, 60_000, "kill n1"), (0, 60_000, "custom mark n2")];
+    let mut run = files.run(&plan("90s", &faults));
+    let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+    let (down, marked) = (files.at("state/a.down"), files.at("state/b.marked"));
+    wait_until("the faults", || down.exists() && marked.exists());
+    assert_exit(&files.output("heal ."), 64, "still in progress");
+    run.kill().unwrap();
+    run.wait().unwrap();
+
+    let mut stranger = files.ordeal("heal .");
+    stranger.env("ORDEAL_STATE_DIR", files.at("other"));
+    assert_exit(&stranger.output().unwrap(), 64, "not approved");
+    let log = files.read("runs/latest/undo.jsonl");
+    for (from, to) in [("\"n1\"", "\"n4\""), ("\"ordeal_", "\"ordeal_;")] {
+        fs::write(files.0.latest("undo.jsonl"), log.replace(from, to)).unwrap();
+        assert_exit(&files.output("heal ."), 64, "of undo.jsonl is invalid");
+    }
+    fs::write(files.0.latest("undo.jsonl"), log + "{\"undo\":{\"na").unwrap();
+    fs::write(files.at("state/a.stuck"), "").unwrap();
+    assert_exit(&files.output("heal ."), 70, "cannot heal the kill of n1");
+    assert!(down.exists() && !marked.exists());
+    fs::remove_file(files.at("state/a.stuck")).unwrap();
+    assert_eq!(stdout(&files.output("heal .")), "healed the kill of n1\n");
+    assert!(!down.exists());
+    assert_exit(&files.output("heal ."), 0, "nothing to heal");
+}
+
+#[test]
+fn failing_commands_never_pass() {
+    let (_guard, files) = (cluster_slot(), Files::new(5));
+    let run = || files.run(&plan("1s", &[(0, 300, "kill n2")])).output();
+    fs::write(files.at("state/c.unreachable"), "").unwrap();
+    assert_exit(&run().unwrap(), 70, "external.kill.check failed for n3");
+    fs::remove_file(files.at("state/c.unreachable")).unwrap();
+    files.edit("confirm = [\"test\"", "confirm = [\"ls\", \"-z\"");
+    assert_exit(&run().unwrap(), 2, "it was not confirmed");
+    assert!(!files.at("state/b.down").exists());
+}
+
+#[test]
+fn an_error_heals_the_active_faults() {
+    let (_guard, files) = (cluster_slot(), Files::new(6));
+    let down = files.at("state/a.down");
+    let crash = "self.status(request)\n        assert not (STATE / 'a.down').exists()";
+    let client = files
+        .read("client.py")
+        .replace("self.status(request)", crash);
+    fs::write(files.at("client.py"), client).unwrap();
+    let output = files.run(&plan("90s", &[(0, 60_000, "kill n1")])).output();
+    assert_exit(&output.unwrap(), 70, "AssertionError");
+    assert!(files.read("runs/latest/undo.jsonl").contains("done") && !down.exists());
+}
+
+#[test]
+fn generated_schedules_have_only_possible_faults() {
+    let files = Files::new(7);
+    let faults = |flags: &str| {
+        let output = files.output(&format!("run --target ./target.toml --dry-run {flags}"));
+        assert_exit(&output, 0, "");
+        let plan: toml::Table = stdout(&output).parse().unwrap();
+        let faults = plan["fault"].as_array().unwrap().iter();
+        Vec::from_iter(faults.map(|it| it["fault"].as_str().unwrap().to_owned()))
+    };
+    let possible = "kill crash-loop custom halves isolate one-way bridge cut";
+    for nemesis in ["mixed", "swarm", "flip-flop", "partition"] {
+        for seed in 1..=3 {
+            let all = faults(&format!("--nemesis {nemesis} --seed {seed}"));
+            let is_possible = |it: &String| possible.split(' ').any(|word| it.starts_with(word));
+            assert!(!all.is_empty() && all.iter().all(is_possible), "{all:?}");
+        }
+    }
+    let text = files.read("target.toml");
+    let without =
+        |table: &str| fs::write(files.at("target.toml"), text.split(table).next().unwrap());
+    without("[external.partition]").unwrap();
+    assert!(!faults("--seed 1").is_empty());
+    without("[external.kill]").unwrap();
+    assert!(faults("--seed 1").is_empty());
+}
+
+#[test]
+fn invalid_descriptions_and_plans_are_rejected() {
+    let mut messages = String::new();
+    let mut reject = |what: &str, output: Output| {
+        assert_exit(&output, 64, "");
+        messages += &format!("{what}\n  {}", stderr(&output));
+    };
+    for (from, to) in [
+        (", \"{prefix}\"", ""),
+        ("127.0.0.1\"", "127.0.0.1:0\""),
+        ("host = \"a\"", "host = \"-oProxyCommand\""),
+        ("host = \"a\"", "role = \"db\""),
+        ("\"3s\"", "\"1s\""),
+        ("[client]", "command = ['server']\n[client]"),
+        ("[client]", "[roles.db]\n[client]"),
+        ("{expiry}", "{expires}"),
+        (
+            "[external.kill]",
+            "[external.ssh]\n[external.containers]\ncommand = []\n[external.kill]",
+        ),
+    ] {
+        let files = Files::new(8);
+        files.edit(from, to);
+        let what = format!("{from:?} -> {to:?}");
+        reject(&what, files.output("run --target ./target.toml --dry-run"));
+    }
+    let files = Files::new(8);
+    for flags in [
+        "--nodes 5",
+        "--nemesis pause",
+        "--nemesis clock",
+        "--disk ext4",
+    ] {
+        let command = format!("run --target ./target.toml --dry-run {flags}");
+        reject(flags, files.output(&command));
+    }
+    for fault in [
+        "clients n1",
+        "kill n1 after send",
+        "kill n1 on log x",
+        "stop n1",
+    ] {
+        let mut run = files.run(&plan("1s", &[(0, 100, fault)]));
+        reject(fault, run.output().unwrap());
+    }
+    insta::assert_snapshot!(messages);
+}

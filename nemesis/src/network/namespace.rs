@@ -24,6 +24,17 @@ struct NamespaceHandle {
     fd: Arc<OwnedFd>,
     /// The number of times that the namespace has been replaced.
     renewals: u64,
+    /// Whether all threads are inside already. Entering it again would need a privilege.
+    is_current: bool,
+}
+
+impl NamespaceHandle {
+    fn enter(&self) -> nix::Result<()> {
+        if self.is_current {
+            return Ok(());
+        }
+        setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)
+    }
 }
 
 impl Namespace {
@@ -94,7 +105,20 @@ impl Namespace {
     pub(crate) fn of_this_thread() -> io::Result<Self> {
         let file = File::open("/proc/thread-self/ns/net")?;
         let (fd, renewals) = (Arc::new(file.into()), 0);
-        Ok(Self(Arc::new(Mutex::new(NamespaceHandle { fd, renewals }))))
+        let handle = NamespaceHandle {
+            fd,
+            renewals,
+            is_current: false,
+        };
+        Ok(Self(Arc::new(Mutex::new(handle))))
+    }
+
+    /// Returns the namespace of a process that uses no other one.
+    #[doc(hidden)]
+    pub fn of_this_process() -> io::Result<Self> {
+        let namespace = Self::of_this_thread()?;
+        lock(&namespace.0).is_current = true;
+        Ok(namespace)
     }
 
     /// Replaces this namespace with `with` for all threads and processes that enter it later.
@@ -122,7 +146,7 @@ impl Namespace {
     ///
     /// Fails if the thread lacks permission to enter.
     pub fn enter(&self) -> io::Result<()> {
-        Ok(setns(self.handle().fd, CloneFlags::CLONE_NEWNET)?)
+        Ok(self.handle().enter()?)
     }
 
     /// Runs `work` on a new thread inside the namespace. Sockets that it opens stay in the
@@ -136,10 +160,10 @@ impl Namespace {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        let fd = self.handle().fd;
+        let handle = self.handle();
         let (entered, result) = mpsc::sync_channel(1);
         let thread = Builder::new().name(name.to_owned()).spawn(move || {
-            let inside = setns(fd.as_ref(), CloneFlags::CLONE_NEWNET);
+            let inside = handle.enter();
             let is_denied = inside.is_err();
             // This cannot fail, because the receiver waits below.
             let _ = entered.send(inside);

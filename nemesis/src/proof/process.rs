@@ -192,25 +192,20 @@ impl Starved {
 
 impl fmt::Display for Killed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} pid {} killed", self.node, self.pid)?;
+        write!(f, "{} killed", process(self.node, self.pid))?;
         write_successor(f, self.successor.as_ref())
     }
 }
 
 impl fmt::Display for Paused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            node, pid, threads, ..
-        } = self;
+        let (process, threads) = (process(self.node, self.pid), self.threads);
         match self.processes {
-            1 => write!(
-                f,
-                "{node} pid {pid} paused ({})",
-                counted(threads, "thread")
-            ),
+            _ if threads == 0 => write!(f, "{process} paused"),
+            1 => write!(f, "{process} paused ({})", counted(threads, "thread")),
             processes => write!(
                 f,
-                "{node} pid {pid} paused ({threads} threads in {processes} processes)"
+                "{process} paused ({threads} threads in {processes} processes)"
             ),
         }
     }
@@ -295,8 +290,17 @@ impl fmt::Display for Starved {
     }
 }
 
+/// Names the main process of `node`. A backend that does not know its id reports 0.
+fn process(node: Node, pid: u32) -> String {
+    match pid {
+        0 => node.to_string(),
+        _ => format!("{node} pid {pid}"),
+    }
+}
+
 fn write_successor(f: &mut fmt::Formatter<'_>, successor: Option<&Successor>) -> fmt::Result {
     match successor {
+        Some(Successor { pid: 0, .. }) => f.write_str(", restarted"),
         Some(successor) => write!(f, ", restarted as pid {}", successor.pid),
         None => Ok(()),
     }

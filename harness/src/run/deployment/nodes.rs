@@ -1,11 +1,12 @@
 //! Starts nodes with the command that their situation requires: as founders after an outage, as new
 //! members, or in another version.
 
+use crate::external::Leases;
 use crate::run::tasks::Tasks;
 use crate::target::parts::{NodePrograms, RoleLifecycle, Start, Task};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{CustomStep, DeclaredFaults, Topology};
-use ordeal_nemesis::process::{Lifecycle, ProcessError, Processes, State};
+use ordeal_nemesis::process::{Lifecycle, ProcessError, State};
 use ordeal_nemesis::proof::{Killed, Paused, Slowed, Starved, Stopped};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,9 @@ use std::time::{Duration, Instant};
 
 /// The process backend of a cluster.
 pub(in crate::run) struct Nodes {
-    pub(in crate::run) processes: Processes,
+    processes: Arc<dyn Lifecycle>,
+    /// The record of the active faults, if the cluster is external.
+    leases: Option<Arc<Leases>>,
     pub(in crate::run) tasks: Arc<Tasks>,
     topology: Topology,
     programs: Arc<dyn NodePrograms>,
@@ -28,7 +31,8 @@ pub(in crate::run) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(
-        processes: Processes,
+        processes: Arc<dyn Lifecycle>,
+        leases: Option<Arc<Leases>>,
         tasks: Arc<Tasks>,
         topology: Topology,
         programs: Arc<dyn NodePrograms>,
@@ -40,6 +44,7 @@ impl Nodes {
         Nodes {
             founders: founders.collect(),
             processes,
+            leases,
             tasks,
             topology,
             programs,
@@ -185,8 +190,20 @@ impl Lifecycle for Nodes {
 
 impl DeclaredFaults for Nodes {
     fn run(&self, name: &str, step: CustomStep, node: Node) -> Option<Result<String, String>> {
-        let result = self.tasks.run(node, &Task::Custom(name.to_owned(), step))?;
-        Some(result.map_err(|error| error.to_string()))
+        let task = |step| Task::Custom(name.to_owned(), step);
+        let run = || {
+            Some(
+                self.tasks
+                    .run(node, &task(step))?
+                    .map_err(|it| it.to_string()),
+            )
+        };
+        match &self.leases {
+            Some(leases) if self.tasks.has(node, &task(CustomStep::Heal)) => {
+                leases.log_custom((name, step, node), &run)
+            }
+            _ => run(),
+        }
     }
 
     fn is_upgraded(&self, node: Node) -> bool {

@@ -12,7 +12,11 @@ const TIME_MS: u64 = 3_600_000;
 
 /// Makes the schedule of `plan` one fault for each admin operation, custom fault and upgrade step,
 /// and a crash of each group that has a recovery step.
+/// An external cluster gets no faults.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
+    if plan.external().is_some() {
+        return;
+    }
     // This seed selects a removal, which also adds the node again.
     let model = plan.model();
     let mut episodes = default_episodes(&model, 1, true).concat();

@@ -23,6 +23,7 @@ impl Runner<'_> {
         let (start, within) = (Instant::now(), self.setting.parts.target.times().start);
         self.start_roles(start + within).await?;
         self.set_up(start, within).await?;
+        self.require_empty_keys(start + within).await?;
         let mut last = "no node reported itself as leader".to_owned();
         if self.plan.system.is_some() {
             last += "; the client's stderr is in clients.log";

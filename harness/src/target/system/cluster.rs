@@ -144,7 +144,7 @@ impl NodePrograms for System {
 
 impl Driver for System {
     fn address(&self, ip: Ipv4Addr) -> SocketAddr {
-        (ip, self.site().role(self.node_at(ip.into())).port).into()
+        (ip, self.site().port(self.node_at(ip.into()))).into()
     }
 
     fn client(

@@ -4,6 +4,7 @@
 //! can be repeated on another machine.
 
 mod client;
+mod external;
 mod files;
 mod operations;
 mod option;
@@ -20,6 +21,7 @@ use crate::capacity::Capacity;
 use crate::guarantees::Guarantees;
 use crate::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
+pub(crate) use external::{External, key_prefix};
 pub(crate) use files::build_command;
 pub(super) use operations::Action;
 pub(crate) use operations::Logs;
@@ -136,6 +138,8 @@ pub(crate) struct Description {
     pub(crate) detects_corruption: bool,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     roles: BTreeMap<String, Role>,
+    /// The nodes, if they already run elsewhere.
+    pub(crate) external: Option<External>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) admin: Admin,
     /// The custom faults, by name.
@@ -210,6 +214,7 @@ impl<'de> Deserialize<'de> for Description {
             || spellings.has_new_name(HIDDEN_KEYS.aliases);
         description.client.resolve_protocol(has_new_key);
         description.spellings = spellings;
+        description.complete_external();
         Ok(description)
     }
 }
@@ -363,6 +368,9 @@ impl Description {
     /// Returns the cluster size for `ordeal target check`: the smallest on which everything that
     /// the description declares can be tried.
     pub(crate) fn check_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
+        if self.external.is_some() {
+            return self.external_nodes();
+        }
         let needed = match (self.roles.is_empty(), self.admin.kinds().is_empty()) {
             (true, true) => 1,
             (true, false) => 3,
@@ -389,6 +397,7 @@ impl Description {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
         commands.iter().any(|command| command.is_some())
             || self.has_own_hosts()
+            || self.external.is_some()
             || self.client.has_status
             || self.admin != Admin::default()
             || !(self.roles.is_empty() && self.faults.is_empty())

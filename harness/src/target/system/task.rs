@@ -12,7 +12,6 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommand;
-use ordeal_nemesis::internal::CustomStep;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -59,6 +58,11 @@ pub(super) fn declaration(
             let (key, action) = description.faults.get(name)?.step(*step);
             (format!("faults.{name}.{key}"), action?.clone())
         }
+        Task::External(step) => {
+            let external = description.external.as_ref()?;
+            let (key, command) = external.command(step, node, &site.addresses)?;
+            (key, Action::Command(command))
+        }
     })
 }
 
@@ -102,7 +106,7 @@ impl Performance<'_> {
             "`{shown}` {ending}{}",
             reason.map_or_else(String::new, |it| format!(": {it}"))
         );
-        let is_confirm = matches!(self.task, Task::Custom(_, CustomStep::Confirm));
+        let is_confirm = self.task.is_confirmation();
         match status.and_then(|status| status.code()) {
             Some(0) => Ok(last_line(&stdout).unwrap_or_default()),
             Some(NOT_NOW) => Err(TaskError::Refused(message)),

@@ -174,7 +174,7 @@ impl Description {
         }
     }
 
-    /// Returns the commands of all admin operations and custom faults, each with its key.
+    /// Returns the commands of all admin operations and faults, each with its key.
     pub(super) fn operation_commands(&self) -> Vec<(String, &[String])> {
         let admin = Admin::commands().map(|command| self.admin.operation(&command));
         let mut all = Vec::from(admin.map(|(key, action)| (format!("admin.{key}"), action)));
@@ -187,10 +187,11 @@ impl Description {
             Action::Command(command) => Some((key, command.as_slice())),
             Action::Request(_) => None,
         });
-        commands.collect()
+        let external = self.external.iter().flat_map(super::External::commands);
+        commands.chain(external).collect()
     }
 
-    /// Validates the three tables.
+    /// Validates the three tables, and `[external]`.
     pub(super) fn check_operations(&self) -> Result<(), SystemError> {
         self.check_admin()
             .map_err(|(key, message)| SystemError::at(format!("admin.{key}"), message))?;
@@ -210,7 +211,8 @@ impl Description {
                 known.map_err(|error| at(".nodes")(error.to_string()))?;
             }
         }
-        self.logs.check()
+        self.logs.check()?;
+        self.check_external()
     }
 
     fn check_admin(&self) -> Result<(), (&'static str, String)> {

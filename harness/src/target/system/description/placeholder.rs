@@ -1,6 +1,7 @@
 //! The values of placeholders: predefined ones such as `{ip}` and `{data}`, lists, and options.
 
 use super::super::template;
+use super::external::{ExternalNode, key_prefix};
 use super::{Description, Role};
 use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
@@ -23,6 +24,8 @@ pub(in crate::target::system) struct Site {
     pub(crate) topology: Topology,
     /// The description of each of the topology's roles.
     pub(crate) roles: Vec<Role>,
+    /// The nodes, if the cluster is external.
+    external: Vec<ExternalNode>,
 }
 
 impl Site {
@@ -39,6 +42,7 @@ impl Site {
             addresses: addresses.to_vec(),
             topology: description.topology(members),
             roles: description.roles(),
+            external: (description.external.as_ref()).map_or(Vec::new(), |it| it.nodes.clone()),
         }
     }
 
@@ -62,6 +66,16 @@ impl Site {
 
     pub(crate) fn ip(&self, node: Node) -> Ipv4Addr {
         self.addresses[usize::from(node.0) - 1]
+    }
+
+    /// Returns the port on which `node` serves clients.
+    pub(crate) fn port(&self, node: Node) -> u16 {
+        let own = self.external(node).and_then(ExternalNode::port);
+        own.unwrap_or(self.role(node).port)
+    }
+
+    fn external(&self, node: Node) -> Option<&ExternalNode> {
+        self.external.get(usize::from(node.0) - 1)
     }
 
     pub(crate) fn home(&self, node: Node) -> PathBuf {
@@ -166,9 +180,10 @@ impl<'a> Placeholders<'a> {
         match name {
             "id" => node.0.to_string(),
             "ip" => site.ip(node).to_string(),
+            "host" if let Some(listed) = site.external(node) => listed.host().to_owned(),
             "host" => node.to_string(),
-            "port" => role.port.to_string(),
-            "node" => format!("{}:{}", site.ip(node), role.port),
+            "port" => site.port(node).to_string(),
+            "node" => format!("{}:{}", site.ip(node), site.port(node)),
             "role" => role.name.clone(),
             "index" => {
                 let peers = site
@@ -190,6 +205,7 @@ impl<'a> Placeholders<'a> {
                     .display()
                     .to_string(),
             },
+            "prefix" if !site.external.is_empty() => key_prefix(&site.run_dir),
             "seed" => self.seed.to_string(),
             "flags" => self.flags.join(" "),
             "member" => subjects(&|node| node.to_string()),

@@ -37,6 +37,8 @@ impl Description {
                 .map(|it| ("bootstrap".to_owned(), it.as_slice())),
         );
         commands.extend(self.operation_commands());
+        // The nodes of an external cluster have no command.
+        commands.retain(|(_, command)| self.external.is_none() || !command.is_empty());
         commands
     }
 
@@ -90,7 +92,7 @@ impl Description {
             .map(String::as_str)
             .chain(PLACEHOLDERS)
             .chain(NODE_PLACEHOLDERS);
-        let known: BTreeSet<&str> = known.chain(["shared"]).collect();
+        let known: BTreeSet<&str> = known.chain(["shared", "prefix"]).collect();
         for (key, text) in self.templates() {
             let mut known = Vec::from_iter(known.iter().copied());
             known.extend(subject_placeholders(&key));
@@ -201,12 +203,15 @@ impl Description {
     }
 }
 
-/// Returns the placeholders for the nodes that the admin operation `key` concerns, if it is one.
+/// Returns the placeholders for the subject of the admin operation or fault command `key`.
 fn subject_placeholders(key: &str) -> &'static [&'static str] {
     match key.strip_prefix("admin.") {
         Some("change_members") => &["members"],
         Some("transfer_leader" | "add_member" | "promote_member" | "remove_member") => {
             &["member", "member_id", "member_ip"]
+        }
+        _ if key.starts_with("external.") => {
+            &["fault", "expiry", "peer_ip", "sources", "source_hosts"]
         }
         _ => &[],
     }

@@ -1,0 +1,148 @@
+//! The undo log, which lists the faults of a run that may still be active.
+//!
+//! It holds no commands. They come from the plan, so that a log from elsewhere can neither execute
+//! anything nor name another host.
+
+use crate::store::confined;
+use crate::target::parts::{ExternalAction, ExternalStep, Task};
+use ordeal_nemesis::internal::CustomStep;
+use ordeal_nemesis::{FaultClass, Node};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::Path;
+
+const FILE: &str = "undo.jsonl";
+
+/// The part of a fault that acts on one node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum NodeFault {
+    Kill,
+    Pause,
+    /// The node drops the packets of these nodes.
+    Partition(Vec<Node>),
+    /// The custom fault with this name.
+    Custom(String),
+}
+
+/// Everything that the commands of one fault on one node depend on.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Undo {
+    /// A name that no other fault of any run has.
+    pub(super) name: String,
+    pub(super) node: Node,
+    pub(super) fault: NodeFault,
+}
+
+impl Undo {
+    /// Returns the task that performs `action`. A custom fault is only ever healed from here.
+    pub(super) fn task(&self, action: ExternalAction) -> Task {
+        let (class, sources) = match &self.fault {
+            NodeFault::Kill => (FaultClass::Kill, Vec::new()),
+            NodeFault::Pause => (FaultClass::Pause, Vec::new()),
+            NodeFault::Partition(sources) => (FaultClass::Partition, sources.clone()),
+            NodeFault::Custom(name) => return Task::Custom(name.clone(), CustomStep::Heal),
+        };
+        Task::External(ExternalStep {
+            class,
+            action,
+            name: self.name.clone(),
+            sources,
+        })
+    }
+
+    /// Returns true if a run with `count` nodes can have written this entry.
+    fn is_valid(&self, count: u16) -> bool {
+        let sources = match &self.fault {
+            NodeFault::Partition(sources) => sources.as_slice(),
+            _ => &[],
+        };
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
+        let mut nodes = sources.iter().chain([&self.node]);
+        self.name.starts_with("ordeal_")
+            && self.name.chars().all(is_plain)
+            && nodes.all(|node| (1..=count).contains(&node.0))
+    }
+}
+
+impl fmt::Display for Undo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fault = match &self.fault {
+            NodeFault::Kill => "kill",
+            NodeFault::Pause => "pause",
+            NodeFault::Partition(_) => "partition",
+            NodeFault::Custom(name) => name,
+        };
+        write!(f, "the {fault} of {}", self.node)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Line {
+    Undo(Undo),
+    /// The fault with this name has been healed.
+    Done(String),
+}
+
+/// A run's undo log, open for appending.
+pub(crate) struct UndoLog(File);
+
+impl UndoLog {
+    /// Opens or creates the log in the run directory `run`.
+    pub(crate) fn open(run: &Path) -> io::Result<Self> {
+        let path = confined::inside(run, FILE)?;
+        let file = File::options().append(true).create(true).open(path)?;
+        File::open(run)?.sync_all()?;
+        Ok(UndoLog(file))
+    }
+
+    /// Returns the faults that the log in `run` does not show as healed, latest first. The run has
+    /// `count` nodes.
+    ///
+    /// # Errors
+    /// If the log is unreadable, or has a line that no such run can have written.
+    pub(crate) fn pending(run: &Path, count: u16) -> io::Result<Vec<Undo>> {
+        let bytes = match confined::read(&run.join(FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            bytes => bytes?,
+        };
+        let mut pending = Vec::new();
+        for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
+            match serde_json::from_slice(line) {
+                Ok(Line::Undo(undo)) if undo.is_valid(count) => pending.insert(0, undo),
+                Ok(Line::Done(name)) => pending.retain(|undo| undo.name != name),
+                // If the write of an entry did not finish, its fault was never injected.
+                Err(error) if error.is_eof() => {}
+                _ => {
+                    return Err(io::Error::other(format!(
+                        "line {number} of {FILE} is invalid"
+                    )));
+                }
+            }
+        }
+        Ok(pending)
+    }
+
+    /// Durably records that `undo` is needed from now on.
+    pub(super) fn add(&self, undo: &Undo) -> io::Result<()> {
+        self.append(&Line::Undo(undo.clone()))?;
+        self.0.sync_data()
+    }
+
+    /// Records that `undo` is no longer needed.
+    pub(crate) fn remove(&self, undo: &Undo) -> io::Result<()> {
+        self.append(&Line::Done(undo.name.clone()))
+    }
+
+    /// Ends a line that a killed run may have left incomplete.
+    pub(crate) fn end_line(&self) -> io::Result<()> {
+        (&self.0).write_all(b"\n")
+    }
+
+    fn append(&self, line: &Line) -> io::Result<()> {
+        (&self.0).write_all((serde_json::to_string(line)? + "\n").as_bytes())
+    }
+}

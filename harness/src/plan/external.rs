@@ -1,0 +1,145 @@
+//! The settings and faults that a plan can have if its cluster is external.
+
+use super::nemeses::Nemeses;
+use super::{DiskSetting, Plan, PlanError};
+use crate::span::Span;
+use crate::target::system::{Description, External};
+use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultKind, FaultSpec, Trigger};
+use ordeal_nemesis::network::BackendPreference;
+use ordeal_nemesis::planner::Nemesis;
+use ordeal_nemesis::{Fault, FaultClass, Node};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The longest interval between two retransmissions of Linux's TCP.
+const BACKOFF_MAX: Duration = Duration::from_secs(120);
+
+/// Returns the nemesis of an external cluster that has no commands for kills, pauses or partitions:
+/// by default its custom faults, if it has any. Returns `None` for any other target.
+pub(super) fn limited_nemesis(
+    system: &Description,
+    named: Option<&str>,
+    model: &ClusterModel,
+) -> Option<Result<Nemeses, PlanError>> {
+    let external = system.external.as_ref();
+    external.filter(|external| !external.has_commands())?;
+    let custom = Vec::from_iter(system.faults.keys().map(String::as_str)).join(",");
+    Some(match Nemeses::parse(named.unwrap_or(&custom), model) {
+        _ if named.is_none() && custom.is_empty() => Ok(Nemesis::None.into()),
+        Ok(nemesis) if nemesis.is_combined() => Err(PlanError::Invalid(format!(
+            "nemesis {nemesis} needs fault commands, and target {} has none; add [external.ssh] or \
+             [external.containers], or omit the nemesis",
+            system.name
+        ))),
+        parsed => parsed,
+    })
+}
+
+impl Plan {
+    /// Returns the description of the cluster, if it is external.
+    pub(crate) fn external(&self) -> Option<&External> {
+        self.system.as_ref()?.external.as_ref()
+    }
+
+    /// Returns true if the run may do anything to an external cluster besides its workload.
+    pub(crate) fn has_external_faults(&self) -> bool {
+        let has_faults = || !(self.faults().faults.is_empty() && self.closing.is_empty());
+        let has_steps = self.scenario.is_some() || self.promote_after.is_some();
+        self.external().is_some() && (has_steps || has_faults())
+    }
+
+    /// Returns the classes whose commands the run needs.
+    pub(crate) fn external_classes(&self) -> BTreeSet<FaultClass> {
+        let classes = self.classes().into_keys().filter_map(|kind| match kind {
+            FaultKind::Kill | FaultKind::CrashLoop => Some(FaultClass::Kill),
+            FaultKind::Pause | FaultKind::Partition => kind.basic(),
+            _ => None,
+        });
+        let restart = self.closing.final_restart.then_some(FaultClass::Kill);
+        let rotation = self.closing.rotate_leaders.then_some(FaultClass::Partition);
+        classes.chain(restart).chain(rotation).collect()
+    }
+
+    /// Describes which of the run's faults end by themselves if this process is killed.
+    pub(crate) fn describe_expiry(&self) -> Option<String> {
+        let external = self.external()?;
+        let (mut expiring, mut lasting) = (Vec::new(), Vec::new());
+        for class in self.external_classes() {
+            let expires = external.expires(class);
+            if expires { &mut expiring } else { &mut lasting }.push(class.to_string());
+        }
+        if self.classes().contains_key(&FaultKind::Custom) {
+            lasting.push(FaultKind::Custom.to_string());
+        }
+        let after = format!("{} after the last renewal", Span(external.expiry()));
+        let parts = [(expiring, after), (lasting, "never".to_owned())].into_iter();
+        let parts = parts.filter(|(classes, _)| !classes.is_empty());
+        let parts = parts.map(|(classes, when)| format!("{}: {when}", classes.join(", ")));
+        parts.reduce(|one, other| format!("{one}; {other}"))
+    }
+
+    /// Returns the reason why `fault` is impossible because the cluster is external, if it is.
+    pub(super) fn external_obstacle(&self, fault: &FaultSpec) -> Option<String> {
+        let (system, _) = self.system.as_ref().zip(self.external())?;
+        let class = fault.class().basic();
+        if let Some(reason) = class.and_then(|class| system.unsupported_faults.get(&class)) {
+            return Some(reason.clone());
+        }
+        let reason = match (&fault.action, &fault.trigger) {
+            _ if fault.needs_switch() || fault.watches_disk() || fault.is_in_first_start() => {
+                "ordeal sees neither the packets nor the disks of an external cluster"
+            }
+            (_, Some(Trigger::Event(wanted, _))) if wanted.is_logged() => {
+                "ordeal does not read the logs of an external cluster"
+            }
+            (FaultAction::Chase(chase), _) if chase.shaping.is_some() => {
+                "an external cluster has no packet faults"
+            }
+            (FaultAction::Basic(Fault::Partition(shape)), _) => {
+                let grudge = shape.grudge(self.nodes, &[Node(1)])?;
+                let mut ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);
+                ends.find(|end| end.node().is_none())?;
+                "the clients cannot be cut off from an external cluster"
+            }
+            _ => return None,
+        };
+        Some(reason.to_owned())
+    }
+
+    /// Returns the plan if its cluster is not external, or permits all its settings and faults.
+    pub(super) fn check_external(self) -> Result<Self, PlanError> {
+        if self.external().is_none() {
+            return Ok(self);
+        }
+        let settings = [
+            ("--disk", self.disk != DiskSetting::default()),
+            ("--network", self.network != BackendPreference::default()),
+            ("--node-flag", !self.node_flags.is_empty()),
+            ("--crash-first-start", self.crash_first_start),
+        ];
+        if let Some((flag, _)) = settings.iter().find(|(_, is_set)| *is_set) {
+            let message = format!("{flag} does not apply to an external cluster; remove it");
+            return Err(PlanError::Invalid(message));
+        }
+        for planned in &self.faults().faults {
+            if let Some(reason) = self.external_obstacle(&planned.fault) {
+                let (id, fault) = (planned.id, &planned.fault);
+                let message = format!("cannot inject fault {id} ({fault}): {reason}");
+                return Err(PlanError::Invalid(message));
+            }
+        }
+        Ok(self)
+    }
+
+    /// Extends the recovery bound of an external cluster by its longest partition. The nodes' TCP
+    /// connections may stay silent for that long afterward, which cannot be measured from here.
+    pub(super) fn allow_for_tcp_backoff(&mut self, most: Span) {
+        let faults = self.schedule.faults.iter();
+        let partitions = faults.filter(|it| it.fault.class() == FaultKind::Partition);
+        let longest_ms = partitions.map(|it| it.for_ms).max().unwrap_or(0);
+        if self.external().is_some() {
+            let backoff = Duration::from_secs(longest_ms.div_ceil(1000)).min(BACKOFF_MAX);
+            self.recovery_bound = Span(self.recovery_bound.0 + backoff).min(most);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Attaches a run to an external cluster, and leaves that cluster healed however the run ends.
+
+use crate::console::print_error_line;
+use crate::external::{
+    Commands, ExternalNetwork, ExternalProcesses, Leases, Reservation, UndoLog, Warn,
+};
+use crate::plan::Plan;
+use crate::printable;
+use crate::run::RunSetting;
+use crate::run::cluster_view::ClusterView;
+use crate::run::error::RunError;
+use crate::run::live::Live;
+use crate::target::ClientError;
+use crate::target::system::{External, key_prefix};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::network::Namespace;
+use parking_lot::Mutex;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval between attempts to reserve the nodes.
+const RESERVE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The name of a report entry, and its value if it applies.
+type Fact = (&'static str, Option<String>);
+
+/// A run's use of an external cluster. Dropping it heals the remaining faults.
+pub(super) struct Attachment {
+    pub(super) network: Arc<ExternalNetwork>,
+    pub(super) processes: Arc<ExternalProcesses>,
+    pub(super) leases: Arc<Leases>,
+    /// The names and values that describe the cluster in reports.
+    pub(super) facts: Vec<Fact>,
+    /// The doubts about faults that their records cannot express.
+    warnings: Arc<Mutex<Vec<String>>>,
+    /// The command that heals what this process cannot.
+    heal_command: String,
+    _reservation: Reservation,
+}
+
+impl Attachment {
+    /// Waits until no other run uses the nodes, and checks that the plan's faults are possible.
+    pub(super) fn start(
+        plan: &Plan,
+        setting: &RunSetting,
+        cluster: Arc<ClusterView>,
+        live: Arc<Live>,
+    ) -> Result<Self, RunError> {
+        let described = plan.system.as_ref().zip(plan.external());
+        let (system, external) = described.expect("only an external cluster has no sandbox");
+        let (parts, directory) = (&setting.parts, &setting.directory);
+        let unfit = |message| RunError::Unfit(ClientError::new(message));
+        let addresses = external.resolve().map_err(unfit)?;
+        let begun = (parts.programs).begin(directory.path(), &addresses, plan.nodes);
+        begun.map_err(RunError::Unfit)?;
+        Node::first(plan.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+        let address = |ip: &Ipv4Addr| parts.driver.address(*ip);
+        let nodes = Vec::from_iter(addresses.iter().map(address));
+        let reservation = reserve(&nodes, setting, &live)?;
+        let commands = Commands {
+            driver: parts.driver.clone(),
+            addresses: addresses.clone(),
+            runtime: tokio::runtime::Handle::current(),
+        };
+        let checked = commands.check(&plan.external_classes());
+        checked.map_err(RunError::Declaration)?;
+
+        let log = UndoLog::open(directory.path());
+        let log = log.map_err(directory.error_context("create a log in", directory.path()))?;
+        let prefix = key_prefix(directory.path());
+        let heal_command = format!("ordeal heal {}", printable::path(directory.path()));
+        live.log("keys", format!("all start with {prefix}"));
+        if plan.has_external_faults() {
+            live.log("undo", format!("if this run is killed: {heal_command}"));
+        }
+        let warnings = Arc::<Mutex<Vec<String>>>::default();
+        let collected = warnings.clone();
+        let warn: Warn = Box::new(move |message| {
+            live.log("warning", &message);
+            collected.lock().push(message);
+        });
+        let facts = facts(plan, external, &nodes, &prefix);
+        let leases = Arc::new(Leases::new(commands, log, prefix, external.expiry(), warn));
+        let has_responded = Box::new(move |node, since| cluster.has_responded_since(node, since));
+        let timeout = system.command_timeout();
+        let processes = ExternalProcesses::new(leases.clone(), timeout, has_responded);
+        let namespace = Namespace::of_this_process().map_err(ClientError::new)?;
+        Ok(Attachment {
+            network: Arc::new(ExternalNetwork::new(leases.clone(), addresses, namespace)),
+            processes: Arc::new(processes),
+            leases,
+            facts,
+            warnings,
+            heal_command,
+            _reservation: reservation,
+        })
+    }
+
+    /// Returns a report entry if there are doubts about some faults.
+    pub(super) fn warnings(&self) -> Option<(String, String)> {
+        let warnings = self.warnings.lock();
+        (!warnings.is_empty()).then(|| ("fault warnings".to_owned(), warnings.join(". ")))
+    }
+}
+
+impl Drop for Attachment {
+    fn drop(&mut self) {
+        let failures = self.leases.close();
+        for failure in &failures {
+            print_error_line(format_args!("ordeal: {failure}"));
+        }
+        if !failures.is_empty() {
+            let command = &self.heal_command;
+            print_error_line(format_args!("ordeal: to try again, run: {command}"));
+        }
+    }
+}
+
+fn reserve(
+    nodes: &[SocketAddr],
+    setting: &RunSetting,
+    live: &Live,
+) -> Result<Reservation, RunError> {
+    let failed = |error| ClientError::new(format!("cannot reserve the external nodes: {error}"));
+    let mut has_waited = false;
+    while !setting.interrupt.is_requested() {
+        if let Some(reservation) = Reservation::try_new(nodes).map_err(failed)? {
+            return Ok(reservation);
+        }
+        if !std::mem::replace(&mut has_waited, true) {
+            live.log("waiting", "another run is using these nodes");
+        }
+        std::thread::sleep(RESERVE_INTERVAL);
+    }
+    Err(RunError::InterruptedEarly)
+}
+
+fn facts(plan: &Plan, external: &External, addresses: &[SocketAddr], prefix: &str) -> Vec<Fact> {
+    let nodes = (1..).zip(addresses.iter().zip(&external.nodes));
+    let nodes = nodes.map(|(id, (at, node))| format!("n{id} {at} ({})", node.host()));
+    let unknown = || "none by ordeal; those of other tools are not recorded".to_owned();
+    vec![
+        ("external nodes", Some(Vec::from_iter(nodes).join(", "))),
+        ("key prefix", Some(prefix.to_owned())),
+        ("faults", (!plan.has_external_faults()).then(unknown)),
+        ("fault expiry", plan.describe_expiry()),
+    ]
+}

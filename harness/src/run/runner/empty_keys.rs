@@ -1,0 +1,79 @@
+//! Checks that a run's keys are empty in an external cluster. Data from an earlier run would be
+//! reported as a violation, and other data must not be overwritten.
+
+use super::Runner;
+use crate::run::error::RunError;
+use ordeal_workloads::{Key, Request};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The number of each worker's first requests whose keys are read.
+const REQUESTS: usize = 20;
+/// The delay before a failed read is sent to the next node.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+impl Runner<'_> {
+    /// Reads the objects that the run starts with, without recording that. The prefix is new, so a
+    /// sample suffices: data shows that the client ignores the prefix.
+    pub(super) async fn require_empty_keys(&mut self, deadline: Instant) -> Result<(), RunError> {
+        // A custom workload has no reference model that would give the initial results.
+        if self.plan.external().is_none() || self.plan.custom.is_some() {
+            return Ok(());
+        }
+        let mut node = 0;
+        for read in self.initial_reads() {
+            let result = loop {
+                self.check_startup()?;
+                if let Some(result) = self.probers[node].peek(&read).await? {
+                    break result;
+                }
+                if Instant::now() >= deadline {
+                    return Err(RunError::Declaration(format!(
+                        "no node of the external cluster served `{read}` within {:?}; check the \
+                         addresses in external.nodes, and clients.log",
+                        self.setting.parts.target.times().start
+                    )));
+                }
+                node = (node + 1) % self.probers.len();
+                sleep(RETRY_DELAY).await;
+            };
+            let workload = &self.setting.workload;
+            if !is_blank(&read, &result) && !workload.allows(&mut Value::Null, &read, &result) {
+                let shown: String = result.to_string().chars().take(80).collect();
+                return Err(RunError::Declaration(format!(
+                    "the run's keys are not empty: `{read}` returned {shown} before the first \
+                     write; the client must put {{prefix}} before every key, table and queue name"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the final reads of a run that ends after each worker's first requests.
+    fn initial_reads(&self) -> Vec<Request> {
+        let workload = &*self.setting.workload;
+        let mut requests = Vec::from(workload.probes(1));
+        for worker in self.plan.each_worker() {
+            let mut generator = worker.requests(workload, self.plan.seed);
+            requests.extend((0..REQUESTS).map(|_| generator.next_request()));
+        }
+        let keys: BTreeSet<Key> = requests.iter().flat_map(Request::keys).collect();
+        let mut reads = workload.final_requests(&keys);
+        // A queue can be read only by draining it.
+        reads.retain(|request| request.is_read() || request.f == "drain");
+        reads
+    }
+}
+
+/// Returns true if `result` is one of the forms in which a client may report an absent object.
+fn is_blank(read: &Request, result: &Value) -> bool {
+    let is_absent = |value: &Value| {
+        value.is_null() || *value == 0 || value.as_array().is_some_and(Vec::is_empty)
+    };
+    match result.as_array() {
+        Some(steps) if read.f == "txn" => steps.iter().all(|step| is_absent(&step[2])),
+        _ => is_absent(result),
+    }
+}

@@ -1,0 +1,108 @@
+//! The ready sets of fault commands. Both run the script `ordeal-faults.sh`: one on each node's
+//! host, and the other on this machine.
+
+use super::FaultCommands;
+use crate::target::parts::ExternalAction;
+use ordeal_nemesis::FaultClass;
+use serde::{Deserialize, Serialize};
+
+/// The name and contents of the script, which becomes one of the target's files.
+pub(super) const SCRIPT: (&str, &str) = ("ordeal-faults.sh", include_str!("ordeal-faults.sh"));
+
+/// The options that follow the user's, and so yield to them. One connection per node is shared
+/// through a socket in the node's directory, because a new one takes ten times as long.
+const SSH_OPTIONS: [&str; 6] = [
+    "BatchMode=yes",
+    "ConnectTimeout=10",
+    "ServerAliveInterval=5",
+    "ControlMaster=auto",
+    "ControlPath=ssh.socket",
+    "ControlPersist=10",
+];
+
+/// The `[external.ssh]` table.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Ssh {
+    command: Option<Vec<String>>,
+    #[serde(default)]
+    sudo: bool,
+    pid: Option<String>,
+    start: Option<String>,
+}
+
+/// The `[external.containers]` table.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Containers {
+    command: Vec<String>,
+    #[serde(default)]
+    sudo: bool,
+}
+
+impl Ssh {
+    /// Returns the commands of `class`, unless a key that they need is missing.
+    pub(super) fn commands(&self, class: FaultClass) -> Option<FaultCommands> {
+        let (pid, start) = match class {
+            FaultClass::Kill => (self.pid.as_deref()?, self.start.as_deref()?),
+            FaultClass::Pause => (self.pid.as_deref()?, ""),
+            _ => ("", ""),
+        };
+        let script = format!("{{dir}}/{}", SCRIPT.0);
+        let mut ssh = words(&["sh", "-c", "exec \"$@\" <\"$0\"", &script]);
+        ssh.extend(self.command.clone().unwrap_or_else(|| words(&["ssh"])));
+        ssh.extend(SSH_OPTIONS.map(|option| format!("-o{option}")));
+        Some(of_each_action(&|action| {
+            let own = words(&["process", pid, start]);
+            let shell = [sudo(self.sudo), words(&["sh", "-s", "--"])].concat();
+            let remote = quoted(&[shell, arguments(class, action), own].concat());
+            let remote = format!("{remote} \"$SSH_CONNECTION\"");
+            [ssh.clone(), words(&["-T", "--", "{host}", &remote])].concat()
+        }))
+    }
+}
+
+impl Containers {
+    pub(super) fn commands(&self, class: FaultClass) -> FaultCommands {
+        let shell = words(&["sh", &format!("{{dir}}/{}", SCRIPT.0)]);
+        let shell = [sudo(self.sudo), shell].concat();
+        let own = words(&["container", "{host}", &quoted(&self.command)]);
+        of_each_action(&|action| [shell.clone(), arguments(class, action), own.clone()].concat())
+    }
+}
+
+fn of_each_action(command: &dyn Fn(ExternalAction) -> Vec<String>) -> FaultCommands {
+    FaultCommands {
+        check: Some(command(ExternalAction::Check)),
+        inject: command(ExternalAction::Inject),
+        confirm: command(ExternalAction::Confirm),
+        renew: Some(command(ExternalAction::Renew)),
+        heal: command(ExternalAction::Heal),
+    }
+}
+
+/// Returns the script's leading arguments, which both sets pass.
+fn arguments(class: FaultClass, action: ExternalAction) -> Vec<String> {
+    let step = words(&[&class.to_string(), action.name()]);
+    let fault = words(&["{fault}", "{expiry}", "{peer_ip}", "{sources}"]);
+    [step, fault].concat()
+}
+
+fn sudo(is_wanted: bool) -> Vec<String> {
+    words(if is_wanted { &["sudo", "-n"] } else { &[] })
+}
+
+fn words(all: &[&str]) -> Vec<String> {
+    all.iter().map(|word| (*word).to_owned()).collect()
+}
+
+/// Returns `args` as a command line for a shell.
+fn quoted(args: &[String]) -> String {
+    let quote = |arg: &String| {
+        if !arg.is_empty() && arg.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
+            return arg.clone();
+        }
+        format!("'{}'", arg.replace('\'', "'\\''"))
+    };
+    Vec::from_iter(args.iter().map(quote)).join(" ")
+}
