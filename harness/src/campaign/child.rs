@@ -2,6 +2,7 @@
 
 use super::pool::RunPool;
 use crate::evidence::StoredRun;
+use crate::external::UndoLog;
 use crate::failure::Failure;
 use crate::printable;
 use crate::run::open_with_verdict;
@@ -57,6 +58,13 @@ pub(crate) fn run(
 ) -> Result<ChildRun, Failure> {
     let (path, log) = (directory.join("plan.toml"), directory.join("log.txt"));
     let runs = confined::entry(directory)?.join("runs");
+    let earlier = runs.join("latest");
+    if UndoLog::is_needed(&earlier) {
+        return Err(Failure::usage(format!(
+            "an earlier attempt may have left faults active; first run `ordeal heal {}`",
+            printable::path(&earlier)
+        )));
+    }
     let write = || {
         if runs.symlink_metadata().is_ok() {
             fs::remove_dir_all(&runs)?;

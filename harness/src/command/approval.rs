@@ -155,7 +155,7 @@ fn record() -> Approvals {
 /// needed and possible. Returns true if the commands are the user's own or approved.
 ///
 /// # Errors
-/// If the user declines.
+/// If the user declines, or cannot be asked about the commands of an external cluster.
 pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Failure> {
     let Some(commands) = Commands::of(plan) else {
         return Ok(true);
@@ -165,7 +165,10 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
         drop(commands.add_to(&record()));
         return Ok(true);
     }
-    confirm(&commands, &record(), || yes.then_some(true).or_else(ask))
+    // Commands that can reach an external cluster never run unapproved.
+    let unattended = plan.external().map(|_| false);
+    let answer = || yes.then_some(true).or_else(ask).or(unattended);
+    confirm(&commands, &record(), answer)
 }
 
 /// Requires approval of the `custom` workload of a stored plan, for a command that otherwise

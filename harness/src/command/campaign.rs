@@ -191,6 +191,8 @@ fn run_campaign(
     let directory = &directory.canonicalize().map_err(writing(directory))?;
     keep_stored_identities(directory, campaign, &mut all);
     write_manifest(directory, campaign, &all).map_err(writing(directory))?;
+    let needs_flag = all.iter().any(|case| case.plan.has_external_faults());
+    let flag = if needs_flag { " --allow-faults" } else { "" };
     let places = all.into_iter().enumerate();
     let own = places.filter(|(index, _)| shard.has(*index));
     let own: Vec<Case> = own.map(|(_, case)| case).collect();
@@ -202,7 +204,7 @@ fn run_campaign(
     let (planned, left) = (entries.len(), open.len());
     print_error_line(format_args!(
         "ordeal: {planned} runs in shard {shard}, {} already finished\nordeal: to resume after \
-         an interruption: {}",
+         an interruption: {}{flag}",
         planned - left,
         resume_command(directory, options, shard)
     ));

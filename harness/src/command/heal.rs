@@ -13,6 +13,7 @@ use crate::target::Targets;
 use crate::target::system::System;
 use crate::verdict::Exit;
 use ordeal_nemesis::Node;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::ExitCode;
 use tokio::runtime::Runtime;
@@ -51,14 +52,18 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
     // The run directory is untrusted, so the commands and their files get a new one.
     let scratch = TemporaryDirectory::create()?;
     let runtime = Runtime::new().map_err(runtime_failure)?;
-    let commands = commands(plan, targets, scratch.path(), &runtime)?;
+    let addresses = addresses(&plan);
+    // A command that got a substitute may have missed its fault, so the entry must stay.
+    let is_certain = addresses.iter().all(|ip| ip.octets()[0] != 0);
+    let commands = commands(plan, addresses, targets, scratch.path(), &runtime)?;
     let log = UndoLog::open(&run).and_then(|log| log.end_line().map(|()| log));
     let mut exit = Exit::Valid;
     for undo in pending {
         match commands.heal(&undo) {
             Ok(_) => {
                 // A read-only log must not keep the cluster from being healed.
-                drop(log.as_ref().map(|log| log.remove(&undo)));
+                let log = log.as_ref().ok().filter(|_| is_certain);
+                drop(log.map(|log| log.remove(&undo)));
                 exit = exit_after_printing(print(&format!("healed {undo}\n")), exit);
             }
             Err(error) => {
@@ -67,18 +72,32 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
             }
         }
     }
-    Ok(exit)
+    Ok(if is_certain { exit } else { Exit::Harness })
+}
+
+/// Returns the address of each node. A node that is down may have no name, and gets a substitute.
+fn addresses(plan: &Plan) -> Vec<Ipv4Addr> {
+    let nodes = plan.external().into_iter().flat_map(|it| &it.nodes);
+    let mut addresses = Vec::new();
+    for (number, node) in (1_u32..).zip(nodes) {
+        addresses.push(node.resolve().unwrap_or_else(|error| {
+            print_error_line(format_args!(
+                "ordeal: {error}; healing without that address, so repeat this command afterward"
+            ));
+            Ipv4Addr::from(number)
+        }));
+    }
+    addresses
 }
 
 /// Prepares `directory` for the commands of the valid `plan`.
 fn commands(
     mut plan: Plan,
+    addresses: Vec<Ipv4Addr>,
     targets: &Targets,
     directory: &Path,
     runtime: &Runtime,
 ) -> Result<Commands, Failure> {
-    let external = plan.external().expect("the cluster is external");
-    let addresses = external.resolve().map_err(Failure::harness)?;
     // The faults may keep the version command from working.
     plan.system.iter_mut().for_each(|it| it.version.clear());
     let parts = plan.resolve_target(targets);

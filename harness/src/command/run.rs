@@ -144,7 +144,7 @@ fn attempt(
         approval::approve_stored(setting.directory.path());
     }
     plan.plan.custom.iter().try_for_each(custom::try_programs)?;
-    setting.rerun = rerun(args);
+    setting.rerun = rerun(args, &plan.plan);
     let path = setting.directory.path().display();
     print_error_line(format_args!(
         "ordeal {}\n{plan}  results   {path}\n",

@@ -4,6 +4,7 @@ use crate::args::{RESULTS, RunArgs};
 use crate::console::{print, print_error_line};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
+use crate::plan::Plan;
 use crate::printable;
 use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
 use crate::store::{HistoryError, RunDirectory, StoreError};
@@ -107,13 +108,16 @@ pub(super) fn store(dir: &RunDirectory, view: &Report<'_>) -> Result<(), StoreEr
 }
 
 /// Returns the program name and the flags needed to repeat this run.
-pub(super) fn rerun(args: &RunArgs) -> Rerun {
+pub(super) fn rerun(args: &RunArgs, plan: &Plan) -> Rerun {
     let mut flags = Vec::new();
     if args.results != Path::new(RESULTS) {
         flags.extend(["--results".to_owned(), args.results.display().to_string()]);
     }
     if args.keep_data {
         flags.push("--keep-data".to_owned());
+    }
+    if plan.has_external_faults() {
+        flags.push("--allow-faults".to_owned());
     }
     Rerun {
         program: std::env::args().next().unwrap_or_default(),

@@ -126,6 +126,11 @@ impl UndoLog {
         Ok(pending)
     }
 
+    /// Returns true if the run in `run` may have left a fault that only its log can heal.
+    pub(crate) fn is_needed(run: &Path) -> bool {
+        UndoLog::pending(run, u16::MAX).is_ok_and(|pending| !pending.is_empty())
+    }
+
     /// Durably records that `undo` is needed from now on.
     pub(super) fn add(&self, undo: &Undo) -> io::Result<()> {
         self.append(&Line::Undo(undo.clone()))?;

@@ -163,7 +163,7 @@ mod tests {
     #[tokio::test]
     async fn blocked_runtime_is_detected_as_overload() {
         let clock = RunClock::start();
-        let load_monitor = LoadMonitor::start(clock);
+        let load_monitor = LoadMonitor::start(clock, true);
         sleep(TICK / 2).await;
         // Block the runtime's only thread.
         std::thread::sleep(Duration::from_millis(400));

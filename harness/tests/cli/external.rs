@@ -165,6 +165,14 @@ fn heal_replays_the_undo_log_of_a_killed_run() {
     let mut stranger = files.ordeal("heal .");
     stranger.env("ORDEAL_STATE_DIR", files.at("other"));
     assert_exit(&stranger.output().unwrap(), 64, "not approved");
+    let mut stranger = files.ordeal("run runs/latest --allow-faults");
+    stranger.env("ORDEAL_STATE_DIR", files.at("other"));
+    assert_exit(&stranger.output().unwrap(), 64, "not approved");
+    assert_exit(
+        &files.output("clean --results . --runs --keep 0"),
+        0,
+        "1 kept",
+    );
     let log = files.read("runs/latest/undo.jsonl");
     for (from, to) in [("\"n1\"", "\"n4\""), ("\"ordeal_", "\"ordeal_;")] {
         fs::write(files.0.latest("undo.jsonl"), log.replace(from, to)).unwrap();
@@ -249,6 +257,8 @@ fn invalid_descriptions_and_plans_are_rejected() {
         ("[client]", "command = ['server']\n[client]"),
         ("[client]", "[roles.db]\n[client]"),
         ("{expiry}", "{expires}"),
+        ("[client]", "options.host.default = 'x'\n[client]"),
+        ("\"-f\", \"", "\"-f\", \"{prefix}"),
         (
             "[external.kill]",
             "[external.ssh]\n[external.containers]\ncommand = []\n[external.kill]",

@@ -4,6 +4,7 @@ use super::{Remover, is_running};
 use crate::args::CleanArgs;
 use crate::console::print_error_line;
 use crate::evidence::is_finished;
+use crate::external::UndoLog;
 use crate::printable;
 use crate::store::{RunProcesses, files, link_latest, lock_directory, size};
 use ordeal_checker::render::counted;
@@ -20,7 +21,7 @@ pub(super) const REMOVED: &str = ".removed-";
 /// The state of a run, which determines whether it may be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RunState {
-    /// The run is still in progress.
+    /// The run is still in progress, or so are its faults.
     Running,
     /// The run found a violation, or its verdict is unreadable.
     Violated,
@@ -100,6 +101,11 @@ fn is_run(directory: &Path) -> bool {
 fn state(run: &Path) -> RunState {
     let is_held = lock_directory(run).is_ok_and(|held| held.is_none());
     if is_held || matches!(RunProcesses::of(run), Ok(Some(processes)) if is_running(&processes)) {
+        return RunState::Running;
+    }
+    if UndoLog::is_needed(run) {
+        let run = printable::path(run);
+        print_error_line(format_args!("kept until `ordeal heal {run}` has run"));
         return RunState::Running;
     }
     let path = run.join("verdict.json");

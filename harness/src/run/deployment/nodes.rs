@@ -137,6 +137,10 @@ macro_rules! delegate {
 
 impl Lifecycle for Nodes {
     fn start(&self, node: Node) -> Result<u32, ProcessError> {
+        if self.leases.is_some() {
+            // An external node has only one way to start.
+            return self.processes.start(node);
+        }
         let failed = |what: &str, source| ProcessError::Start {
             node,
             what: what.to_owned(),

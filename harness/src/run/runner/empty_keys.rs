@@ -41,7 +41,9 @@ impl Runner<'_> {
             };
             let workload = &self.setting.workload;
             if !is_blank(&read, &result) && !workload.allows(&mut Value::Null, &read, &result) {
-                let shown: String = result.to_string().chars().take(80).collect();
+                // A dequeued element now exists nowhere else.
+                let most = if read.is_read() { 80 } else { usize::MAX };
+                let shown: String = result.to_string().chars().take(most).collect();
                 return Err(RunError::Declaration(format!(
                     "the run's keys are not empty: `{read}` returned {shown} before the first \
                      write; the client must put {{prefix}} before every key, table and queue name"
@@ -60,10 +62,13 @@ impl Runner<'_> {
             requests.extend((0..REQUESTS).map(|_| generator.next_request()));
         }
         let keys: BTreeSet<Key> = requests.iter().flat_map(Request::keys).collect();
-        let mut reads = workload.final_requests(&keys);
-        // A queue can be read only by draining it.
-        reads.retain(|request| request.is_read() || request.f == "drain");
-        reads
+        let reads = workload.final_requests(&keys).into_iter();
+        let harmless = |request: Request| match request.f {
+            // A queue cannot be read without taking from it, so take as little as possible.
+            "drain" => Some(Request::keyless("dequeue", Value::Null)),
+            _ => request.is_read().then_some(request),
+        };
+        reads.filter_map(harmless).collect()
     }
 }
 

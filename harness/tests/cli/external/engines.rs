@@ -15,6 +15,8 @@ use std::time::Duration;
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 /// The expiry time in the tests of a killed controller.
 const EXPIRY_S: u64 = 6;
+/// The further time for the watchdog's second, for starting a node, and for looking at the result.
+const SLACK: Duration = Duration::from_secs(8);
 
 /// The way in which a cluster runs.
 #[derive(Clone, Copy, PartialEq)]
@@ -87,7 +89,7 @@ impl PrivateHost {
                 "systemctl show --value --property=MainPID etcd",
                 "cat /run/etcd{id}.pid",
             )
-            .replace("systemctl start etcd", "sh '/run/start{id}'")
+            .replace("systemctl start --no-block etcd", "sh '/run/start{id}'")
             .replace("[external]", &format!("[external]\nexpiry = '{EXPIRY_S}s'"));
         fs::write(dir.join("target.toml"), text).unwrap();
         fs::copy(source("systems/etcd/client.py"), dir.join("client.py")).unwrap();
@@ -203,6 +205,7 @@ fn faults_expire_without_the_controller(host: &PrivateHost) {
     host.kill_controller_during(&faults, expiry + Duration::from_secs(2));
     assert_eq!(host.output("ls -d /run/ordeal_* | wc -l"), "5\n");
     let ended = wait_until("the expiry", || host.leftovers().is_empty());
+    assert!(ended < expiry + SLACK, "{ended:?}");
     wait_until("service", || (1..=3).all(|node| host.serves(node)));
     eprintln!("all faults ended {ended:.1?} after SIGKILL, with an expiry of {expiry:?}");
     assert_exit(&host.shell("$0 heal .").output().unwrap(), 0, "healed");
@@ -215,6 +218,7 @@ fn faults_expire_without_the_controller(host: &PrivateHost) {
     let ended = wait_until("the expiry", || {
         !host.nft("list ruleset inet").contains("expires")
     });
+    assert!(ended < expiry + SLACK, "{ended:?}");
     let served = ended + wait_until("service", || host.serves(1));
     eprintln!("the partition ended after {ended:.1?}, and n1 served after {served:.1?}");
     assert_ne!(host.leftovers(), "");
@@ -248,7 +252,7 @@ fn test_ready_set(engine: Engine) {
         Engine::Docker => "s/etcd1/etcd2/",
     };
     host.output(&format!("sed -i {swap} target.toml"));
-    let mut run = host.run(&plan("1s", &[(0, 100, "isolate n1")]), "--allow-faults");
+    let mut run = host.run(&plan("1s", &[(0, 100, "kill n1")]), "--allow-faults");
     assert_exit(&run.output().unwrap(), 70, "192.0.2.1 is not an address");
 }
 

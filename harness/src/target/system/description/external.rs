@@ -92,6 +92,22 @@ impl ExternalNode {
         self.host.as_deref().unwrap_or(self.name())
     }
 
+    /// Looks up the node's IP address.
+    ///
+    /// # Errors
+    /// If its name has no IPv4 address.
+    pub(crate) fn resolve(&self) -> Result<Ipv4Addr, String> {
+        let name = self.name();
+        let failed = |cause: String| format!("cannot resolve {name}: {cause}");
+        let all = (name, 0).to_socket_addrs();
+        let mut all = all.map_err(|error| failed(error.to_string()))?;
+        let ip = all.find_map(|address| match address.ip() {
+            IpAddr::V4(ip) => Some(ip),
+            IpAddr::V6(_) => None,
+        });
+        ip.ok_or_else(|| failed("it has no IPv4 address".to_owned()))
+    }
+
     fn check(&self) -> Result<(), String> {
         let (address, host) = (&self.address, self.host());
         if self.name().is_empty() || address.contains(':') && self.port().is_none() {
@@ -135,15 +151,7 @@ impl External {
     pub(crate) fn resolve(&self) -> Result<Vec<Ipv4Addr>, String> {
         let mut found = Vec::new();
         for (node, listed) in (1..).map(Node).zip(&self.nodes) {
-            let name = listed.name();
-            let failed = |cause: String| format!("cannot resolve {name} for {node}: {cause}");
-            let all = (name, 0).to_socket_addrs();
-            let mut all = all.map_err(|error| failed(error.to_string()))?;
-            let ip = all.find_map(|address| match address.ip() {
-                IpAddr::V4(ip) => Some(ip),
-                IpAddr::V6(_) => None,
-            });
-            let ip = ip.ok_or_else(|| failed("it has no IPv4 address".to_owned()))?;
+            let ip = listed.resolve()?;
             if found.contains(&ip) {
                 return Err(format!(
                     "{node} has the IP address {ip} of an earlier node; give each node its own, \
@@ -306,6 +314,7 @@ impl Description {
                            so that a run touches no other data; pass it {prefix}";
             return Err(SystemError::at("client.command", message));
         }
+        self.check_external_placeholders()?;
         let count = u16::try_from(external.nodes.len()).expect("the length is valid");
         self.check_roles(Some(count))?;
         let topology = self.topology(count);
@@ -322,6 +331,26 @@ impl Description {
                     ),
                 };
                 return Err(SystemError::at("external.nodes", message));
+            }
+        }
+        Ok(())
+    }
+
+    /// Rejects definitions that hide `{host}` or `{prefix}`, and placeholders in `heal` commands
+    /// that have another value in `ordeal heal`.
+    fn check_external_placeholders(&self) -> Result<(), SystemError> {
+        let lists = self.lists.keys().map(|name| ("lists", name));
+        let mut names = lists.chain(self.options.keys().map(|name| ("options", name)));
+        if let Some((table, name)) = names.find(|(_, name)| *name == "host" || *name == "prefix") {
+            let message = "an external cluster defines this placeholder; choose another name";
+            return Err(SystemError::at(format!("{table}.{name}"), message));
+        }
+        let commands = self.operation_commands();
+        for (key, args) in commands.iter().filter(|(key, _)| key.ends_with(".heal")) {
+            let mut of_run = ["{prefix}", "{cluster}", "{home}", "{data}", "{shared}"].into_iter();
+            if let Some(name) = of_run.find(|name| args.iter().any(|arg| arg.contains(*name))) {
+                let message = format!("{name} has another value in `ordeal heal`; do not use it");
+                return Err(SystemError::at(key, message));
             }
         }
         Ok(())

@@ -203,6 +203,10 @@ impl Description {
                     "{name} is already a nemesis or a role; choose another name"
                 )));
             }
+            if fault.stops_node && fault.heal.is_none() && self.external.is_some() {
+                let message = "in an external cluster, add a `heal` that starts the node";
+                return Err(at(".stops_node")(message.to_owned()));
+            }
             if let Some(role) = &fault.role {
                 self.check_role_name(role).map_err(at(".role"))?;
             }

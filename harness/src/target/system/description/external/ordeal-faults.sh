@@ -246,15 +246,25 @@ partition_heal() {
     if find_network && has_table; then filter delete table inet "$name" || exit 2; fi
 }
 
+# Fails unless the node has its listed address, which shows that its host is the right one. A
+# loopback address, or a container without one, shows nothing.
+check_address() {
+    case $kind:$ip in
+    *:127.*) [ "$class" != partition ] ;;
+    container:*) has_listed_address || [ "$(inspect '{{.HostConfig.NetworkMode}}')" = host ] ;;
+    *) grep -q -- "-- $ip\$" /proc/self/net/fib_trie ;;
+    esac || fail "$ip is not an address of this node; correct its \`host\`, or set its \`peer_ip\`"
+}
+
 check() {
     if [ "$class" = partition ]; then
         find_network || fail "$container is not running"
         filter list tables >/dev/null || fail "partitions need nft and root; see \`sudo\`"
-        grep -q -- "-- $ip\$" "/proc/$network/net/fib_trie" ||
-            fail "$ip is not an address of this node; set its \`peer_ip\`"
+        check_address
         return
     fi
     require_running
+    check_address
     if [ "$kind" = process ]; then
         kill -0 "$pid" || fail "cannot signal process $pid; set \`sudo = true\`"
     elif [ "$class" = kill ] && [ "$(inspect '{{.HostConfig.AutoRemove}}')" = true ]; then
