@@ -110,16 +110,11 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     for socket in &sockets {
         tokio::spawn(receive(socket.clone(), received.clone()));
     }
-    let node = Node(number);
-    print_error_line(format_args!(
-        "ordeal: {node} has the id {}",
-        network.id(node)
-    ));
     // An earlier process of this node may have left its counts.
     let counts = serde_json::from_slice(&fs::read(MESSAGES_FILE).unwrap_or_default());
     let adapter = Adapter {
         rng: ordeal_workloads::seed::derive(network.seed, "latency", number.into()),
-        node,
+        node: Node(number),
         network,
         stdin: None,
         hub: Outbox::new(Box::new(writer)),

@@ -18,12 +18,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The delay after a final poll that returned nothing new.
-const POLL_DELAY: Duration = Duration::from_millis(50);
+const POLL_DELAY: Duration = Duration::from_millis(10);
 
 /// Returns the `described` target with the hub in the place of its client program.
 pub(crate) fn with_hub(
@@ -42,11 +42,8 @@ pub(crate) fn with_hub(
         programs: described.programs,
         hub: Hub::new(network, times.serve),
         startup_timeout: times.start,
-        logs: Arc::new(Logs {
-            ends: Mutex::default(),
-            patience: times.settle,
-            first_final_read: OnceLock::new(),
-        }),
+        settle_time: times.settle,
+        log_ends: LogEnds::default(),
     });
     Parts {
         programs: parts.clone(),
@@ -59,17 +56,12 @@ struct WithHub {
     programs: Arc<dyn NodePrograms>,
     hub: Arc<Hub>,
     startup_timeout: Duration,
-    logs: Arc<Logs>,
+    settle_time: Duration,
+    log_ends: LogEnds,
 }
 
-/// The knowledge about the `kafka` workload's logs that all clients share.
-struct Logs {
-    /// The offset after the highest one that a send or a poll has returned.
-    ends: Mutex<BTreeMap<Key, u64>>,
-    /// The time after `first_final_read` for which polls may still lag.
-    patience: Duration,
-    first_final_read: OnceLock<Instant>,
-}
+/// For each log, the offset after the highest one that a send or a poll of any client has returned.
+type LogEnds = Arc<Mutex<BTreeMap<Key, u64>>>;
 
 impl NodePrograms for WithHub {
     fn begin(&self, directory: &Path, all: &[Ipv4Addr], members: u16) -> Result<(), ClientError> {
@@ -110,7 +102,8 @@ impl Driver for WithHub {
             Ok(Box::new(HubClient {
                 session: Session::new(self.hub.clone()),
                 node: self.node_at(node)?,
-                logs: self.logs.clone(),
+                log_ends: self.log_ends.clone(),
+                lag_allowance: self.settle_time,
                 responder: None,
             }) as Box<dyn Client>)
         })
@@ -150,7 +143,9 @@ impl Probe for Readiness {
 struct HubClient {
     session: Session,
     node: Node,
-    logs: Arc<Logs>,
+    log_ends: LogEnds,
+    /// The time that the client may still spend on final polls that return nothing new.
+    lag_allowance: Duration,
     /// The node that sent the last reply.
     responder: Option<Node>,
 }
@@ -164,7 +159,9 @@ impl HubClient {
         }
         let workload = hub.network.settings.workload;
         let body = translation::body(workload, request);
-        let (responder, reply) = self.session.call(self.node, body).await;
+        let Some((responder, reply)) = self.session.call(self.node, body).await else {
+            return Reply::info("EXITED", "the node exited before it replied");
+        };
         self.responder = Some(responder);
         let outcome = translation::outcome(workload, request, &reply).unwrap_or_else(|problem| {
             let kind = translation::message_type(workload, request.f);
@@ -179,7 +176,7 @@ impl HubClient {
             _ => None,
         };
         if let Some((key, end)) = request.key.zip(end) {
-            let mut ends = self.logs.ends.lock();
+            let mut ends = self.log_ends.lock();
             let known = ends.entry(key).or_default();
             *known = end.max(*known);
         }
@@ -189,10 +186,10 @@ impl HubClient {
     /// Polls the log `key` from its start until it reaches the highest known offset, or until the
     /// final reads have lagged for too long.
     async fn read_log(&mut self, key: Key) -> Reply {
-        let deadline = *self.logs.first_final_read.get_or_init(Instant::now) + self.logs.patience;
-        let end = self.logs.ends.lock().get(&key).copied().unwrap_or(0);
+        let end = self.log_ends.lock().get(&key).copied().unwrap_or(0);
         let (mut all, mut next) = (Vec::new(), 0);
         loop {
+            let start = Instant::now();
             let reply = self.exchange(&Request::of("poll", key, next)).await;
             let Outcome::Ok(Value::Array(records)) = reply.outcome else {
                 return reply;
@@ -200,7 +197,7 @@ impl HubClient {
             let advanced = end_of(&records).filter(|reached| *reached > next);
             // A poll that returned only earlier messages is an anomaly, which the check reports.
             let is_stuck =
-                advanced.is_none() && (!records.is_empty() || Instant::now() >= deadline);
+                advanced.is_none() && (!records.is_empty() || self.lag_allowance.is_zero());
             all.extend(records);
             next = advanced.unwrap_or(next);
             if next >= end || is_stuck {
@@ -208,6 +205,7 @@ impl HubClient {
             }
             if advanced.is_none() {
                 sleep(POLL_DELAY).await;
+                self.lag_allowance = self.lag_allowance.saturating_sub(start.elapsed());
             }
         }
     }

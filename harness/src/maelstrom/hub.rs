@@ -34,11 +34,18 @@ struct State {
     links: BTreeMap<Node, (Outbox, bool)>,
     /// Whether all nodes have been initialized, or one has exited.
     has_started: bool,
-    /// The `msg_id` of each client's open request, and the channel for the responder and the reply.
-    pending: BTreeMap<String, (u64, oneshot::Sender<(Node, Value)>)>,
+    /// The open request of each client.
+    pending: BTreeMap<String, OpenRequest>,
     services: Services,
     clients: u64,
     messages: u64,
+}
+
+struct OpenRequest {
+    node: Node,
+    msg_id: u64,
+    /// The channel for the responder and the body of its reply.
+    reply: oneshot::Sender<(Node, Value)>,
 }
 
 impl Hub {
@@ -132,6 +139,9 @@ impl Hub {
         let mut state = self.state.lock();
         if let Some(link) = state.links.get_mut(&node).filter(|it| it.0.is(outbox)) {
             link.1 = is_ready;
+            state
+                .pending
+                .retain(|_, open| is_ready || open.node != node);
         }
         let are_all_ready = state.links.values().all(|(_, is_ready)| *is_ready);
         state.has_started |= are_all_ready || !is_ready;
@@ -153,7 +163,7 @@ impl Hub {
         let session = Session::new(self.clone());
         for body in self.network.greetings(node) {
             let kind = body["type"].as_str().unwrap_or_default().to_owned();
-            let Ok((_, reply)) = timeout(limit, session.call(node, body)).await else {
+            let Ok(Some((_, reply))) = timeout(limit, session.call(node, body)).await else {
                 return Err(format!(
                     "the node did not answer `{kind}` within {limit:?}; print `{kind}_ok` with \
                      `in_reply_to` on one line, and flush stdout"
@@ -186,10 +196,10 @@ impl Hub {
         }
         // A client ignores everything except the reply to its open request.
         let open = state.pending.get(dest);
-        if open.is_some_and(|(id, _)| body["in_reply_to"] == *id)
-            && let Some((_, reply)) = state.pending.remove(dest)
+        if open.is_some_and(|open| body["in_reply_to"] == open.msg_id)
+            && let Some(open) = state.pending.remove(dest)
         {
-            drop(reply.send((via, body)));
+            drop(open.reply.send((via, body)));
         }
     }
 }
@@ -221,18 +231,23 @@ impl Session {
     }
 
     /// Sends the request `body` to `node`, and waits for the responder and the body of its reply.
-    pub(super) async fn call(&self, node: Node, mut body: Value) -> (Node, Value) {
-        let (sender, reply) = oneshot::channel();
+    /// Returns `None` if `node` exits first.
+    pub(super) async fn call(&self, node: Node, mut body: Value) -> Option<(Node, Value)> {
+        let (reply, replied) = oneshot::channel();
         {
             let mut state = self.hub.state.lock();
             let msg_id = state.messages + 1;
             body["msg_id"] = msg_id.into();
-            state.pending.insert(self.id.clone(), (msg_id, sender));
+            let open = OpenRequest {
+                node,
+                msg_id,
+                reply,
+            };
+            state.pending.insert(self.id.clone(), open);
             let dest = self.hub.network.id(node);
             state.send(node, FROM_CLIENT, [&self.id, &dest], &body);
         }
-        let reply = reply.await;
-        reply.expect("only a reply or the session removes its request")
+        replied.await.ok()
     }
 }
 

@@ -70,11 +70,15 @@ fn defects_are_reported_as_their_anomalies() {
         ("echo", "forget", "wrong_echo"),
         ("unique-ids", "local", "duplicate-id"),
         ("pn-counter", "forget", "unexplained-final-value"),
-        ("lin-kv", "weak-store", "nonlinearizable"),
+        (
+            "lin-kv",
+            "weak-store --node-count 4 --rate 400",
+            "nonlinearizable",
+        ),
         ("kafka", "local", "inconsistent-offsets"),
         (
             "txn-rw-register",
-            "dirty --consistency-models read-committed --key-count 2",
+            "dirty --consistency-models read-committed --max-writes-per-key 999 --rate 400",
             "G1b",
         ),
     ] {
