@@ -20,6 +20,7 @@ DEFECTS = {
     "local": "does not coordinate with the other nodes",
     "no-retry": "sends each value to a neighbor only once",
     "weak-store": "uses seq-kv instead of lin-kv, or a write instead of a cas",
+    "no-sync": "reads a counter from a stale state of seq-kv",
     "dirty": "replicates a transaction's first write to a key instead of its last",
     "refuse": "refuses requests while a peer does not respond",
     "garbage": "prints a debugging line on stdout",
@@ -190,7 +191,8 @@ class Node:
             yield from self.update("seq-kv", key, lambda old: (old or 0) + body["delta"])
             return {}
         # A write moves this node to the newest state of the store.
-        yield "seq-kv", {"type": "write", "key": "sync", "value": [self.id, next(self.msg_ids)]}
+        if self.defect != "no-sync":
+            yield "seq-kv", {"type": "write", "key": "sync", "value": [self.id, next(self.msg_ids)]}
         return {"value": (yield from self.get("seq-kv", key)) or 0}
 
     def log(self, body: Body) -> Handler:

@@ -5,7 +5,6 @@ mod draft;
 use super::RESULTS;
 use crate::level::{LevelParser, RequestedLevels};
 use crate::maelstrom::Settings;
-use crate::span::Span;
 use clap::{Args, Subcommand, value_parser};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -40,7 +39,7 @@ pub(crate) struct MaelstromArgs {
     /// Duration of the main phase
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub(crate) time_limit: Duration,
-    /// Requests per second of all clients together, at most. It is rounded up, to at least 1
+    /// Mean requests per second of all clients together. It is rounded up, to at least 1
     #[arg(long, value_name = "N", default_value = "5", value_parser = rate)]
     pub(crate) rate: u32,
     /// Number of clients; the suffix n multiplies it by the number of nodes
@@ -66,10 +65,6 @@ pub(crate) struct MaelstromArgs {
     /// Time that nodes get to converge before the final reads of sets, counters and logs
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub(crate) settle_time: Duration,
-    /// Time after the last heal within which every node must serve requests, and then agree with
-    /// the others [default: the settle time for sets and counters; otherwise at least 15s]
-    #[arg(long, value_name = "DURATION")]
-    pub(crate) recovery_bound: Option<Span>,
     /// Seed for all random choices [default: random]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,

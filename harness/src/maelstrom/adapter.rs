@@ -115,6 +115,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     let adapter = Adapter {
         rng: ordeal_workloads::seed::derive(network.seed, "latency", number.into()),
         node: Node(number),
+        greetings_left: network.greetings(Node(number)).len(),
         network,
         stdin: None,
         hub: Outbox::new(Box::new(writer)),
@@ -158,6 +159,9 @@ struct Adapter {
     delayed: BTreeMap<(Instant, u64), (Party, Vec<u8>)>,
     /// The last sequence number. Its upper half differs between the processes of a node.
     sequence: u64,
+    /// The number of unanswered greetings. Messages from peers wait for them, unless the program
+    /// itself sends one first.
+    greetings_left: usize,
     counts: MessageCounts,
 }
 
@@ -172,8 +176,6 @@ impl Adapter {
         let (mut heartbeat, mut save) = (interval(HEARTBEAT), interval(SAVE_INTERVAL));
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_peer = Node::first(self.network.nodes).cycle();
-        // Messages from peers wait until the program has shown that it has read `init`.
-        let mut has_printed = false;
         loop {
             while let Some(first) = self.delayed.first_entry()
                 && first.key().0 <= Instant::now()
@@ -185,11 +187,10 @@ impl Adapter {
             tokio::select! {
                 line = stdout.next() => {
                     let Some(line) = line else { return Ok(()) };
-                    has_printed = true;
                     self.send(line.trim_ascii())?;
                 }
                 line = hub.next() => self.receive(&line.ok_or("the harness has exited")?)?,
-                Some(line) = peers.recv(), if has_printed => self.write(line),
+                Some(line) = peers.recv(), if self.greetings_left == 0 => self.write(line),
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 _ = heartbeat.tick(), if self.network.has_faults => {
                     self.transmit(next_peer.next().unwrap_or(self.node), &[]).await;
@@ -227,6 +228,11 @@ impl Adapter {
         if self.network.settings.log_net_send {
             print_error_line(format_args!("send {}", String::from_utf8_lossy(line)));
         }
+        self.greetings_left = match receiver {
+            Party::Client => self.greetings_left.saturating_sub(1),
+            Party::Service => self.greetings_left,
+            Party::Node(_) => 0,
+        };
         let has_client = sender == Party::Client || receiver == Party::Client;
         let counts = &mut self.counts;
         *match receiver {

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
-/// The size of the largest datagram.
-pub(super) const BYTES_MAX: usize = 60_000;
+/// The size of the largest datagram. It is below the MTU, because lost IP fragments would fill the
+/// kernel's reassembly memory for longer than a fault lasts.
+pub(super) const BYTES_MAX: usize = 1_400;
 const HEADER: usize = 12;
 /// The number of incomplete messages that are kept.
-const INCOMPLETE_MAX: usize = 64;
+const INCOMPLETE_MAX: usize = 1_000;
 
 /// Returns the datagrams of `message`. `number` must differ from that of the sender's other ones.
 pub(super) fn split(number: u64, message: &[u8]) -> Vec<Vec<u8>> {
@@ -51,16 +52,16 @@ mod tests {
 
     #[test]
     fn reordered_parts_are_joined_and_incomplete_messages_are_lost() {
-        let message = Vec::from_iter((0..=250).cycle().take(150_000));
+        let message = Vec::from_iter((0..=250).cycle().take(4_000));
         let mut reassembly = Reassembly::default();
-        for number in 0..100 {
+        for number in 0..1_100 {
             assert_eq!(reassembly.receive(&split(number, &message)[0]), None);
         }
-        let parts = split(100, &message);
+        let parts = split(1_100, &message);
         assert!(parts.iter().all(|part| part.len() <= BYTES_MAX));
         let received = [2, 0, 0, 1].map(|index| reassembly.receive(&parts[index]));
         assert_eq!(received, [None, None, None, Some(message)]);
-        assert_eq!(reassembly.receive(&split(101, b"{}")[0]).unwrap(), b"{}");
+        assert_eq!(reassembly.receive(&split(1_101, b"{}")[0]).unwrap(), b"{}");
         assert_eq!(reassembly.receive(b""), None);
         assert!(reassembly.0.len() <= INCOMPLETE_MAX);
     }

@@ -6,6 +6,7 @@
 use super::link::{FROM_CLIENT, FROM_SERVICE, Lines, Outbox, PORT, VIOLATION, excerpt};
 use super::network::{Network, Party};
 use super::services::Services;
+use super::translation::quote_large_integers;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::network::{CLIENT_ADDRESS, address};
 use parking_lot::Mutex;
@@ -122,7 +123,7 @@ impl Hub {
         };
         let read = async {
             while let Some(line) = lines.next().await {
-                match serde_json::from_slice(&line) {
+                match parse(&line) {
                     Ok(message) => self.route(node, message),
                     Err(error) => {
                         self.reject(node, &format!("the node sent invalid JSON: {error}"))
@@ -202,6 +203,15 @@ impl Hub {
             drop(open.reply.send((via, body)));
         }
     }
+}
+
+/// Parses a message to a client or a service.
+fn parse(line: &[u8]) -> serde_json::Result<Value> {
+    let message: Value = serde_json::from_slice(line)?;
+    let has_id = message["body"]["type"] == "generate_ok";
+    let text = str::from_utf8(line).ok().filter(|_| has_id);
+    let quoted = text.and_then(quote_large_integers);
+    quoted.map_or(Ok(message), |quoted| serde_json::from_str(&quoted))
 }
 
 impl State {

@@ -3,6 +3,7 @@
 use super::settings::MaelstromWorkload::{self, Broadcast, GSet, LinKv, TxnListAppend};
 use crate::target::Reply;
 use ordeal_workloads::Request;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 /// The error codes that promise that an operation has not happened and never will.
@@ -64,7 +65,11 @@ pub(super) fn outcome(
         }
         _ => return Err(format!("the type must be `{kind}_ok` or `error`")),
     }
-    let code = reply["code"].as_i64().ok_or("`code` must be an integer")?;
+    let code = match &reply["code"] {
+        // Maelstrom's Go library omits the code 0.
+        Value::Null => 0,
+        code => code.as_i64().ok_or("`code` must be an integer")?,
+    };
     let (name, text) = (format!("ERROR_{code}"), reply["text"].as_str());
     let text = text.map_or_else(|| format!("error {code}"), str::to_owned);
     // Maelstrom does not interpret the codes in these workloads, so nodes need not be careful.
@@ -140,6 +145,30 @@ fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Resu
     Ok(result.clone())
 }
 
+/// Returns the JSON `line` with each integer beyond 64 bits as a string, or `None` if it has none.
+/// The parser would round such ids, so that distinct ones could become equal.
+pub(super) fn quote_large_integers(line: &str) -> Option<String> {
+    let (mut quoted, mut rest) = (String::new(), line);
+    while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
+        let (before, from) = rest.split_at(start);
+        let is_string = from.starts_with('"');
+        let length = if is_string {
+            let mut strings = serde_json::Deserializer::from_str(from).into_iter::<IgnoredAny>();
+            strings.next()?.ok()?;
+            strings.byte_offset()
+        } else {
+            from.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c))?
+        };
+        let token = &from[..length];
+        let is_integer = !is_string && !token.contains(['.', 'e', 'E']);
+        let is_large = is_integer && token.parse::<i64>().is_err() && token.parse::<u64>().is_err();
+        let quote = if is_large { "\"" } else { "" };
+        quoted.extend([before, quote, token, quote]);
+        rest = &from[length..];
+    }
+    Some(quoted + rest).filter(|quoted| quoted.len() > line.len())
+}
+
 #[cfg(test)]
 mod tests {
     use super::MaelstromWorkload::{GCounter, Kafka, TxnRwRegister};
@@ -166,7 +195,8 @@ mod tests {
             (LinKv, "write", "0", json!("info")),
             (LinKv, "write", "13", json!("info")),
             (LinKv, "write", "1000", json!("info")),
-            (LinKv, "write", "null", json!("malformed")),
+            (LinKv, "write", "null", json!("info")),
+            (LinKv, "write", "[11]", json!("malformed")),
             (LinKv, "read", "20", json!(null)),
             (LinKv, "cas", "20", json!(false)),
             (LinKv, "cas", "22", json!(false)),
@@ -181,6 +211,14 @@ mod tests {
                 "{f} {code}"
             );
         }
+    }
+
+    #[test]
+    fn only_integers_beyond_64_bits_are_quoted() {
+        let line = |id: &str| format!(r#"{{"a\" 18446744073709551616":[1e30,-1,true],"id":{id}}}"#);
+        assert_eq!(quote_large_integers(&line("18446744073709551615")), None);
+        let quoted = quote_large_integers(&line("18446744073709551616"));
+        assert_eq!(quoted, Some(line("\"18446744073709551616\"")));
     }
 
     #[test]

@@ -97,6 +97,13 @@ fn write_and_read(kind: Kind, key: Key, value: u64) -> [Request; 2] {
     }
 }
 
+impl Adapted {
+    fn read(&self, key: Key) -> Request {
+        let [_, read] = write_and_read(self.kind, key, 0);
+        read
+    }
+}
+
 impl Workload for Adapted {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         match &self.base {
@@ -115,7 +122,7 @@ impl Workload for Adapted {
     }
 
     fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
-        let read = |key| write_and_read(self.kind, key, 0)[1].clone();
+        let read = |key| self.read(key);
         let keys = used.iter().copied().chain([PROBE_KEY]);
         match self.kind {
             Kind::LinKv => keys.map(read).collect(),
@@ -126,6 +133,10 @@ impl Workload for Adapted {
     }
 
     fn probes(&self, _: u64) -> [Request; 2] {
+        // A write to every node after the last heal would repair nodes that never retry.
+        if self.kind.is_eventual() {
+            return [(); 2].map(|()| self.read(PROBE_KEY));
+        }
         write_and_read(self.kind, PROBE_KEY, self.supply.lock().value())
     }
 

@@ -69,7 +69,7 @@ fn defects_are_reported_as_their_anomalies() {
     for (workload, flags, kind) in [
         ("echo", "forget", "wrong_echo"),
         ("unique-ids", "local", "duplicate-id"),
-        ("pn-counter", "forget", "unexplained-final-value"),
+        ("g-counter", "forget", "unexplained-final-value"),
         (
             "lin-kv",
             "weak-store --node-count 4 --rate 400",
@@ -89,7 +89,7 @@ fn defects_are_reported_as_their_anomalies() {
 
 #[test]
 fn partition_loses_messages_that_are_not_retried() {
-    let flags = "--time-limit 3 --nemesis partition";
+    let flags = "--time-limit 3 --nemesis partition --settle-time 2";
     let (results, _) = run("broadcast", &format!("{flags} no-retry"), 1);
     assert!(has_anomaly(&results, "stale_read"));
     exits(&results, "check runs/latest", 1);
@@ -171,6 +171,40 @@ fn errors_before_the_first_request_give_no_verdict() {
         let line = format!("maelstrom test -w echo --node-count 1 --bin /bin/sh {script}");
         let text = transcript(&exits(&results, &line, 70));
         assert!(text.contains(quoted), "{text}");
+    }
+}
+
+/// A broadcast node that sends each value in a message of many datagrams, and issues huge ids.
+const LARGE: &str = r#"import json, sys
+seen, count = [], 0
+def send(dest, **body):
+    print(json.dumps({"src": me, "dest": dest, "body": body}), flush=True)
+for line in sys.stdin:
+    message, count = json.loads(line), count + 1
+    body = message["body"]
+    if body["type"] == "init":
+        me = body["node_id"]
+    if body["type"] == "broadcast":
+        send("n1" if me == "n0" else "n0", type="copy", message=body["message"], pad="x" * 20000)
+    if "message" in body:
+        seen.append(body["message"])
+    if "msg_id" in body:
+        reply = {"messages": seen, "id": (int(me[1]) + 1 << 80) + count}
+        send(message["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], **reply)
+"#;
+
+#[test]
+fn large_messages_and_large_ids_arrive_intact() {
+    let (results, _cluster) = (Results::new(), cluster_slot());
+    let script = results.path().join("node.py");
+    fs::write(&script, LARGE).unwrap();
+    for workload in ["broadcast", "unique-ids"] {
+        let line = format!(
+            "maelstrom test -w {workload} --node-count 2 --time-limit 1 --rate 30 --settle-time 1 \
+             --bin /usr/bin/env python3 {}",
+            script.display()
+        );
+        exits(&results, &line, 0);
     }
 }
 

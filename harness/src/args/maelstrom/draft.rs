@@ -27,12 +27,11 @@ impl MaelstromArgs {
         let range = format!("{}ms..{}ms", (mean / 2).max(1), (mean * 3 / 2).max(1));
         let range = range.parse().ok().filter(|_| nemesis != "none");
         let op_timeout = op_timeout(&settings);
-        // The nodes get as long to agree as they get to settle.
-        let bound = self.settle_time.clamp(TIMEOUT, Duration::from_secs(600));
-        let default_bound = workload.is_eventual().then_some(Span(bound));
         // A log is read with many polls, which may lag for the settle time.
         let full_read = match workload {
-            MaelstromWorkload::Kafka => (bound + TIMEOUT).min(Duration::from_secs(600)),
+            MaelstromWorkload::Kafka => {
+                (self.settle_time + TIMEOUT * 2).min(Duration::from_secs(600))
+            }
             _ => op_timeout,
         };
         Ok(Draft {
@@ -46,7 +45,6 @@ impl MaelstromArgs {
             concurrency: Some(count.saturating_mul(if is_per_node { nodes } else { 1 })),
             op_timeout: Some(Span(op_timeout)),
             full_read_timeout: Some(Span(full_read)),
-            recovery_bound: self.recovery_bound.or(default_bound),
             fault_duration: range,
             fault_interval: range.filter(|_| nemesis != "flip-flop"),
             nemesis: Some(nemesis),

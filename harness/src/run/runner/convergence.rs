@@ -27,10 +27,15 @@ impl Runner<'_> {
     /// up if no further read has converged within the recovery bound.
     pub(super) async fn converge(&mut self, requests: &[Request]) -> Result<(), RunError> {
         self.live.phase("convergence");
+        // Repeated reads would move a Maelstrom node to newer states of a service, and so hide a
+        // stale final read. Such nodes get only the settle time.
+        if self.plan.maelstrom.is_some() {
+            return Ok(());
+        }
         let reads = requests.iter().filter(|request| request.is_read());
         let mut pending = Arc::new(Vec::from_iter(reads.cloned()));
         let serving = Vec::from_iter(self.record.served.iter().map(Option::is_some));
-        if pending.is_empty() || !serving.contains(&true) {
+        if !serving.contains(&true) {
             return Ok(());
         }
         let mut progress = Instant::now();
