@@ -31,3 +31,16 @@ pub use crate::{
         events::{EventTraps, Occurrence},
     },
 };
+
+/// Forks this process.
+///
+/// # Errors
+///
+/// Fails if the kernel refuses to create a process.
+///
+/// # Panics
+///
+/// Panics if this process has more than one thread.
+pub fn fork() -> std::io::Result<nix::unistd::ForkResult> {
+    crate::sys::fork_single_threaded()
+}

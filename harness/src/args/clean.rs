@@ -27,6 +27,9 @@ pub(crate) struct CleanArgs {
     /// With --runs: also remove old runs that found a violation
     #[arg(long, requires = "runs")]
     pub(crate) violated: bool,
+    /// Also empty the cache of unpacked container images, except for those that a run is using
+    #[arg(long)]
+    pub(crate) images: bool,
     /// Print the files that would be removed, without removing them
     #[arg(long)]
     pub(crate) dry_run: bool,

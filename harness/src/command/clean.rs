@@ -10,6 +10,7 @@ use crate::args::CleanArgs;
 use crate::console::print_error_line;
 use crate::evidence::is_finished;
 use crate::failure::Failure;
+use crate::image::Cache;
 use crate::printable;
 use crate::store::{
     PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, confined, lock_directory, node_data,
@@ -31,7 +32,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             print_error_line(format_args!("no runs in {shown}"));
-            if checks.is_empty() {
+            if checks.is_empty() && !args.images {
                 return Exit::Valid;
             }
             Vec::new()
@@ -63,6 +64,11 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     }
     if args.runs && runs.exists() {
         retention::prune(&runs, &directories, args, &mut remover);
+    }
+    if let Some(cache) = Cache::locate().filter(|_| args.images) {
+        for entry in cache.entries() {
+            remover.remove(&printable::path(&entry), || cache.remove(&entry));
+        }
     }
     match remover.failed {
         0 => Exit::Valid,

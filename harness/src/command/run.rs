@@ -261,6 +261,10 @@ pub(super) fn set_up(
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
 ) -> Result<(ResolvedPlan, RunSetting), Failure> {
+    if let Some(system) = &mut plan.system {
+        // The sandbox has no network.
+        system.fetch_images().map_err(Failure::usage)?;
+    }
     let parts = plan.resolve_target(targets);
     if let Some(reason) = parts.target.unavailable() {
         let reason = format!(

@@ -1,8 +1,10 @@
 //! Creates the disks of a run.
 
 use super::error::RunError;
+use crate::image::WatchedDisks;
 use crate::plan::Plan;
 use crate::store::RunDirectory;
+use crate::target::system::Description;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::VdsoClocks;
 use ordeal_nemesis::disk::{DiskBackend, Disks, FileSystem, FuseDisks, LoopDisks, SeccompDisks};
@@ -43,6 +45,25 @@ impl fmt::Display for DiskKind {
 impl DiskKind {
     /// Creates the backend, and the hook that attaches it to a node's command.
     pub(super) fn create(
+        self,
+        plan: &Plan,
+        sandbox: &Sandbox,
+        directory: &RunDirectory,
+        clocks: Option<Arc<VdsoClocks>>,
+    ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
+        let (disks, prepare) = self.mount(plan, sandbox, directory, clocks)?;
+        let (topology, mut containers) = (plan.topology(), BTreeMap::new());
+        let roles = plan.system.iter().flat_map(Description::roles);
+        for role in roles.filter(|role| role.image.is_some()) {
+            let nodes = Node::first(plan.processes());
+            for node in nodes.filter(|node| topology.role_of(*node).name == role.name) {
+                containers.insert(node, (directory.node(node)?, role.scratch.clone()));
+            }
+        }
+        Ok((Arc::new(WatchedDisks::new(disks, containers)), prepare))
+    }
+
+    fn mount(
         self,
         plan: &Plan,
         sandbox: &Sandbox,

@@ -9,6 +9,7 @@
 //! requests and responses.
 
 mod cluster;
+mod container;
 mod description;
 mod host;
 mod installation;
@@ -26,7 +27,7 @@ pub(crate) mod template;
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
 pub(crate) use description::{External, key_prefix};
 pub(crate) use installation::search_path;
-pub(crate) use launch::{ASSERTIONS_DIR, launch};
+pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
 pub(crate) use program::describe_stderr;
 pub(super) use response::ForeignValues;
@@ -55,6 +56,9 @@ use std::time::Duration;
 
 /// The subdirectory of a run directory that holds the target's own files.
 const DIR: &str = "target";
+
+/// The subdirectory of a node's directory to which its processes write SDK assertions.
+pub(crate) const ASSERTIONS_DIR: &str = "assertions";
 
 /// The name and contents of the Python module for clients, which every target may import.
 pub(crate) const PYTHON_MODULE: (&str, &str) = (
@@ -283,12 +287,13 @@ impl Target for System {
     }
 
     fn finish(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        self.release_containers();
         Box::pin(self.pool.finish())
     }
 
     fn unavailable(&self) -> Option<String> {
         let roles = self.description.roles();
-        let commands = self.description.commands(&roles);
+        let commands = self.description.host_commands(&roles);
         let mut programs = commands
             .iter()
             .filter_map(|(key, args)| Some((key, args.first()?)));
@@ -305,7 +310,8 @@ impl Target for System {
     }
 
     fn version(&self) -> Option<String> {
-        self.version.get().cloned()
+        let version = self.version.get().cloned();
+        version.or_else(|| self.description.describe_images())
     }
 
     fn without(&self) -> BTreeMap<FaultClass, String> {

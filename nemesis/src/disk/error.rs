@@ -36,6 +36,17 @@ pub enum DiskError {
         /// The requested damage.
         damage: Damage,
     },
+    /// The node runs in a container, and has written a file that is not on its disk.
+    #[error(
+        "{node} keeps data outside its volumes, which a power loss does not affect: {file:?}; add \
+         its directory to `volumes`, or to `scratch` if it is not data"
+    )]
+    OutsideVolumes {
+        /// The node.
+        node: Node,
+        /// The largest such file, as the container sees it.
+        file: PathBuf,
+    },
     /// The FUSE device is missing or inaccessible.
     #[error("cannot open /dev/fuse: {source}; {advice}")]
     Fuse {

@@ -1,5 +1,6 @@
 //! The parts of a described target that a run uses: its node programs and its driver.
 
+use super::container::ContainerProbe;
 use super::description::{Action, Placeholders, Protocol, SHARED, Site};
 use super::launch::{self, Launch};
 use super::probe::{ConnectionProbe, ProgramProbe};
@@ -49,6 +50,20 @@ impl System {
         args.map(|arg| template::fill(arg, value)).collect()
     }
 
+    /// Returns a probe for a node whose status the client does not report.
+    fn basic_probe(&self, node: SocketAddr, deadline: Duration) -> Box<dyn Probe> {
+        let (site, id) = (self.site(), self.node_at(node.ip()));
+        match site.role(id) {
+            role if role.one_shot || role.image.is_some() && role.port == 0 => {
+                Box::new(ContainerProbe {
+                    home: site.home(id),
+                    is_one_shot: role.one_shot,
+                })
+            }
+            _ => Box::new(ConnectionProbe { node, deadline }),
+        }
+    }
+
     /// Returns a probe that uses the client program, if that handles status requests for `node`.
     pub(super) fn program_probe(
         &self,
@@ -90,6 +105,9 @@ impl NodePrograms for System {
             members,
         ));
         let _ = self.pool.cluster.set(addresses.into());
+        self.publish_hostnames().map_err(|error| {
+            ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))
+        })?;
         if let Some(version) = self.query_version().map_err(ClientError::new)? {
             self.check_version(&version).map_err(ClientError::new)?;
             let _ = self.version.set(version);
@@ -162,7 +180,7 @@ impl Driver for System {
     ) -> Result<Box<dyn StatusProbe>, ClientError> {
         Ok(match self.program_probe(node, deadline) {
             Some(probe) => Box::new(probe),
-            None => Box::new(Box::new(ConnectionProbe { node, deadline }) as Box<dyn Probe>),
+            None => Box::new(self.basic_probe(node, deadline)),
         })
     }
 

@@ -34,7 +34,7 @@ impl System {
         let user = role
             .user
             .as_ref()
-            .filter(|user| host::find_user(user).is_none())?;
+            .filter(|user| role.image.is_none() && host::find_user(user).is_none())?;
         let (prefix, hint) = (&role.prefix, self.install_hint());
         Some(format!(
             "{prefix}user: this machine has no user {user}{hint}; a number also works"

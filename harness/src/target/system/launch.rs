@@ -5,12 +5,15 @@
 //!                                                                    └▶ supervise its processes
 //! ```
 //!
-//! The launcher stays as a supervisor if the node has sidecars or needs custom stop handling. It
-//! then forwards stop signals, and stops all processes if one exits.
+//! The launcher stays as a supervisor if the node has sidecars, needs custom stop handling or runs
+//! in a container. It then forwards stop signals, and stops all processes if one exits.
 
+use super::ASSERTIONS_DIR;
+use super::container::{self, FINISHED};
 use super::description::{Placeholders, StopSignal};
 use super::host::{self, Host};
 use super::installation::search_path;
+use crate::image::{Container, Entered, Process};
 use crate::target::parts::Start;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -24,12 +27,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The marker file that shows that the `prepare` commands completed. It is outside the data
-/// directory, so disk faults do not affect it.
+/// The marker file that is not empty once the `prepare` commands have completed. It is outside the
+/// data directory, so disk faults do not affect it.
 const PREPARED: &str = "prepared";
-
-/// The subdirectory of a node's directory to which its processes write SDK assertions.
-pub(crate) const ASSERTIONS_DIR: &str = "assertions";
 
 /// The instructions for starting one node, with all placeholders expanded.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -39,12 +39,30 @@ pub(super) struct Launch {
     env: BTreeMap<String, String>,
     host: Option<Host>,
     user: Option<String>,
+    container: Option<Container>,
+    kind: Kind,
     prepare: Vec<Vec<String>>,
     config: BTreeMap<PathBuf, String>,
     /// The name and command line of each process. The main process is first.
     programs: Vec<(String, Vec<String>)>,
     stop_signal: StopSignal,
     stop_codes: Vec<i32>,
+    /// The launcher's pid in the sandbox. In a container, every start would have the same one.
+    #[serde(skip)]
+    pid: u32,
+    /// The settings of the image, once the launcher is in its container.
+    #[serde(skip)]
+    inside: Option<Process>,
+}
+
+/// The expected lifetime of the main process.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+enum Kind {
+    Server,
+    /// The process runs until it has succeeded once, and the node is idle from then on.
+    OneShot,
+    /// The process is not part of the node.
+    Task,
 }
 
 impl Launch {
@@ -67,7 +85,11 @@ impl Launch {
         if !command.iter().any(|arg| arg == "{flags}") {
             first.extend(flags);
         }
-        let mut launch = Launch::of_task(values, first);
+        let mut launch = Launch::of_task(values, first, false);
+        if let Some(container) = &mut launch.container {
+            container.entrypoint = role.entrypoint.as_ref().map(|it| values.fill_all(it));
+            container.inherits_command = command.is_empty();
+        }
         let sidecars = role.sidecars.iter();
         launch
             .programs
@@ -84,13 +106,20 @@ impl Launch {
                 .collect(),
             stop_signal: role.stop_signal,
             stop_codes: role.stop_codes.clone(),
+            kind: if role.one_shot {
+                Kind::OneShot
+            } else {
+                Kind::Server
+            },
             ..launch
         }
     }
 
-    /// Returns the instructions for running `args` in the environment of a node.
-    pub(super) fn of_task(values: &Placeholders<'_>, args: Vec<String>) -> Self {
+    /// Returns the instructions for running `args` in the environment of a node. If the node has a
+    /// container, `joins` selects its running one instead of a new one.
+    pub(super) fn of_task(values: &Placeholders<'_>, args: Vec<String>, joins: bool) -> Self {
         let role = values.site.role(values.node);
+        let is_on_host = role.image.is_none();
         let env = role
             .env
             .iter()
@@ -99,13 +128,17 @@ impl Launch {
             data: values.data(),
             home: values.home(),
             env: env.collect(),
-            host: values.description.has_own_hosts().then(|| host_of(values)),
-            user: role.user.clone(),
+            host: (is_on_host && values.description.has_own_hosts()).then(|| host_of(values)),
+            user: role.user.clone().filter(|_| is_on_host),
+            container: container::of(values, joins),
+            kind: Kind::Task,
             prepare: Vec::new(),
             config: BTreeMap::new(),
             programs: vec![(values.description.name.clone(), args)],
             stop_signal: StopSignal::default(),
             stop_codes: Vec::new(),
+            pid: 0,
+            inside: None,
         }
     }
 
@@ -116,52 +149,49 @@ impl Launch {
     fn command(&self, args: &[String]) -> Command {
         // An SDK truncates its file, so each process needs a new one.
         static COMMANDS: AtomicU32 = AtomicU32::new(0);
-        let file = format!(
-            "{}-{}.jsonl",
-            std::process::id(),
-            COMMANDS.fetch_add(1, Ordering::Relaxed)
-        );
+        let file = format!("{}-{}.jsonl", self.pid, COMMANDS.fetch_add(1, Ordering::Relaxed));
         let assertions = self.home.join(ASSERTIONS_DIR);
         let mut command = Command::new(&args[0]);
+        match &self.inside {
+            Some(image) => command.env_clear().envs(&image.env).current_dir(&image.workdir),
+            None => command.env("PATH", search_path()).current_dir(&self.home),
+        };
         command
             .args(&args[1..])
-            .env("PATH", search_path())
             .env("ANTITHESIS_SDK_LOCAL_OUTPUT", assertions.join(file))
             .env("ANTITHESIS_OUTPUT_DIR", assertions)
-            .envs(&self.env)
-            .current_dir(&self.home);
+            .envs(&self.env);
         command
     }
 
-    /// Runs the `prepare` commands unless the node already has data. If an earlier attempt was
-    /// interrupted, clears the data directory and starts over.
-    fn prepare(&self) -> io::Result<()> {
+    /// Returns the marker file if the `prepare` commands must run, which they do unless the node
+    /// already has data. If an earlier attempt was interrupted, clears the data directory.
+    fn begin_preparation(&self) -> io::Result<Option<File>> {
         fs::create_dir_all(&self.data)?;
-        if self.prepare.is_empty() {
-            return Ok(());
-        }
         let marker = self.home.join(PREPARED);
-        let has_data = fs::read_dir(&self.data)?.next().is_some();
-        if has_data && marker.exists() {
-            return Ok(());
+        let is_complete = || marker.metadata().is_ok_and(|it| it.len() > 0);
+        if self.prepare.is_empty() || fs::read_dir(&self.data)?.next().is_some() && is_complete() {
+            return Ok(None);
         }
-        match fs::remove_file(&marker) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => clear(&self.data)?,
-        }
+        let marker = File::create(marker)?;
+        clear(&self.data).map(|()| Some(marker))
+    }
+
+    /// Runs the `prepare` commands, and records that in `marker`.
+    fn prepare(&self, mut marker: File) -> io::Result<()> {
         for args in &self.prepare {
-            let status = self
-                .command(args)
-                .status()
-                .map_err(|error| spawn_error(args, &error))?;
-            if !status.success() {
-                return Err(io::Error::other(format!(
-                    "prepare command `{}` failed ({status})",
-                    args.join(" ")
-                )));
-            }
+            self.run("prepare command", args)?;
         }
-        File::create(marker)?.sync_all()
+        marker.write_all(b"yes\n")?;
+        marker.sync_all()
+    }
+
+    /// Runs `args` to its end. `kind` names the command in the error if it fails.
+    fn run(&self, kind: &str, args: &[String]) -> io::Result<()> {
+        let child = spawn_unblocked(self.command(args), supervised_signals());
+        let status = child.map_err(|error| spawn_error(args, &error))?.wait()?;
+        let failed = || io::Error::other(format!("{kind} `{}` failed ({status})", args.join(" ")));
+        status.success().then_some(()).ok_or_else(failed)
     }
 
     /// Writes each missing configuration file atomically and durably.
@@ -184,7 +214,8 @@ impl Launch {
         Ok(())
     }
 
-    fn start(&self) -> io::Result<ExitCode> {
+    fn start(mut self) -> io::Result<ExitCode> {
+        self.pid = std::process::id();
         fs::create_dir_all(self.home.join(ASSERTIONS_DIR))?;
         let failed = |key| move |error| io::Error::other(format!("cannot apply `{key}`: {error}"));
         let entered = self.host.iter().try_for_each(|host| host.enter(&self.home));
@@ -194,22 +225,56 @@ impl Launch {
             .iter()
             .try_for_each(|user| host::become_user(user));
         entered.map_err(failed("user"))?;
-        self.prepare()?;
-        self.configure()?;
-        let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
-        if let ([(_, args)], true) = (self.programs.as_slice(), is_plain) {
-            return Err(spawn_error(args, &self.command(args).exec()));
+        let marker = self.begin_preparation()?;
+        if let Some(container) = &self.container {
+            match container.enter(supervised_signals()).map_err(failed("image"))? {
+                Entered::Outside(code) => return Ok(code.into()),
+                Entered::Inside(image) => {
+                    self.programs[0].1.splice(..0, image.prefix.clone());
+                    self.inside = Some(image);
+                }
+            }
         }
-        self.supervise()
+        if self.programs[0].1.is_empty() {
+            return Err(io::Error::other("the image has no ENTRYPOINT or CMD; set `command`"));
+        }
+        marker.into_iter().try_for_each(|it| self.prepare(it))?;
+        self.configure()?;
+        // The first process of a container would ignore every signal that it does not handle.
+        let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
+        match (self.programs.as_slice(), self.kind) {
+            ([(_, args), ..], Kind::OneShot) => self.run_once(args),
+            ([(_, args)], kind) if kind == Kind::Task || is_plain && self.inside.is_none() => {
+                supervised_signals().thread_unblock()?;
+                Err(spawn_error(args, &self.command(args).exec()))
+            }
+            _ => self.supervise(),
+        }
+    }
+
+    /// Runs `args` unless it has already succeeded, and then waits for a stop signal.
+    fn run_once(&self, args: &[String]) -> io::Result<ExitCode> {
+        let marker = self.home.join(FINISHED);
+        if !marker.exists() {
+            self.run("command", args)?;
+            File::create(marker)?;
+        }
+        while supervised_signals().wait()? == Signal::SIGCHLD {}
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Returns the signal that makes the main process shut down.
+    fn stop_signal(&self) -> io::Result<Signal> {
+        match (&self.inside, self.stop_signal) {
+            (Some(image), StopSignal::Term) => image.stop_signal.clone().map_err(io::Error::other),
+            (_, signal) => Ok(signal.into()),
+        }
     }
 
     /// Runs all processes until one exits or a stop signal arrives, and then stops the rest.
     fn supervise(&self) -> io::Result<ExitCode> {
         // Block the signals before starting any process, so that none is missed.
-        let mut signals = SigSet::empty();
-        for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD] {
-            signals.add(signal);
-        }
+        let (signals, stop_signal) = (supervised_signals(), self.stop_signal()?);
         signals.thread_block()?;
         let mut running: Vec<(Pid, &str)> = Vec::new();
         for (name, args) in &self.programs {
@@ -224,7 +289,7 @@ impl Launch {
             let signal = signals.wait()?;
             if signal != Signal::SIGCHLD && !is_stopping {
                 is_stopping = true;
-                signal_all(&running, self.stop_signal.into());
+                signal_all(&running, stop_signal);
             }
             while let Some((pid, status)) = reap_child()? {
                 let Some(index) = running.iter().position(|(running, _)| *running == pid) else {
@@ -234,10 +299,10 @@ impl Launch {
                 if !is_stopping {
                     println!("ordeal launch: {name} exited unexpectedly: {status:?}");
                     is_stopping = true;
-                    code = Some(self.code(status).max(1));
+                    code = Some(self.code(status, stop_signal).max(1));
                     signal_all(&running, Signal::SIGTERM);
                 } else if pid == first && code.is_none() {
-                    code = Some(self.code(status));
+                    code = Some(self.code(status, stop_signal));
                 }
             }
             if running.is_empty() {
@@ -247,11 +312,11 @@ impl Launch {
     }
 
     /// Maps the wait status of a process to the launcher's exit code. A graceful stop is 0.
-    fn code(&self, status: WaitStatus) -> u8 {
+    fn code(&self, status: WaitStatus, stop_signal: Signal) -> u8 {
         match status {
             WaitStatus::Exited(_, code) if self.stop_codes.contains(&code) => 0,
             WaitStatus::Exited(_, code) => u8::try_from(code).unwrap_or(1),
-            WaitStatus::Signaled(_, signal, _) if signal == self.stop_signal.into() => 0,
+            WaitStatus::Signaled(_, signal, _) if signal == stop_signal => 0,
             WaitStatus::Signaled(_, signal, _) => 128 + u8::try_from(signal as i32).unwrap_or(0),
             _ => 1,
         }
@@ -268,6 +333,11 @@ impl From<StopSignal> for Signal {
             StopSignal::Usr2 => Signal::SIGUSR2,
         }
     }
+}
+
+/// Returns the signals that a supervising launcher waits for.
+fn supervised_signals() -> SigSet {
+    SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD])
 }
 
 /// Starts `command` with `signals` unblocked. A child inherits the signal mask of the thread that
@@ -355,7 +425,7 @@ pub(crate) fn launch(instructions: &str) -> ExitCode {
     };
     let started = json
         .and_then(|json| Ok(serde_json::from_str::<Launch>(&json)?))
-        .and_then(|launch| launch.start());
+        .and_then(Launch::start);
     started.unwrap_or_else(|error| {
         println!("ordeal launch: {error}");
         ExitCode::FAILURE
@@ -424,6 +494,10 @@ mod tests {
             env: BTreeMap::new(),
             host: None,
             user: None,
+            container: None,
+            kind: Kind::Server,
+            pid: 0,
+            inside: None,
             prepare: vec![["sh", "-c", &script].map(str::to_owned).to_vec()],
             config: [(data.join("conf"), "text".to_owned())].into(),
             programs: Vec::new(),
@@ -431,7 +505,8 @@ mod tests {
             stop_codes: Vec::new(),
         };
         let prepared = || {
-            launch.prepare().unwrap();
+            let marker = launch.begin_preparation().unwrap();
+            marker.into_iter().for_each(|it| launch.prepare(it).unwrap());
             launch.configure().unwrap();
             assert_eq!(fs::read_to_string(data.join("conf")).unwrap(), "text");
             fs::read_to_string(&count).unwrap().lines().count()

@@ -93,7 +93,8 @@ impl Performance<'_> {
     pub(super) fn run(&self, command: &[String]) -> Result<String, TaskError> {
         let args = self.values.fill_all(command);
         let shown = printable::line(&args.join(" ")).to_string();
-        let launch = Launch::of_task(&self.values, args);
+        // The node is down during the recovery step.
+        let launch = Launch::of_task(&self.values, args, *self.task != Task::Recover);
         let (status, [stdout, stderr]) = execute(&launch, self.timeout)
             .map_err(|error| TaskError::Broken(format!("cannot run `{shown}`: {error}")))?;
         let ending = match status {

@@ -4,7 +4,10 @@
 use std::{
     ffi::OsString,
     fs::{self, File},
-    os::unix::{ffi::OsStringExt, fs::FileExt},
+    os::unix::{
+        ffi::OsStringExt,
+        fs::{FileExt, MetadataExt},
+    },
     path::{Path, PathBuf},
 };
 
@@ -16,7 +19,9 @@ const PATH_MAX: usize = 4096;
 
 /// Returns true if `call` operates on a file under `directory`.
 pub(super) fn is_below(directory: &Path, call: &Syscall, target: SyscallTarget) -> bool {
-    let is_in = |path: Option<PathBuf>| path.is_some_and(|path| path.starts_with(directory));
+    let is_in = |path: Option<PathBuf>| {
+        path.is_some_and(|path| path.starts_with(directory) || is_in_volume(directory, call, &path))
+    };
     match target {
         SyscallTarget::Descriptor(arg) => is_in(fs::read_link(descriptor(call, arg)).ok()),
         SyscallTarget::Name(at, name) => is_in(resolve_path(call, at, name)),
@@ -32,6 +37,33 @@ pub(super) fn is_below(directory: &Path, call: &Syscall, target: SyscallTarget) 
             .any(|path| is_in(Some(path))),
         SyscallTarget::Everything => true,
     }
+}
+
+/// Returns the device and the inode of `path`.
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    fs::metadata(path).ok().map(|it| (it.dev(), it.ino()))
+}
+
+/// Returns the caller's root directory if it is not this process's, as in a container.
+fn foreign_root(call: &Syscall) -> Option<PathBuf> {
+    let root = PathBuf::from(format!("/proc/{}/root", call.thread));
+    (identity(&root)? != identity(Path::new("/"))?).then_some(root)
+}
+
+/// Returns true if the caller is in a container, and its `path` is in `directory` or in a mount of
+/// one of its subdirectories.
+fn is_in_volume(directory: &Path, call: &Syscall, path: &Path) -> bool {
+    let Some(root) = foreign_root(call) else {
+        return false;
+    };
+    let Ok(below) = path.strip_prefix(&root).or_else(|_| path.strip_prefix("/")) else {
+        return false;
+    };
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let volumes = entries.map(|it| it.path()).chain([directory.to_owned()]);
+    let volumes: Vec<_> = volumes.filter_map(|it| identity(&it)).collect();
+    let mut ancestors = below.ancestors().filter_map(|it| identity(&root.join(it)));
+    ancestors.any(|ancestor| volumes.contains(&ancestor))
 }
 
 /// Returns the `/proc` link for the descriptor in argument `arg`.
@@ -51,13 +83,19 @@ pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Op
     let name = PathBuf::from(OsString::from_vec(c_string(call, call.args[name])?));
     let own = |entry: &str| PathBuf::from(format!("/proc/{}/{entry}", call.thread));
     let here = word(libc::AT_FDCWD);
-    let path = match (name.strip_prefix("/"), at) {
-        (Ok(below), _) => own("root").join(below),
+    let (base, name) = match (name.strip_prefix("/"), at) {
+        (Ok(below), _) => (own("root"), below),
         (Err(_), Some(arg)) if call.args[arg] & 0xffff_ffff != here => {
-            descriptor(call, arg).join(&name)
+            (descriptor(call, arg), &*name)
         }
-        _ => own("cwd").join(&name),
+        _ => (own("cwd"), &*name),
     };
+    if let Some(root) = foreign_root(call) {
+        // The canonical form would be a path of the container, which means nothing here.
+        let base = fs::read_link(base).ok()?;
+        return Some(root.join(base.strip_prefix("/").ok()?).join(name));
+    }
+    let path = base.join(name);
     // Canonicalize only the parent, because the file itself may not exist yet.
     let directory = fs::canonicalize(path.parent()?).ok()?;
     Some(directory.join(path.file_name()?))

@@ -27,6 +27,7 @@ impl Description {
     /// of all others.
     pub(super) fn load_files(&mut self, directory: &Path) -> Result<(), SystemError> {
         self.check_bare_file_names(directory)?;
+        self.locate_images(directory);
         let names = self.referenced_files();
         if names.len() > FILES_MAX {
             return Err(SystemError(format!(

@@ -1,5 +1,7 @@
 //! The `[roles]` of a `target.toml`, and the topology that follows from them.
 
+mod container;
+
 use super::{Description, Sidecar, StopSignal, SystemError, is_default};
 use crate::names;
 use ordeal_nemesis::internal::{self, Availability, Topology, is_reserved};
@@ -29,6 +31,19 @@ pub(crate) struct Role {
     pub(crate) group: Option<String>,
     reports_leader: Option<bool>,
     pub(crate) has_status: Option<bool>,
+    pub(crate) image: Option<String>,
+    pub(crate) entrypoint: Option<Vec<String>>,
+    pub(crate) workdir: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) volumes: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) scratch: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) mounts: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) hostnames: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) one_shot: bool,
     pub(crate) command: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) prepare: Vec<Vec<String>>,
@@ -164,6 +179,13 @@ impl Description {
     fn top_level_role(&self) -> Role {
         Role {
             name: Topology::DEFAULT_ROLE.to_owned(),
+            image: self.image.clone(),
+            entrypoint: self.entrypoint.clone(),
+            workdir: self.workdir.clone(),
+            volumes: self.volumes.clone(),
+            scratch: self.scratch.clone(),
+            mounts: self.mounts.clone(),
+            hostnames: self.hostnames.clone(),
             command: self.command.clone(),
             prepare: self.prepare.clone(),
             config: self.config.clone(),
@@ -182,7 +204,7 @@ impl Description {
 
     /// Returns true if each node has its own host name and temporary directories.
     pub(crate) fn has_own_hosts(&self) -> bool {
-        self.own_host.unwrap_or(!self.roles.is_empty())
+        self.has_images() || self.own_host.unwrap_or(!self.roles.is_empty())
     }
 
     /// Returns the cluster size if the plan sets none.
@@ -272,12 +294,14 @@ impl Description {
                 format!("they do not fit into {nodes} nodes"),
             ));
         }
+        self.check_images()?;
         check_start_order(&roles)
     }
 
     /// Validates one role. An error has the key and a message.
     fn check_role(&self, role: &Role) -> Result<(), (&'static str, String)> {
         check_name(&role.name).map_err(|message| ("", message))?;
+        role.check_container()?;
         if let Some(group) = &role.group {
             check_name(group).map_err(|message| ("group", message))?;
             let namesake = self.roles.get(group).and_then(|other| other.group.as_ref());
@@ -298,7 +322,7 @@ impl Description {
                 "available",
                 format!("{needed} exceeds the role's count of {}", role.count()),
             )),
-            _ if role.port == 0 => Err((
+            _ if role.port == 0 && self.needs_port(role) => Err((
                 "port",
                 "set it to a TCP port between 1 and 65535".to_owned(),
             )),

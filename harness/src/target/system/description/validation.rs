@@ -30,7 +30,14 @@ impl Description {
             .iter()
             .flat_map(|role| role.commands(sidecars))
             .collect();
-        commands.insert(1, ("client.command".to_owned(), &self.client.command));
+        if !self.test_commands {
+            commands.insert(1, ("client.command".to_owned(), &self.client.command));
+        }
+        // An image has a command of its own.
+        for role in roles.iter().filter(|role| role.image.is_some()) {
+            let key = format!("{}command", role.prefix);
+            commands.retain(|(other, command)| *other != key || !command.is_empty());
+        }
         commands.extend(
             self.bootstrap
                 .iter()
@@ -66,6 +73,7 @@ impl Description {
         );
         for role in &roles {
             commands.push((format!("{}founder_flags", role.prefix), &role.founder_flags));
+            templates.extend(role.container_templates());
             let env = role.env.iter();
             templates
                 .extend(env.map(|(name, it)| (format!("{}env.{name}", role.prefix), it.clone())));
@@ -129,6 +137,7 @@ impl Description {
                 "workloads must not contain {mix}, which is a mix; list its parts instead: {parts}"
             ));
         }
+        self.check_test_commands()?;
         for (key, command) in self.commands(&self.roles()) {
             if command.first().is_none_or(String::is_empty) {
                 return Err(format!(

@@ -1,0 +1,246 @@
+//! The file system of a container.
+//!
+//! The image and a writable layer in memory form an overlay, which is mounted in the sandbox and so
+//! survives restarts. Volumes are directories on the node's disk. A power loss replaces the disk's
+//! mount, so they are bound again at every start.
+
+use super::super::cache::Image;
+use super::super::config::{Config, has_many_ids};
+use super::super::{context, root};
+use super::{Container, PID_FILE};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sys::statvfs::{FsFlags, statvfs};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
+use std::path::{Path, PathBuf};
+
+/// The subdirectory of a node's directory on which the writable layer is mounted.
+const LAYER: &str = "container";
+const NONE: Option<&str> = None;
+
+/// The user and group of the container, or `None` if there is only one id.
+type Owner = Option<(u32, u32)>;
+
+/// Returns the root directory of the container of the node whose directory is `home`.
+pub(super) fn root(home: &Path) -> PathBuf {
+    home.join(LAYER).join("root")
+}
+
+/// Returns the directory with everything that a container has written outside its mounts.
+pub(in crate::image) fn upper_layer(home: &Path) -> PathBuf {
+    home.join(LAYER).join("upper")
+}
+
+/// Discards the writable layer of the node whose directory is `home`, if it has one.
+pub(crate) fn release(home: &Path) {
+    // A start that was killed may have left a second mount below the first.
+    while umount2(&home.join(LAYER), MntFlags::MNT_DETACH).is_ok() {}
+    let _ = (fs::remove_dir(home.join(LAYER)), fs::remove_file(home.join(PID_FILE)));
+}
+
+/// Mounts the overlay at the node's first start. Returns its root.
+pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
+    let (layer, root) = (container.home.join(LAYER), root(&container.home));
+    let (upper, marker) = (upper_layer(&container.home), layer.join("complete"));
+    if marker.exists() {
+        return Ok(root);
+    }
+    mount_new("tmpfs", &layer, MsFlags::empty(), "mode=700")?;
+    let directories = [Image::root(&container.image), upper, layer.join("work")];
+    directories.iter().try_for_each(fs::create_dir_all)?;
+    // Descriptors avoid the characters that separate mount options.
+    let [lower, upper, work] = directories.map(File::open);
+    let (lower, upper, work) = (lower?, upper?, work?);
+    upper.set_permissions(Permissions::from_mode(0o755))?;
+    let options = format!(
+        "lowerdir=/proc/self/fd/{},upperdir=/proc/self/fd/{},workdir=/proc/self/fd/{}{}",
+        lower.as_raw_fd(),
+        upper.as_raw_fd(),
+        work.as_raw_fd(),
+        if has_many_ids() { "" } else { ",userxattr" }
+    );
+    mount_new("overlay", &root, MsFlags::MS_NODEV, &options).map_err(|error| {
+        io::Error::other(format!("{error}; without root, images require Linux 5.11 or later"))
+    })?;
+    let hosts = format!("127.0.0.1 localhost\n::1 localhost\n{}", container.hosts);
+    for (name, text) in [
+        ("hosts", hosts.as_str()),
+        ("hostname", &format!("{}\n", container.hostname)),
+        // There is no DNS server, so the lookup of any other name fails at once.
+        ("resolv.conf", "nameserver 127.0.0.1\n"),
+    ] {
+        let path = directory(&root, "/etc")?.join(name);
+        root::remove(&path)?;
+        fs::write(&path, text)?;
+        fs::set_permissions(path, Permissions::from_mode(0o644))?;
+    }
+    for (target, source) in container.mounts.iter().filter(|(_, it)| !it.is_dir()) {
+        directory(&root, target.parent().unwrap_or(target))?;
+        let copied = fs::copy(source, root::resolve(&root, target)?);
+        copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
+    }
+    File::create(marker)?;
+    Ok(root)
+}
+
+/// Completes the file system at `root` and makes it this process's root. The process must be in new
+/// mount and pid namespaces.
+pub(super) fn enter_root(
+    container: &Container,
+    root: &Path,
+    config: &Config,
+    owner: Owner,
+) -> io::Result<()> {
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
+    mount_system(root)?;
+    let data = container.home.join("data");
+    hand_over(&directory(root, &container.home)?, owner)?;
+    hand_over(&data, owner)?;
+    bind(&data, &directory(root, &data)?)?;
+    let declared = config.volumes().chain(&container.volumes);
+    let volumes: BTreeSet<PathBuf> = declared.map(|it| Path::new("/").join(it)).collect();
+    let mounted = container.mounts.keys().chain(container.writable.keys());
+    // In this order, each directory precedes those inside it.
+    for path in BTreeSet::from_iter(mounted.chain(&volumes)) {
+        let mounted = mount_at(container, root, (path, volumes.contains(path)), owner);
+        mounted.map_err(context(format!("cannot mount {path:?}")))?;
+    }
+    std::env::set_current_dir(root)?;
+    nix::unistd::pivot_root(".", ".").map_err(context("pivot_root"))?;
+    // The old root has copies of the other nodes' disks, which must not outlive a power loss.
+    umount2(".", MntFlags::MNT_DETACH)?;
+    std::env::set_current_dir("/")
+}
+
+/// Mounts what belongs at `path`. A volume starts with a copy of what it hides.
+fn mount_at(
+    container: &Container,
+    root: &Path,
+    (path, is_volume): (&Path, bool),
+    owner: Owner,
+) -> io::Result<()> {
+    let source = container.mounts.get(path);
+    if source.is_some_and(|source| !source.is_dir()) {
+        return Ok(());
+    }
+    let is_new = !root::resolve(root, path)?.exists();
+    let target = directory(root, path)?;
+    if target == root {
+        return Err(io::Error::other("it is the root directory; use a directory below it"));
+    }
+    hand_over(&target, owner.filter(|_| is_new))?;
+    if let Some(source) = container.writable.get(path) {
+        fs::create_dir_all(source)?;
+        fs::set_permissions(source, Permissions::from_mode(0o777))?;
+        return bind(source, &target);
+    }
+    if let Some(source) = source {
+        bind_read_only(source, &target)?;
+    }
+    if is_volume {
+        let name = Vec::from_iter(path.iter().skip(1).map(|part| part.to_string_lossy()));
+        let data = container.home.join("data");
+        let volume = data.join(name.join("_"));
+        if !volume.exists() {
+            let partial = data.join(".new-volume");
+            root::remove(&partial)?;
+            copy_durably(&target, &partial)?;
+            fs::rename(partial, &volume)?;
+            File::open(&data)?.sync_all()?;
+        }
+        // The container can write to the disk, so the volume may have become a link.
+        bind(&root::resolve(&data, volume.strip_prefix(&data).unwrap_or(path))?, &target)?;
+    }
+    Ok(())
+}
+
+/// Mounts `/proc`, `/sys` and `/dev`. The parts that control the machine are read-only.
+fn mount_system(root: &Path) -> io::Result<()> {
+    let (proc, dev) = (directory(root, "/proc")?, directory(root, "/dev")?);
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    mount_new("proc", &proc, flags, "")?;
+    for path in ["sys", "sysrq-trigger", "irq", "bus"].map(|name| proc.join(name)) {
+        if path.exists() {
+            bind_read_only(&path, &path)?;
+        }
+    }
+    // A user namespace cannot mount it if parts of it are masked. Few programs need it.
+    let _ = mount_new("sysfs", &directory(root, "/sys")?, flags | MsFlags::MS_RDONLY, "");
+    mount_new("tmpfs", &dev, MsFlags::MS_NOSUID, "mode=755")?;
+    mount_new("tmpfs", &dev.join("shm"), MsFlags::MS_NOSUID, "mode=1777")?;
+    for name in ["null", "zero", "full", "random", "urandom"] {
+        File::create(dev.join(name))?;
+        bind(&Path::new("/dev").join(name), &dev.join(name))?;
+    }
+    for (name, target) in [("fd", ""), ("stdin", "/0"), ("stdout", "/1"), ("stderr", "/2")] {
+        symlink(format!("/proc/self/fd{target}"), dev.join(name))?;
+    }
+    Ok(())
+}
+
+/// Returns the location of the container's directory `path`, and creates it if necessary.
+fn directory(root: &Path, path: impl AsRef<Path>) -> io::Result<PathBuf> {
+    let directory = root::resolve(root, path.as_ref())?;
+    let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
+    fs::create_dir_all(&directory).map_err(context(format!("cannot create {:?}", path.as_ref())))?;
+    for created in missing {
+        fs::set_permissions(created, Permissions::from_mode(0o755))?;
+    }
+    Ok(directory)
+}
+
+fn hand_over(path: &Path, owner: Owner) -> io::Result<()> {
+    match owner {
+        Some((uid, gid)) if path.metadata()?.uid() != uid => lchown(path, Some(uid), Some(gid)),
+        _ => Ok(()),
+    }
+}
+
+/// Copies the tree `from` with its modes and owners, and syncs it.
+fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
+    let metadata = from.symlink_metadata()?;
+    if metadata.is_dir() {
+        fs::create_dir(to)?;
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            copy_durably(&entry.path(), &to.join(entry.file_name()))?;
+        }
+        fs::set_permissions(to, metadata.permissions())?;
+    } else if metadata.is_file() {
+        fs::copy(from, to)?;
+    } else if metadata.is_symlink() {
+        symlink(fs::read_link(from)?, to)?;
+    } else {
+        return Ok(());
+    }
+    // This fails only for an id that the sandbox does not have.
+    let _ = lchown(to, Some(metadata.uid()), Some(metadata.gid()));
+    if metadata.is_symlink() {
+        return Ok(());
+    }
+    File::open(to)?.sync_all()
+}
+
+fn mount_new(kind: &str, target: &Path, flags: MsFlags, options: &str) -> io::Result<()> {
+    fs::create_dir_all(target)?;
+    let mounted = mount(Some(kind), target, Some(kind), flags, Some(options));
+    mounted.map_err(context(format!("cannot mount {kind}")))
+}
+
+fn bind(source: &Path, target: &Path) -> io::Result<()> {
+    let mounted = mount(Some(source), target, NONE, MsFlags::MS_BIND, NONE);
+    mounted.map_err(context(format!("cannot bind {source:?}")))
+}
+
+fn bind_read_only(source: &Path, target: &Path) -> io::Result<()> {
+    bind(source, target)?;
+    // A user namespace may not clear any of these flags.
+    let mut flags = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
+    flags |= MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+    flags.set(MsFlags::MS_NOEXEC, statvfs(target)?.flags().contains(FsFlags::ST_NOEXEC));
+    let mounted = mount(NONE, target, NONE, flags, NONE);
+    mounted.map_err(context(format!("cannot make {source:?} read-only")))
+}

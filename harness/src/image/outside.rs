@@ -1,0 +1,130 @@
+//! Detects data that a container keeps outside its volumes.
+//!
+//! A power loss affects only the node's disk. If a node has changed other files since its disk was
+//! last flushed, they survive although they may not have been synced, so the fault proves nothing.
+
+use super::container::upper_layer;
+use crate::store::files;
+use flate2::Crc;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::disk::{Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep};
+use ordeal_nemesis::internal::{Aim, CrashPoints};
+use ordeal_nemesis::proof::{Damaged, Lost};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The paths that hold no data in any image: the launcher's files, logs, caches and pid files.
+const SCRATCH: [&str; 7] = [
+    "/etc/hosts",
+    "/etc/hostname",
+    "/etc/resolv.conf",
+    "/run",
+    "/var/run",
+    "/var/log",
+    "/var/cache",
+];
+/// The size up to which files are compared by their contents, so that a configuration file that an
+/// entrypoint writes at every start does not count as changed.
+const COMPARED_BYTES_MAX: u64 = 1 << 20;
+
+/// The path of a file in a container, its length, and its checksum or modification time.
+type Version = (PathBuf, u64, i64);
+
+/// A disk backend whose power loss fails for a node that has data outside its disk.
+pub(crate) struct WatchedDisks {
+    disks: Arc<dyn Disks>,
+    /// The directory and the `scratch` paths of each node that runs in a container.
+    nodes: BTreeMap<Node, (PathBuf, Vec<String>)>,
+    /// The files of each node at the last flush.
+    flushed: Mutex<BTreeMap<Node, BTreeSet<Version>>>,
+}
+
+impl WatchedDisks {
+    pub(crate) fn new(disks: Arc<dyn Disks>, nodes: BTreeMap<Node, (PathBuf, Vec<String>)>) -> Self {
+        WatchedDisks {
+            disks,
+            nodes,
+            flushed: Mutex::default(),
+        }
+    }
+}
+
+/// Returns the files outside the volumes that may hold data.
+fn versions((home, scratch): &(PathBuf, Vec<String>)) -> BTreeSet<Version> {
+    let upper = upper_layer(home);
+    let version = |file: &Path| {
+        let path = Path::new("/").join(file.strip_prefix(&upper).ok()?);
+        let mut ignored = SCRATCH.into_iter().chain(scratch.iter().map(String::as_str));
+        let is_runtime_file = path.extension().is_some_and(|it| it == "pid" || it == "pyc")
+            || path.to_string_lossy().starts_with("/tmp/hsperfdata_");
+        if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
+            return None;
+        }
+        let metadata = file.metadata().ok().filter(|it| it.len() > 0)?;
+        let state = if metadata.len() <= COMPARED_BYTES_MAX {
+            let mut checksum = Crc::new();
+            checksum.update(&fs::read(file).ok()?);
+            checksum.sum().into()
+        } else {
+            metadata.mtime().wrapping_mul(1_000_000_000).wrapping_add(metadata.mtime_nsec())
+        };
+        Some((path, metadata.len(), state))
+    };
+    let regular = files(&upper).into_iter().filter(|file| file.is_file);
+    regular.filter_map(|file| version(&file.path)).collect()
+}
+
+/// Implements methods of [`Disks`] by calling those of `self.disks`.
+macro_rules! delegate {
+    ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {$(
+        fn $name(&self, $($argument: $type),*) -> $result {
+            self.disks.$name($($argument),*)
+        }
+    )*};
+}
+
+impl Disks for WatchedDisks {
+    fn flush(&self) -> Result<(), DiskError> {
+        let nodes = self.nodes.iter();
+        *self.flushed.lock() = nodes.map(|(node, it)| (*node, versions(it))).collect();
+        self.disks.flush()
+    }
+
+    fn lose_power(&self, node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError> {
+        let Some(container) = self.nodes.get(&node) else {
+            return self.disks.lose_power(node, keep, seed);
+        };
+        let lost = self.disks.lose_power(node, keep, seed)?;
+        let mut outside = versions(container);
+        // If the disk is empty, even unchanged files are the only data that the node has.
+        if !outside.is_empty()
+            && !files(&container.0.join("data")).is_empty()
+            && let Some(flushed) = self.flushed.lock().get(&node)
+        {
+            outside.retain(|version| !flushed.contains(version));
+        }
+        match outside.into_iter().max_by_key(|(_, length, _)| *length) {
+            None => Ok(lost),
+            Some((file, ..)) => Err(DiskError::OutsideVolumes { node, file }),
+        }
+    }
+
+    delegate! {
+        remember() -> ();
+        lost_files(node: Node) -> Vec<PathBuf>;
+        honors_sync() -> bool;
+        crash_points() -> Option<&Arc<CrashPoints>>;
+        install(node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError>;
+        met(id: DiskFaultId) -> Result<u64, DiskError>;
+        heal(id: DiskFaultId) -> Result<u64, DiskError>;
+        ailments() -> Vec<DiskFaultId>;
+        damage(node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError>;
+        damage_at(node: Node, at: (Damage, &Aim), seed: u64) -> Result<(Damaged, Aim), DiskError>;
+        repair(node: Node) -> Result<(), DiskError>;
+        unload() -> Result<(), DiskError>;
+    }
+}

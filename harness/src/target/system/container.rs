@@ -1,0 +1,104 @@
+//! The containers of the nodes whose role has an image.
+
+use super::description::{Placeholders, SHARED};
+use super::{ASSERTIONS_DIR, System};
+use crate::image::{self, Container, Running};
+use crate::target::{BoxFuture, NodeReport, Probe};
+use nix::mount::{MsFlags, mount};
+use ordeal_nemesis::Node;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// The file that shows that the command of a `one_shot` node has succeeded. It is in the node's
+/// directory as the container sees it.
+pub(super) const FINISHED: &str = "finished";
+
+/// Returns the container in which a task of a node runs, if the node has one.
+pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
+    let (site, home) = (values.site, values.home());
+    let role = site.role(values.node);
+    let image = values.description.unpacked_image(role)?.to_owned();
+    let shared = site.run_dir.join(SHARED);
+    let own = [site.dir.clone(), shared.clone(), home.join(ASSERTIONS_DIR)];
+    let declared = role.mounts.iter();
+    let declared = declared.map(|(target, source)| (target.into(), values.fill(source).into()));
+    let all = own.into_iter().map(|it| (it.clone(), it)).chain(declared);
+    let is_writable = |(_, source): &(PathBuf, PathBuf)| {
+        source.starts_with(&shared) || source.starts_with(&home)
+    };
+    let (writable, mounts): (BTreeMap<_, _>, _) = all.partition(is_writable);
+    Some(Container {
+        image,
+        joins,
+        hostname: hostnames(values).swap_remove(0),
+        hosts: hosts(values),
+        user: role.user.clone(),
+        workdir: role.workdir.clone(),
+        entrypoint: Some(Vec::new()),
+        inherits_command: false,
+        volumes: role.volumes.clone(),
+        mounts,
+        writable,
+        home,
+    })
+}
+
+/// Returns the names of a node. The first is its host name.
+fn hostnames(values: &Placeholders<'_>) -> Vec<String> {
+    let mut names = values.fill_all(&values.site.role(values.node).hostnames);
+    names.push(values.node.to_string());
+    names
+}
+
+/// Returns the lines of `/etc/hosts` for all nodes.
+fn hosts(values: &Placeholders<'_>) -> String {
+    let line = |node: Node| {
+        let names = hostnames(&Placeholders { node, ..*values }).join(" ");
+        format!("{} {names}\n", values.site.ip(node))
+    };
+    values.site.nodes().map(line).collect()
+}
+
+impl System {
+    /// Adds `hostnames` to the sandbox's `/etc/hosts`, because a server may refer clients to them.
+    pub(super) fn publish_hostnames(&self) -> io::Result<()> {
+        let Some(site) = self.site.get() else {
+            return Ok(());
+        };
+        if site.roles.iter().all(|role| role.hostnames.is_empty()) {
+            return Ok(());
+        }
+        let values = Placeholders::new(&self.description, &self.options, site, Node(1));
+        let (machine, path) = (Path::new("/etc/hosts"), site.run_dir.join("hostnames"));
+        fs::write(&path, [hosts(&values).into_bytes(), fs::read(machine)?].concat())?;
+        let none = None::<&str>;
+        Ok(mount(Some(&path), machine, none, MsFlags::MS_BIND, none)?)
+    }
+
+    /// Discards what the containers, which have exited, wrote outside their volumes.
+    pub(super) fn release_containers(&self) {
+        for site in self.site.get().filter(|_| self.description.has_images()).iter() {
+            site.nodes().for_each(|node| image::release(&site.home(node)));
+        }
+    }
+}
+
+/// A probe for a node without a port, which counts as up while its container runs.
+pub(super) struct ContainerProbe {
+    pub(super) home: PathBuf,
+    /// Whether the node's command must also have succeeded.
+    pub(super) is_one_shot: bool,
+}
+
+impl Probe for ContainerProbe {
+    fn look(&mut self) -> BoxFuture<'_, Option<NodeReport>> {
+        Box::pin(async move {
+            let marker = Running::of(&self.home)?.path(&self.home.join(FINISHED));
+            (!self.is_one_shot || marker.ok()?.exists()).then(|| NodeReport {
+                role: "up".to_owned(),
+                ..NodeReport::default()
+            })
+        })
+    }
+}

@@ -1,0 +1,162 @@
+//! The keys of a role that runs in a container, and the images that they refer to.
+
+use super::super::{Description, SystemError};
+use super::Role;
+use crate::image;
+use std::collections::BTreeSet;
+use std::path::{Component, Path};
+
+impl Role {
+    /// Returns the templates among the container's keys, each with its key.
+    pub(in crate::target::system::description) fn container_templates(
+        &self,
+    ) -> Vec<(String, String)> {
+        let entrypoint = self.entrypoint.iter().flatten().map(|it| ("entrypoint", it));
+        let hostnames = self.hostnames.iter().map(|it| ("hostnames", it));
+        let mounts = self.mounts.values().map(|it| ("mounts", it));
+        let all = entrypoint.chain(hostnames).chain(mounts);
+        all.map(|(key, text)| (format!("{}{key}", self.prefix), text.clone()))
+            .collect()
+    }
+
+    /// Validates the container's keys. An error has the key and a message.
+    pub(super) fn check_container(&self) -> Result<(), (&'static str, String)> {
+        let keys = [
+            ("entrypoint", self.entrypoint.is_some()),
+            ("workdir", self.workdir.is_some()),
+            ("volumes", !self.volumes.is_empty()),
+            ("scratch", !self.scratch.is_empty()),
+            ("mounts", !self.mounts.is_empty()),
+            ("hostnames", !self.hostnames.is_empty()),
+            ("one_shot", self.one_shot),
+        ];
+        if let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set && self.image.is_none()) {
+            return Err((key, "requires `image`".to_owned()));
+        }
+        let volumes = self.volumes.iter().map(|it| ("volumes", it));
+        let scratch = self.scratch.iter().map(|it| ("scratch", it));
+        let mounts = self.mounts.keys().map(|it| ("mounts", it));
+        let climbs = |path: &str| Path::new(path).components().any(|it| it == Component::ParentDir);
+        for (key, path) in volumes.chain(scratch).chain(mounts) {
+            if !path.starts_with('/') || climbs(path) {
+                return Err((key, format!("{path:?} must be an absolute path without `..`")));
+            }
+        }
+        let is_anchored = |it: &str| ["/", "{dir}/", "{shared}"].iter().any(|p| it.starts_with(p));
+        if let Some(source) = self.mounts.values().find(|it| !is_anchored(it) || climbs(it)) {
+            let message = "must start with /, {dir}/ or {shared}, and must not contain `..`";
+            return Err(("mounts", format!("{source:?} {message}")));
+        }
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.{}".contains(c);
+        let is_wrong = |name: &&String| name.is_empty() || !name.chars().all(is_plain);
+        match self.hostnames.iter().find(is_wrong) {
+            None => Ok(()),
+            Some(name) => {
+                let message = "must consist of letters, digits, `-`, `_`, `.` and placeholders";
+                Err(("hostnames", format!("{name:?} {message}")))
+            }
+        }
+    }
+}
+
+impl Description {
+    /// Returns true if some node runs in a container.
+    pub(crate) fn has_images(&self) -> bool {
+        self.image.is_some() || self.roles.values().any(|role| role.image.is_some())
+    }
+
+    /// Returns true unless no client connects to `role`, and its container shows that it is up.
+    pub(super) fn needs_port(&self, role: &Role) -> bool {
+        role.image.is_none() || role.serves_clients() && !self.test_commands
+    }
+
+    /// Returns the commands that are known to run outside a container, each with its key.
+    pub(in crate::target::system) fn host_commands<'a>(
+        &'a self,
+        roles: &'a [Role],
+    ) -> Vec<(String, &'a [String])> {
+        let mut commands = self.commands(roles);
+        let is_on_host = |key: &str| {
+            let mut hosted = roles.iter().filter(|role| role.image.is_none());
+            key == "client.command" || hosted.any(|role| key.starts_with(&role.prefix))
+        };
+        commands.retain(|(key, _)| !self.has_images() || is_on_host(key));
+        commands
+    }
+
+    pub(super) fn check_images(&self) -> Result<(), SystemError> {
+        match self.image_digests.values().find(|it| !image::is_digest(it)) {
+            None => Ok(()),
+            Some(digest) => Err(SystemError::at(
+                "image_digests",
+                format!("{digest:?} must be `sha256:` and 64 hexadecimal digits"),
+            )),
+        }
+    }
+
+    /// Checks that the description has either a client or test commands.
+    pub(in crate::target::system::description) fn check_test_commands(&self) -> Result<(), String> {
+        let has_client = !self.client.is_absent() || !self.workloads.is_empty();
+        Err(match self.test_commands {
+            true if !self.has_images() => "test_commands: requires `image`",
+            true if has_client => "test_commands: remove `workloads` and [client], or this key",
+            false if self.test_template.is_some() => "test_template: requires `test_commands`",
+            false if self.client.is_absent() => {
+                "client.command must start with an executable; add a [client] table that has one"
+            }
+            _ => return Ok(()),
+        }
+        .to_owned())
+    }
+
+    /// Makes the paths of archives absolute. A relative one starts at `directory`.
+    pub(in crate::target::system::description) fn locate_images(&mut self, directory: &Path) {
+        let of_roles = self.roles.values_mut().flat_map(|role| &mut role.image);
+        for source in of_roles.chain(&mut self.image) {
+            *source = image::locate(source, directory);
+        }
+        let digests = std::mem::take(&mut self.image_digests).into_iter();
+        let digests = digests.map(|(source, digest)| (image::locate(&source, directory), digest));
+        self.image_digests = digests.collect();
+    }
+
+    /// Unpacks the images that are not in the cache, and records the digests of all.
+    ///
+    /// # Errors
+    /// If an image is unavailable or invalid, or a mounted path of the machine does not exist.
+    pub(crate) fn fetch_images(&mut self) -> Result<(), SystemError> {
+        for role in self.roles() {
+            let is_missing = |it: &&String| !it.contains('{') && !Path::new(it).exists();
+            if let Some(source) = role.mounts.values().find(is_missing) {
+                let message = format!("{source} does not exist; create it, or remove the entry");
+                return Err(SystemError::at(format!("{}mounts", role.prefix), message));
+            }
+            let Some(source) = role.image.filter(|it| !self.unpacked_images.contains_key(it)) else {
+                continue;
+            };
+            let pinned = self.image_digests.get(&source).map(String::as_str);
+            let image = image::fetch(&source, pinned).map_err(|error| {
+                let message = format!("cannot use {source}: {error}");
+                SystemError::at(format!("{}image", role.prefix), message)
+            })?;
+            self.image_digests.insert(source.clone(), image.digest);
+            self.unpacked_images.insert(source, image.directory);
+        }
+        Ok(())
+    }
+
+    /// Returns the directory of the image of `role` in the cache.
+    pub(in crate::target::system) fn unpacked_image(&self, role: &Role) -> Option<&Path> {
+        Some(self.unpacked_images.get(role.image.as_ref()?)?)
+    }
+
+    /// Lists the images with the start of their digests, if there are any.
+    pub(in crate::target::system) fn describe_images(&self) -> Option<String> {
+        let each = self.image_digests.iter().map(|(source, digest)| {
+            let name = source.rsplit('/').next().unwrap_or(source);
+            format!("{name} ({digest:.19})")
+        });
+        let all = Vec::from_iter(BTreeSet::from_iter(each));
+        (!all.is_empty()).then(|| all.join(", "))
+    }
+}
