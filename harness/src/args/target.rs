@@ -25,6 +25,9 @@ pub(crate) struct NewArgs {
     /// Start from a copy of a built-in system; see `ordeal list`
     #[arg(long, value_name = "NAME", conflicts_with = "client")]
     pub(crate) like: Option<String>,
+    /// Convert the services of a compose file into roles. With --like, use that system's client
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from: Option<PathBuf>,
 }
 
 /// The language of a starter client.

@@ -1,6 +1,8 @@
 //! `ordeal target new`, which creates a starter target, and `ordeal target check`, which tests a
 //! target's client.
 
+mod conversion;
+
 use super::run::{runtime_failure, set_up};
 use super::run_report::shell_quote;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
@@ -14,6 +16,7 @@ use crate::store::TemporaryDirectory;
 use crate::target::Targets;
 use crate::target::system::{PYTHON_MODULE, build_command, built_in, built_in_files};
 use crate::verdict::Exit;
+use conversion::Client;
 use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::{Node, sandbox};
 use std::fs;
@@ -29,9 +32,7 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
     match command {
         TargetCommand::New(args) => match new(args) {
             Ok(message) => exit_after_printing(print(&message), Exit::Valid),
-            Err(error) => {
-                Failure::usage(format!("cannot write to {}: {error}", args.dir.display())).report()
-            }
+            Err(failure) => failure.report(),
         },
         TargetCommand::Check(args) => match check(args, targets) {
             Ok(exit) => exit,
@@ -58,14 +59,8 @@ fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
         Language::Shell => ("client.sh", include_str!("../../starter/client.sh")),
         Language::JavaScript => ("client.mjs", include_str!("../../starter/client.mjs")),
     };
-    let command = match language {
-        Language::Python => r#""python3", "{dir}/client.py""#,
-        Language::Go | Language::Rust => r#""{dir}/client""#,
-        Language::Shell => r#""bash", "{dir}/client.sh""#,
-        Language::JavaScript => r#""node", "{dir}/client.mjs""#,
-    };
     let description = include_str!("../../starter/target.toml");
-    let description = description.replace("NAME", name).replace("CLIENT", command);
+    let description = description.replace("NAME", name).replace("CLIENT", client_command(language));
     vec![
         ("target.toml", description),
         (
@@ -76,15 +71,27 @@ fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Writes the files of a new target. Returns the message for the user.
-fn new(args: &NewArgs) -> io::Result<String> {
-    fs::create_dir_all(&args.dir)?;
-    if fs::read_dir(&args.dir)?.next().is_some() {
-        return Err(io::Error::other(
-            "the directory is not empty; choose a new one",
-        ));
+/// Returns the start of the command of the starter client in `language`, as TOML strings.
+fn client_command(language: Language) -> &'static str {
+    match language {
+        Language::Python => r#""python3", "{dir}/client.py""#,
+        Language::Go | Language::Rust => r#""{dir}/client""#,
+        Language::Shell => r#""bash", "{dir}/client.sh""#,
+        Language::JavaScript => r#""node", "{dir}/client.mjs""#,
     }
-    let dir = args.dir.canonicalize()?;
+}
+
+/// Writes the files of a new target. Returns the message for the user.
+fn new(args: &NewArgs) -> Result<String, Failure> {
+    let unwritable =
+        |error: io::Error| Failure::usage(format!("cannot write to {}: {error}", args.dir.display()));
+    fs::create_dir_all(&args.dir).map_err(unwritable)?;
+    if fs::read_dir(&args.dir).map_err(unwritable)?.next().is_some() {
+        return Err(unwritable(io::Error::other(
+            "the directory is not empty; choose a new one",
+        )));
+    }
+    let dir = args.dir.canonicalize().map_err(unwritable)?;
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
     let name: String = name.chars().filter(is_plain).collect();
@@ -96,14 +103,20 @@ fn new(args: &NewArgs) -> io::Result<String> {
         }
         None => starter(name, args.client),
     };
+    let (mut report, mut has_client) = (String::new(), true);
+    if let Some(from) = &args.from {
+        let starter = || Client::starter(client_command(args.client));
+        let client = args.like.as_deref().map_or_else(starter, Client::built_in);
+        (report, has_client) = conversion::convert((from, &dir), name, &client, &mut files)?;
+    }
     // Every run has this module. The copy is for editors and type checkers.
     if files.iter().any(|(_, text)| text.contains("ordeal_client")) {
         files.push((PYTHON_MODULE.0, PYTHON_MODULE.1.to_owned()));
     }
     for (file, text) in &files {
         let path = dir.join(file);
-        fs::write(&path, text)?;
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+        fs::write(&path, text).map_err(unwritable)?;
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).map_err(unwritable)?;
     }
     // A name without a slash would be taken for a built-in target, and a leading dash for a flag.
     let path = if names::is_path(&args.dir.to_string_lossy()) {
@@ -115,10 +128,13 @@ fn new(args: &NewArgs) -> io::Result<String> {
     let build = files.iter().find_map(|(_, text)| build_command(text));
     let build = build.map_or_else(String::new, |build| format!("  (cd {target} && {build})\n"));
     let files: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
+    let is_example = has_client && args.from.is_some() && args.like.is_none();
+    let adapt = is_example.then(|| format!("  adapt {} to your system's protocol\n", files[1]));
+    let check = has_client.then(|| format!("  ordeal target check {target}\n"));
+    let steps = [adapt.unwrap_or_default(), build, check.unwrap_or_default()].concat();
     let files = files.join(", ");
     Ok(format!(
-        "Created {files} in {}. Next:\n{build}  ordeal target check {target}\n  \
-         ordeal run --target {target}\n",
+        "{report}Created {files} in {}. Next:\n{steps}  ordeal run --target {target}\n",
         args.dir.display()
     ))
 }
@@ -134,6 +150,12 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     };
     draft.read_files()?;
     let description = draft.system.clone().or_else(|| built_in(&args.target));
+    if description.as_ref().is_some_and(|it| it.test_commands) {
+        return Err(Failure::usage(format!(
+            "{} has test commands, and no client to check; use `ordeal run`",
+            args.target
+        )));
+    }
     let options = draft.options.clone().unwrap_or_default();
     let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));

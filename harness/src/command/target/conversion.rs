@@ -1,0 +1,92 @@
+//! `ordeal target new --from`: combines the roles of a compose file with a client.
+
+use crate::compose::{self, Import};
+use crate::failure::Failure;
+use crate::printable;
+use crate::target::system::built_in_files;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::fs;
+use toml::{Table, Value};
+
+/// The keys of a built-in system that belong to its client and its protocol, not to its servers.
+const CLIENT_KEYS: [&str; 5] = ["workloads", "rate", "guarantees", "client", "options"];
+
+/// The client of a new target.
+pub(super) struct Client {
+    /// The keys of the description that concern the client.
+    keys: Table,
+    /// The port to which it connects, if that is known.
+    port: Option<u16>,
+}
+
+impl Client {
+    /// Returns a client with `command`, which the user adapts to the system.
+    pub(super) fn starter(command: &str) -> Self {
+        let text = format!(
+            "workloads = ['register']\nclient = {{ protocol = 2, command = [{command}, '{{node}}'] }}"
+        );
+        Client {
+            keys: text.parse().expect("the text is valid TOML"),
+            port: None,
+        }
+    }
+
+    /// Returns the client of the built-in system `name`.
+    pub(super) fn built_in(name: &str) -> Self {
+        let parsed = built_in_files(name)[0].1.parse();
+        let mut keys: Table = parsed.expect("built-in descriptions are valid");
+        let port = keys.get("port").and_then(Value::as_integer);
+        keys.retain(|key, _| CLIENT_KEYS.contains(&key));
+        let command = keys["client"]["command"].to_string();
+        if let Some(Value::Table(options)) = keys.get_mut("options") {
+            options.retain(|name, _| command.contains(&format!("{{{name}}}")));
+        }
+        let port = port.and_then(|port| port.try_into().ok());
+        Client { keys, port }
+    }
+}
+
+/// Converts the compose file `from`, and copies the files that it mounts into `directory`. Replaces
+/// the description among `files`, and removes those that the result does not use. Returns the
+/// report for the user, and whether the target has a client.
+pub(super) fn convert(
+    (from, directory): (&Path, &Path),
+    name: &str,
+    client: &Client,
+    files: &mut Vec<(&str, String)>,
+) -> Result<(String, bool), Failure> {
+    let import = compose::import(from, client.port).map_err(|problem| {
+        Failure::usage(format!("cannot convert {}: {problem}", from.display()))
+    })?;
+    for (name, source) in &import.files {
+        let created = fs::create_dir_all(directory.join("mounts"));
+        let copied = created.and_then(|()| fs::copy(source, directory.join(name)));
+        copied.map_err(|error| Failure::usage(format!("cannot copy {}: {error}", source.display())))?;
+    }
+    let (keys, timeouts) = if import.has_test_commands {
+        ("test_commands = true\n".to_owned(), "command = \"2m\"\n")
+    } else {
+        (client.keys.to_string(), "")
+    };
+    let description = format!(
+        "# Converted from a compose file. All keys: docs/images.md and \
+         docs/reference/target-toml.md.\nname = \"{name}\"\n{keys}\n[timeouts]\nstartup = \"60s\"\n\
+         {timeouts}{}",
+        import.roles
+    );
+    files.retain(|(file, _)| file.starts_with("client") && !import.has_test_commands);
+    files.insert(0, ("target.toml", description));
+    Ok((report(&import), !import.has_test_commands))
+}
+
+fn report(import: &Import) -> String {
+    let mut text = String::new();
+    for (heading, lines) in [("Ignored keys", &import.ignored), ("Review", &import.notes)] {
+        if !lines.is_empty() {
+            let lines = lines.iter().map(|line| format!("  {}\n", printable::line(line)));
+            let _ = write!(text, "{heading}:\n{}", String::from_iter(lines));
+        }
+    }
+    text
+}

@@ -1,0 +1,184 @@
+//! Groups the services, selects the group that serves clients, and writes a role for each service.
+
+use super::service::{Condition, Service};
+use super::volumes::{self, Storage};
+use super::{Import, literal};
+use ordeal_nemesis::internal::is_reserved;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use toml::Value;
+
+/// Services that run the same program, and so are assumed to replicate each other.
+struct Group<'a> {
+    /// The name, if there are several services.
+    name: Option<String>,
+    services: Vec<&'a Service>,
+    is_one_shot: bool,
+}
+
+impl Group<'_> {
+    /// Returns the port that the compose file declares, preferably for `service` itself.
+    fn declared_port(&self, service: &Service) -> Option<u16> {
+        let all = [service].into_iter().chain(self.services.iter().copied());
+        all.flat_map(|it| &it.ports).next().copied()
+    }
+
+    /// Returns a key by which the group that most likely serves clients is the greatest.
+    fn rank(&self, client_port: Option<u16>) -> impl Ord {
+        let any = |has: &dyn Fn(&Service) -> bool| self.services.iter().any(|it| has(it));
+        let is_wanted = |port: &u16| Some(*port) == client_port;
+        (
+            !self.is_one_shot,
+            any(&|it| it.ports.iter().chain(&it.image_port).any(is_wanted)),
+            self.services.iter().map(|it| u32::from(it.count)).sum::<u32>(),
+            any(&|it| it.is_published),
+            any(&|it| !it.ports.is_empty() || it.image_port.is_some()),
+        )
+    }
+}
+
+/// Returns a name like `wanted` that is valid for a role and is not yet `taken`.
+fn claim(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
+    let name = wanted.to_lowercase();
+    let mut name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    if !name.starts_with(|c: char| c.is_ascii_lowercase()) {
+        name = format!("{suffix}-{name}").trim_end_matches('-').to_owned();
+    }
+    while is_reserved(&name) || !taken.insert(name.clone()) {
+        name = format!("{name}-{suffix}");
+    }
+    name
+}
+
+fn groups<'a>(services: &'a [Service], taken: &mut BTreeSet<String>) -> Vec<Group<'a>> {
+    let mut by_program: BTreeMap<_, Vec<&Service>> = BTreeMap::new();
+    for service in services {
+        let mut conditions = services.iter().filter_map(|it| it.dependencies.get(&service.name));
+        let is_one_shot = conditions.any(|it| *it == Condition::Completed);
+        let program = service.command.first().filter(|it| !it.starts_with('-'));
+        let entrypoint = service.entrypoint.as_ref().map(|it| it.first());
+        let job = is_one_shot.then_some(&service.name);
+        let key = (job, &service.image, entrypoint, program);
+        by_program.entry(key).or_default().push(service);
+    }
+    let groups = by_program.into_iter().map(|((job, ..), services)| {
+        let mut stem = services[0].name.clone();
+        while !services.iter().all(|it| it.name.starts_with(&stem)) {
+            stem.pop();
+        }
+        let stem = stem.trim_end_matches(|c: char| !c.is_alphabetic());
+        Group {
+            name: (services.len() > 1).then(|| claim(stem, "group", taken)),
+            services,
+            is_one_shot: job.is_some(),
+        }
+    });
+    groups.collect()
+}
+
+/// Returns the `[roles]` tables of `services`. `client_port` is the client's port, if it is known.
+pub(super) fn write(services: &[Service], client_port: Option<u16>, import: &mut Import) -> String {
+    let mut taken = BTreeSet::new();
+    let names = services.iter().map(|it| (&*it.name, claim(&it.name, "service", &mut taken)));
+    let names: BTreeMap<&str, String> = names.collect();
+    let groups = groups(services, &mut taken);
+    let serving = groups.iter().enumerate().rev().max_by_key(|(_, it)| it.rank(client_port));
+    let serving = serving.map(|(index, _)| index);
+    let attachments = Vec::from_iter(services.iter().map(|it| (&*it.attachments, it.count)));
+    let storage = volumes::assign(&attachments, import);
+    let storage = BTreeMap::from_iter(services.iter().map(|it| &it.name).zip(storage));
+    let mut text = String::new();
+    for (index, group) in groups.iter().enumerate() {
+        let members = Vec::from_iter(group.services.iter().map(|it| &*it.name)).join(", ");
+        import.notes.extend(group.name.as_ref().map(|name| {
+            format!("{members} run the same program, so they form the group {name}, which needs a \
+                     majority")
+        }));
+        let serves = Some(index) == serving;
+        let has_clients = serves && !import.has_test_commands;
+        let port = |service: &Service| {
+            let is_unchanged = service.entrypoint.is_none() && service.command.is_empty();
+            let exposed = service.image_port.filter(|_| has_clients || is_unchanged);
+            let port = client_port.filter(|_| serves).or(group.declared_port(service));
+            port.or(exposed).filter(|_| !group.is_one_shot)
+        };
+        import.notes.extend(has_clients.then(|| match port(group.services[0]) {
+            Some(port) => format!("clients connect to {members} on port {port}"),
+            None => format!("clients connect to {members}, whose port is unknown; set `port`"),
+        }));
+        for service in &group.services {
+            let after = Vec::from_iter(start_order(service, group, &names, import));
+            let placement = [
+                ("count", Some(service.count.into())),
+                ("group", group.name.clone().map(Value::from)),
+                ("port", port(service).or(has_clients.then_some(0)).map(|it| u32::from(it).into())),
+                ("serves_clients", (!serves).then_some(false.into())),
+                ("one_shot", group.is_one_shot.then_some(true.into())),
+                ("after", templates(&after)),
+            ];
+            text += &role(&names[&*service.name], service, placement, &storage[&service.name]);
+        }
+    }
+    text
+}
+
+/// Returns the roles that must be ready before `service` starts.
+fn start_order(
+    service: &Service,
+    group: &Group<'_>,
+    names: &BTreeMap<&str, String>,
+    import: &mut Import,
+) -> Vec<String> {
+    let mut after = Vec::new();
+    for (name, condition) in &service.dependencies {
+        // A replica may not become ready until its peers have started.
+        let is_peer = group.services.iter().any(|it| it.name == *name);
+        match names.get(&**name).filter(|_| !is_peer || *condition != Condition::Started) {
+            Some(role) => after.push(role.clone()),
+            None => import.ignored.push(format!("services.{}.depends_on.{name}", service.name)),
+        }
+    }
+    after
+}
+
+fn templates(words: &[String]) -> Option<Value> {
+    (!words.is_empty()).then(|| Vec::from_iter(words.iter().map(|it| literal(it))).into())
+}
+
+/// Returns the tables of one role. `placement` has the keys that depend on other services.
+fn role(
+    name: &str,
+    service: &Service,
+    placement: [(&str, Option<Value>); 6],
+    storage: &Storage,
+) -> String {
+    let paths = |paths: &[String]| (!paths.is_empty()).then(|| paths.to_vec().into());
+    let mut hostnames = Vec::from_iter(service.hostnames.iter().map(|it| literal(it)));
+    if service.count > 1 {
+        hostnames.insert(0, format!("{}-{{index}}", literal(&service.name)));
+    }
+    let entrypoint = service.entrypoint.as_deref();
+    let own = [
+        ("hostnames", paths(&hostnames)),
+        ("user", service.user.clone().map(Value::from)),
+        ("workdir", service.workdir.clone().map(Value::from)),
+        ("entrypoint", entrypoint.map(|it| templates(it).unwrap_or(Value::Array(Vec::new())))),
+        ("command", templates(&service.command)),
+        ("ready", templates(&service.health_check)),
+        ("stop_signal", service.stop_signal.clone().map(Value::from)),
+        ("volumes", paths(&storage.volumes)),
+        ("scratch", paths(&storage.scratch)),
+    ];
+    let mut text = format!("\n[roles.{name}]\nimage = {}\n", Value::from(&*service.image));
+    for (key, value) in placement.into_iter().chain(own) {
+        let _ = value.map(|value| writeln!(text, "{key} = {value}"));
+    }
+    let env = service.env.iter().map(|(name, value)| (name.clone(), literal(value)));
+    for (table, entries) in [("env", env.collect()), ("mounts", storage.mounts.clone())] {
+        if !entries.is_empty() {
+            let entries = toml::to_string(&entries).expect("strings serialize to TOML");
+            let _ = write!(text, "\n[roles.{name}.{table}]\n{entries}");
+        }
+    }
+    text
+}

@@ -1,0 +1,236 @@
+//! Variable interpolation and environment files, as the Compose Specification defines them.
+
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// The limit on the nesting of `${A:-${B}}`.
+const DEPTH_MAX: usize = 16;
+/// The limit on the length of an interpolated string.
+const BYTES_MAX: usize = 1 << 20;
+
+/// The variables that a compose file can refer to.
+#[derive(Default)]
+pub(super) struct Variables {
+    values: BTreeMap<String, String>,
+    /// The variables that were used without a value or a default.
+    pub(super) unset: BTreeSet<String>,
+}
+
+impl Variables {
+    /// Returns this process's environment, and then the variables in `directory/.env`.
+    pub(super) fn of_project(directory: &Path) -> Result<Self, String> {
+        let text = |it: std::ffi::OsString| it.into_string().ok();
+        let values = std::env::vars_os().filter_map(|(name, it)| Some((text(name)?, text(it)?)));
+        let mut variables = Variables {
+            values: values.collect(),
+            unset: BTreeSet::new(),
+        };
+        let path = directory.join(".env");
+        if path.is_file() {
+            for (name, value) in variables.read_file(&path)? {
+                variables.values.entry(name).or_insert(value);
+            }
+        }
+        Ok(variables)
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<String> {
+        self.values.get(name).cloned()
+    }
+
+    /// Reads the environment file at `path`.
+    pub(super) fn read_file(&mut self, path: &Path) -> Result<BTreeMap<String, String>, String> {
+        let parsed = self.parse_file(&super::read(path)?);
+        parsed.map_err(|problem| format!("{}: {problem}", path.display()))
+    }
+
+    fn parse_file(&mut self, text: &str) -> Result<BTreeMap<String, String>, String> {
+        let (mut entries, mut rest) = (BTreeMap::new(), text.trim_start_matches('\u{feff}'));
+        while !rest.is_empty() {
+            let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
+            let entry = line.split_once('=').filter(|_| !line.trim_start().starts_with('#'));
+            let name = entry.map_or(line, |(name, _)| name).trim();
+            let name = name.strip_prefix("export ").unwrap_or(name).trim();
+            let Some((before, unquoted)) = entry else {
+                entries.extend(self.get(name).map(|value| (name.to_owned(), value)));
+                rest = next;
+                continue;
+            };
+            let value = rest[before.len() + 1..].trim_start_matches([' ', '\t']);
+            let template;
+            (template, rest) = if value.starts_with(['"', '\'']) {
+                let unclosed = || format!("the value of {name} has no closing quote");
+                let (template, after) = unquote(value).ok_or_else(unclosed)?;
+                (template, after.split_once('\n').map_or("", |(_, next)| next))
+            } else {
+                let value = unquoted.split(" #").next().unwrap_or_default();
+                (value.trim().to_owned(), next)
+            };
+            let value = self.expand(&template, &entries, 0)?;
+            entries.insert(name.to_owned(), value);
+        }
+        Ok(entries)
+    }
+
+    /// Interpolates every string in `value`, whose key in the file is `key`.
+    pub(super) fn interpolate_all(&mut self, key: &str, value: &mut Value) -> Result<(), String> {
+        match value {
+            Value::String(text) => {
+                let expanded = self.expand(text, &BTreeMap::new(), 0);
+                *text = expanded.map_err(|problem| format!("{key}: {problem}"))?;
+            }
+            Value::Array(all) => all.iter_mut().try_for_each(|it| self.interpolate_all(key, it))?,
+            Value::Object(entries) => {
+                for (name, value) in entries {
+                    self.interpolate_all(&format!("{key}.{name}"), value)?;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Interpolates `text`. `earlier` has the preceding entries of an environment file.
+    fn expand(
+        &mut self,
+        text: &str,
+        earlier: &BTreeMap<String, String>,
+        depth: usize,
+    ) -> Result<String, String> {
+        let (mut expanded, mut rest) = (String::new(), text);
+        while let Some((before, after)) = rest.split_once('$') {
+            expanded += before;
+            let expression;
+            (expression, rest) = match after.strip_prefix('{') {
+                Some(inner) => braced(inner).ok_or_else(|| format!("{text:?} lacks a `}}`"))?,
+                None => after.split_at(name_length(after)),
+            };
+            if expression.is_empty() && !after.starts_with('{') {
+                expanded.push('$');
+                rest = rest.strip_prefix('$').unwrap_or(rest);
+                continue;
+            }
+            expanded += &self.evaluate(expression, earlier, depth + 1)?;
+            if expanded.len() > BYTES_MAX {
+                return Err("the value exceeds the limit of 1 MiB".to_owned());
+            }
+        }
+        Ok(expanded + rest)
+    }
+
+    /// Returns the value of `${expression}`.
+    fn evaluate(
+        &mut self,
+        expression: &str,
+        earlier: &BTreeMap<String, String>,
+        depth: usize,
+    ) -> Result<String, String> {
+        let invalid = || format!("invalid variable ${{{expression}}}; write $$ for a literal $");
+        let (name, modifier) = expression.split_at(name_length(expression));
+        if name.is_empty() || depth > DEPTH_MAX {
+            return Err(invalid());
+        }
+        let value = self.get(name).or_else(|| earlier.get(name).cloned());
+        if modifier.is_empty() {
+            self.unset.extend(value.is_none().then(|| name.to_owned()));
+            return Ok(value.unwrap_or_default());
+        }
+        let value = value.filter(|it| !it.is_empty() || !modifier.starts_with(':'));
+        let modifier = modifier.strip_prefix(':').unwrap_or(modifier);
+        match (modifier.split_at_checked(1).ok_or_else(invalid)?, value) {
+            (("-" | "?", _), Some(value)) => Ok(value),
+            (("-", other), None) | (("+", other), Some(_)) => self.expand(other, earlier, depth),
+            (("+", _), None) => Ok(String::new()),
+            (("?", why), None) => Err(format!("${name} is required ({why}); set it, also in .env")),
+            _ => Err(invalid()),
+        }
+    }
+}
+
+/// Returns the length of the variable name at the start of `text`.
+fn name_length(text: &str) -> usize {
+    let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    if text.starts_with(|c: char| c.is_ascii_digit()) {
+        return 0;
+    }
+    text.find(|c| !is_part(c)).unwrap_or(text.len())
+}
+
+/// Splits `text` around the brace that closes the one before it.
+fn braced(text: &str) -> Option<(&str, &str)> {
+    let mut open = 1;
+    let end = text.find(|c| {
+        open += i64::from(c == '{') - i64::from(c == '}');
+        open == 0
+    })?;
+    Some((&text[..end], &text[end + 1..]))
+}
+
+/// Returns the quoted value at the start of `text` as a template, and the text after it.
+fn unquote(text: &str) -> Option<(String, &str)> {
+    let (mut chars, mut template) = (text.chars(), String::new());
+    let quote = chars.next()?;
+    loop {
+        match (chars.next()?, quote) {
+            (c, _) if c == quote => return Some((template, chars.as_str())),
+            ('$', '\'') => template += "$$",
+            ('\\', '\'') if chars.as_str().starts_with('\'') => template.push(chars.next()?),
+            ('\\', '"') => match chars.next()? {
+                'n' => template.push('\n'),
+                'r' => template.push('\r'),
+                't' => template.push('\t'),
+                '$' => template += "$$",
+                c @ ('"' | '\\') => template.push(c),
+                c => template.extend(['\\', c]),
+            },
+            (c, _) => template.push(c),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz::fuzz;
+
+    const FILE: &str = "# a=1\nexport A = one # two\nB='$A\n\\'x'\nC=\"$A\\t\\$A\" # c\r\nSET\nNO\n";
+
+    fn variables() -> Variables {
+        let values = [("SET", "x"), ("EMPTY", "")].map(|(name, it)| (name.into(), it.into()));
+        Variables {
+            values: values.into(),
+            ..Variables::default()
+        }
+    }
+
+    #[test]
+    fn modifiers_distinguish_unset_from_empty() {
+        for (text, expected) in [
+            ("$SET/${SET}y $$SET $1 $", Some("x/xy $SET $1 $")),
+            ("${EMPTY:-a}${EMPTY-b}${NO-${NO:-c}}", Some("ac")),
+            ("${SET:+a}${EMPTY:+b}${EMPTY+c}${NO+d}", Some("ac")),
+            ("${EMPTY?a}${SET:?b}", Some("x")),
+            ("${EMPTY:?a}", None),
+            ("${SET", None),
+            ("${SET/a/b}", None),
+            ("${}", None),
+        ] {
+            let expanded = variables().expand(text, &BTreeMap::new(), 0);
+            assert_eq!(expanded.ok().as_deref(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn environment_file_has_quotes_comments_and_earlier_entries() {
+        let entries = variables().parse_file(FILE).unwrap();
+        let expected = [("A", "one"), ("B", "$A\n'x"), ("C", "one\t$A"), ("SET", "x")];
+        assert_eq!(entries, expected.map(|(name, it)| (name.into(), it.into())).into());
+    }
+
+    #[test]
+    fn environment_files_fuzzed() {
+        let samples = [FILE, "A=${NO:-${SET:+é}}\n"].map(str::to_owned);
+        fuzz("env_files", samples, |text| variables().parse_file(text).is_ok());
+    }
+}
