@@ -74,7 +74,9 @@ pub(crate) fn import(path: &Path, client_port: Option<u16>) -> Result<Import, St
     }
     import.ignored.extend(top.into_iter().map(|(key, _)| key));
     let unset = project.variables.unset.into_iter();
-    import.notes.extend(unset.map(|name| format!("${name} is not set, so it is empty")));
+    import
+        .notes
+        .extend(unset.map(|name| format!("${name} is not set, so it is empty")));
     inspect_images(&mut services, &mut import);
     import.has_test_commands &= client_port.is_none();
     import.roles = roles::write(&services, client_port, &mut import);
@@ -93,7 +95,9 @@ fn inspect_images(services: &mut [Service], import: &mut Import) {
         let source = &service.image;
         service.image_port = *ports.entry(source.clone()).or_insert_with(|| {
             let image = image::fetch(source, None).inspect_err(|error| {
-                import.notes.push(format!("cannot use the image {source} yet: {error}"));
+                import
+                    .notes
+                    .push(format!("cannot use the image {source} yet: {error}"));
             });
             let image = image.ok()?;
             import.has_test_commands |= image.has(TEST_COMMANDS);
@@ -107,7 +111,8 @@ fn inspect_images(services: &mut [Service], import: &mut Import) {
 impl Import {
     /// Reports the entries that remain in the mapping `key` as ignored.
     fn ignore_rest(&mut self, key: &str, rest: &Map<String, Value>) {
-        self.ignored.extend(rest.keys().map(|name| format!("{key}.{name}")));
+        self.ignored
+            .extend(rest.keys().map(|name| format!("{key}.{name}")));
     }
 }
 

@@ -9,13 +9,15 @@ mod events;
 mod progress;
 mod trace;
 
-pub(crate) use assertions::{AssertionSummary, ReachedEvents};
+pub(crate) use assertions::{
+    AssertionSummary, CommandCounts, CommandCoverage, ReachedEvents, WithoutHistory,
+};
 pub(crate) use coverage::{
     ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage,
     FaultOutcome, MissedRate, NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress,
     Service, ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
 };
-pub(crate) use events::{Assertion, AssertionType, NodeEvent, NodeEventKind};
+pub(crate) use events::{Assertion, AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
     NodeOutput, NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,

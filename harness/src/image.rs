@@ -33,12 +33,13 @@ pub(crate) const TEST_COMMANDS: &str = "/opt/antithesis/test/v1";
 /// Returns `source` with an absolute path if it refers to a file in `directory`, and unchanged if
 /// it is a name.
 pub(crate) fn locate(source: &str, directory: &Path) -> String {
-    let source = source.strip_prefix("{dir}/").map_or_else(
-        || source.to_owned(),
-        |relative| format!("./{relative}"),
-    );
+    let source = source
+        .strip_prefix("{dir}/")
+        .map_or_else(|| source.to_owned(), |relative| format!("./{relative}"));
     let path = split_tag(&source).0;
-    let is_archive = [".tar", ".tar.gz", ".tgz"].iter().any(|it| path.ends_with(it));
+    let is_archive = [".tar", ".tar.gz", ".tgz"]
+        .iter()
+        .any(|it| path.ends_with(it));
     let is_layout = directory.join(path).join("oci-layout").is_file();
     if is_archive || is_layout || path.starts_with('.') {
         let relative = source.trim_start_matches("./");

@@ -229,8 +229,16 @@ impl Plan {
         if let Some(test) = &self.maelstrom {
             return test.workload.name();
         }
+        if self.has_test_commands() {
+            return "test-commands";
+        }
         let custom = self.custom.as_ref();
         custom.map_or(self.workload.as_str(), |custom| &custom.name)
+    }
+
+    /// Returns true if the target's Antithesis test commands replace the workload.
+    pub(crate) fn has_test_commands(&self) -> bool {
+        self.system.as_ref().is_some_and(|it| it.test_commands)
     }
 
     /// Returns the meaning of the workload's operation names.

@@ -34,6 +34,7 @@ mod observer;
 mod tasks;
 
 // Clients.
+mod composer;
 mod gate;
 mod inspection;
 mod worker;
@@ -115,8 +116,12 @@ pub(crate) async fn run(
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
+    let has_test_commands = plan.has_test_commands();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
+        if has_test_commands {
+            return runner.run_test_commands().await;
+        }
         runner.crash_first_start().await?;
         if let Err(error) = runner.first_write().await {
             return runner.explain_failed_start(error).await;

@@ -99,6 +99,12 @@ pub(crate) const CRASH_POINTS: &str = "crash_points";
 /// The name of the coverage check that reports the steps before the final reads.
 pub(crate) const CLOSING: &str = "closing";
 
+/// The name of the finding that stands for the history checks in a run of test commands.
+pub(crate) const NO_HISTORY: &str = "no_history";
+
+/// The name of the coverage check that counts the test commands.
+pub(crate) const TEST_COMMANDS: &str = "test_commands";
+
 /// The version of the `verdict.json` format that this program writes.
 pub(crate) const FORMAT: u32 = 1;
 

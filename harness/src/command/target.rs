@@ -60,7 +60,9 @@ fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
         Language::JavaScript => ("client.mjs", include_str!("../../starter/client.mjs")),
     };
     let description = include_str!("../../starter/target.toml");
-    let description = description.replace("NAME", name).replace("CLIENT", client_command(language));
+    let description = description
+        .replace("NAME", name)
+        .replace("CLIENT", client_command(language));
     vec![
         ("target.toml", description),
         (
@@ -83,10 +85,15 @@ fn client_command(language: Language) -> &'static str {
 
 /// Writes the files of a new target. Returns the message for the user.
 fn new(args: &NewArgs) -> Result<String, Failure> {
-    let unwritable =
-        |error: io::Error| Failure::usage(format!("cannot write to {}: {error}", args.dir.display()));
+    let unwritable = |error: io::Error| {
+        Failure::usage(format!("cannot write to {}: {error}", args.dir.display()))
+    };
     fs::create_dir_all(&args.dir).map_err(unwritable)?;
-    if fs::read_dir(&args.dir).map_err(unwritable)?.next().is_some() {
+    if fs::read_dir(&args.dir)
+        .map_err(unwritable)?
+        .next()
+        .is_some()
+    {
         return Err(unwritable(io::Error::other(
             "the directory is not empty; choose a new one",
         )));

@@ -30,7 +30,10 @@ impl Group<'_> {
         (
             !self.is_one_shot,
             any(&|it| it.ports.iter().chain(&it.image_port).any(is_wanted)),
-            self.services.iter().map(|it| u32::from(it.count)).sum::<u32>(),
+            self.services
+                .iter()
+                .map(|it| u32::from(it.count))
+                .sum::<u32>(),
             any(&|it| it.is_published),
             any(&|it| !it.ports.is_empty() || it.image_port.is_some()),
         )
@@ -53,7 +56,9 @@ fn claim(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
 fn groups<'a>(services: &'a [Service], taken: &mut BTreeSet<String>) -> Vec<Group<'a>> {
     let mut by_program: BTreeMap<_, Vec<&Service>> = BTreeMap::new();
     for service in services {
-        let mut conditions = services.iter().filter_map(|it| it.dependencies.get(&service.name));
+        let mut conditions = services
+            .iter()
+            .filter_map(|it| it.dependencies.get(&service.name));
         let is_one_shot = conditions.any(|it| *it == Condition::Completed);
         let program = service.command.first().filter(|it| !it.starts_with('-'));
         let entrypoint = service.entrypoint.as_ref().map(|it| it.first());
@@ -79,10 +84,16 @@ fn groups<'a>(services: &'a [Service], taken: &mut BTreeSet<String>) -> Vec<Grou
 /// Returns the `[roles]` tables of `services`. `client_port` is the client's port, if it is known.
 pub(super) fn write(services: &[Service], client_port: Option<u16>, import: &mut Import) -> String {
     let mut taken = BTreeSet::new();
-    let names = services.iter().map(|it| (&*it.name, claim(&it.name, "service", &mut taken)));
+    let names = services
+        .iter()
+        .map(|it| (&*it.name, claim(&it.name, "service", &mut taken)));
     let names: BTreeMap<&str, String> = names.collect();
     let groups = groups(services, &mut taken);
-    let serving = groups.iter().enumerate().rev().max_by_key(|(_, it)| it.rank(client_port));
+    let serving = groups
+        .iter()
+        .enumerate()
+        .rev()
+        .max_by_key(|(_, it)| it.rank(client_port));
     let serving = serving.map(|(index, _)| index);
     let attachments = Vec::from_iter(services.iter().map(|it| (&*it.attachments, it.count)));
     let storage = volumes::assign(&attachments, import);
@@ -91,32 +102,48 @@ pub(super) fn write(services: &[Service], client_port: Option<u16>, import: &mut
     for (index, group) in groups.iter().enumerate() {
         let members = Vec::from_iter(group.services.iter().map(|it| &*it.name)).join(", ");
         import.notes.extend(group.name.as_ref().map(|name| {
-            format!("{members} run the same program, so they form the group {name}, which needs a \
-                     majority")
+            format!(
+                "{members} run the same program, so they form the group {name}, which needs a \
+                     majority"
+            )
         }));
         let serves = Some(index) == serving;
         let has_clients = serves && !import.has_test_commands;
         let port = |service: &Service| {
             let is_unchanged = service.entrypoint.is_none() && service.command.is_empty();
             let exposed = service.image_port.filter(|_| has_clients || is_unchanged);
-            let port = client_port.filter(|_| serves).or(group.declared_port(service));
+            let port = client_port
+                .filter(|_| serves)
+                .or(group.declared_port(service));
             port.or(exposed).filter(|_| !group.is_one_shot)
         };
-        import.notes.extend(has_clients.then(|| match port(group.services[0]) {
-            Some(port) => format!("clients connect to {members} on port {port}"),
-            None => format!("clients connect to {members}, whose port is unknown; set `port`"),
-        }));
+        import
+            .notes
+            .extend(has_clients.then(|| match port(group.services[0]) {
+                Some(port) => format!("clients connect to {members} on port {port}"),
+                None => format!("clients connect to {members}, whose port is unknown; set `port`"),
+            }));
         for service in &group.services {
             let after = Vec::from_iter(start_order(service, group, &names, import));
             let placement = [
                 ("count", Some(service.count.into())),
                 ("group", group.name.clone().map(Value::from)),
-                ("port", port(service).or(has_clients.then_some(0)).map(|it| u32::from(it).into())),
+                (
+                    "port",
+                    port(service)
+                        .or(has_clients.then_some(0))
+                        .map(|it| u32::from(it).into()),
+                ),
                 ("serves_clients", (!serves).then_some(false.into())),
                 ("one_shot", group.is_one_shot.then_some(true.into())),
                 ("after", templates(&after)),
             ];
-            text += &role(&names[&*service.name], service, placement, &storage[&service.name]);
+            text += &role(
+                &names[&*service.name],
+                service,
+                placement,
+                &storage[&service.name],
+            );
         }
     }
     text
@@ -133,9 +160,14 @@ fn start_order(
     for (name, condition) in &service.dependencies {
         // A replica may not become ready until its peers have started.
         let is_peer = group.services.iter().any(|it| it.name == *name);
-        match names.get(&**name).filter(|_| !is_peer || *condition != Condition::Started) {
+        match names
+            .get(&**name)
+            .filter(|_| !is_peer || *condition != Condition::Started)
+        {
             Some(role) => after.push(role.clone()),
-            None => import.ignored.push(format!("services.{}.depends_on.{name}", service.name)),
+            None => import
+                .ignored
+                .push(format!("services.{}.depends_on.{name}", service.name)),
         }
     }
     after
@@ -162,18 +194,27 @@ fn role(
         ("hostnames", paths(&hostnames)),
         ("user", service.user.clone().map(Value::from)),
         ("workdir", service.workdir.clone().map(Value::from)),
-        ("entrypoint", entrypoint.map(|it| templates(it).unwrap_or(Value::Array(Vec::new())))),
+        (
+            "entrypoint",
+            entrypoint.map(|it| templates(it).unwrap_or(Value::Array(Vec::new()))),
+        ),
         ("command", templates(&service.command)),
         ("ready", templates(&service.health_check)),
         ("stop_signal", service.stop_signal.clone().map(Value::from)),
         ("volumes", paths(&storage.volumes)),
         ("scratch", paths(&storage.scratch)),
     ];
-    let mut text = format!("\n[roles.{name}]\nimage = {}\n", Value::from(&*service.image));
+    let mut text = format!(
+        "\n[roles.{name}]\nimage = {}\n",
+        Value::from(&*service.image)
+    );
     for (key, value) in placement.into_iter().chain(own) {
         let _ = value.map(|value| writeln!(text, "{key} = {value}"));
     }
-    let env = service.env.iter().map(|(name, value)| (name.clone(), literal(value)));
+    let env = service
+        .env
+        .iter()
+        .map(|(name, value)| (name.clone(), literal(value)));
     for (table, entries) in [("env", env.collect()), ("mounts", storage.mounts.clone())] {
         if !entries.is_empty() {
             let entries = toml::to_string(&entries).expect("strings serialize to TOML");

@@ -118,9 +118,11 @@ impl Keys<'_, '_> {
     /// options of each entry, by name.
     fn named(&mut self, name: &str) -> Result<BTreeMap<String, (String, Options)>, String> {
         let entries = match self.take(name) {
-            (key, Some(names @ Value::Array(_))) => {
-                Map::from_iter(texts(&key, Some(names))?.into_iter().map(|it| (it, Value::Null)))
-            }
+            (key, Some(names @ Value::Array(_))) => Map::from_iter(
+                texts(&key, Some(names))?
+                    .into_iter()
+                    .map(|it| (it, Value::Null)),
+            ),
             (key, value) => mapping(&key, value)?,
         };
         let each = entries.into_iter().map(|(entry, options)| {
@@ -147,7 +149,8 @@ impl Keys<'_, '_> {
             (key, Some(Value::String(line))) => {
                 // Compose has no comments in commands.
                 let words = shlex::split(&line.replace('#', "\0"));
-                let words = words.ok_or_else(|| format!("{key}: {line:?} has an unclosed quote"))?;
+                let words =
+                    words.ok_or_else(|| format!("{key}: {line:?} has an unclosed quote"))?;
                 Ok(Some(words.iter().map(|it| it.replace('\0', "#")).collect()))
             }
             (key, words) => texts(&key, words).map(Some),
@@ -155,7 +158,11 @@ impl Keys<'_, '_> {
     }
 
     fn stop_signal(&mut self) -> Option<String> {
-        let name = self.rest.get("stop_signal")?.as_str()?.trim_start_matches("SIG");
+        let name = self
+            .rest
+            .get("stop_signal")?
+            .as_str()?
+            .trim_start_matches("SIG");
         let known = ["TERM", "INT", "QUIT", "USR1", "USR2"];
         let name = known.into_iter().find(|known| *known == name)?;
         self.rest.remove("stop_signal").map(|_| name.to_owned())
@@ -170,7 +177,10 @@ impl Keys<'_, '_> {
             let aliases = texts(&key, options.remove("aliases"))?;
             self.project.import.ignore_rest(&key, &options);
             // Every node can reach every other, whatever its networks are.
-            self.project.import.ignored.extend((aliases.is_empty()).then_some(key));
+            self.project
+                .import
+                .ignored
+                .extend((aliases.is_empty()).then_some(key));
             names.extend(aliases);
         }
         let mut seen = std::collections::BTreeSet::new();
@@ -187,7 +197,10 @@ impl Keys<'_, '_> {
                 file = options.remove("path").unwrap_or_default();
                 self.project.import.ignore_rest(&key, &options);
             }
-            let path = self.project.directory.join(text(&key, Some(file))?.unwrap_or_default());
+            let path = self
+                .project
+                .directory
+                .join(text(&key, Some(file))?.unwrap_or_default());
             if is_required || path.exists() {
                 let entries = self.project.variables.read_file(&path);
                 env.extend(entries.map_err(|problem| format!("{key}: {problem}"))?);
@@ -197,7 +210,9 @@ impl Keys<'_, '_> {
         let entries = match entries {
             Some(Value::Array(_)) => Map::from_iter(texts(&key, entries)?.iter().map(|entry| {
                 let pair = entry.split_once('=');
-                pair.map_or((entry.clone(), Value::Null), |(name, it)| (name.into(), it.into()))
+                pair.map_or((entry.clone(), Value::Null), |(name, it)| {
+                    (name.into(), it.into())
+                })
             })),
             entries => mapping(&key, entries)?,
         };
@@ -249,11 +264,18 @@ impl Keys<'_, '_> {
     fn ports(&mut self, name: &str) -> Result<Vec<u16>, String> {
         let ((key, entries), mut ports) = (self.take(name), Vec::new());
         for entry in list(entries) {
-            let short = entry.get("target").unwrap_or(&entry).as_str().unwrap_or_default();
+            let short = entry
+                .get("target")
+                .unwrap_or(&entry)
+                .as_str()
+                .unwrap_or_default();
             if short.ends_with("/udp") || entry.get("protocol").is_some_and(|it| it == "udp") {
                 continue;
             }
-            let last = short.rsplit(':').next().and_then(|it| it.split(['-', '/']).next());
+            let last = short
+                .rsplit(':')
+                .next()
+                .and_then(|it| it.split(['-', '/']).next());
             let port = last.and_then(|it| it.parse::<u16>().ok());
             ports.push(port.ok_or_else(|| format!("{key}: {entry} is not a port"))?);
         }

@@ -49,7 +49,9 @@ impl Variables {
         let (mut entries, mut rest) = (BTreeMap::new(), text.trim_start_matches('\u{feff}'));
         while !rest.is_empty() {
             let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
-            let entry = line.split_once('=').filter(|_| !line.trim_start().starts_with('#'));
+            let entry = line
+                .split_once('=')
+                .filter(|_| !line.trim_start().starts_with('#'));
             let name = entry.map_or(line, |(name, _)| name).trim();
             let name = name.strip_prefix("export ").unwrap_or(name).trim();
             let Some((before, unquoted)) = entry else {
@@ -62,7 +64,10 @@ impl Variables {
             (template, rest) = if value.starts_with(['"', '\'']) {
                 let unclosed = || format!("the value of {name} has no closing quote");
                 let (template, after) = unquote(value).ok_or_else(unclosed)?;
-                (template, after.split_once('\n').map_or("", |(_, next)| next))
+                (
+                    template,
+                    after.split_once('\n').map_or("", |(_, next)| next),
+                )
             } else {
                 let value = unquoted.split(" #").next().unwrap_or_default();
                 (value.trim().to_owned(), next)
@@ -80,7 +85,9 @@ impl Variables {
                 let expanded = self.expand(text, &BTreeMap::new(), 0);
                 *text = expanded.map_err(|problem| format!("{key}: {problem}"))?;
             }
-            Value::Array(all) => all.iter_mut().try_for_each(|it| self.interpolate_all(key, it))?,
+            Value::Array(all) => all
+                .iter_mut()
+                .try_for_each(|it| self.interpolate_all(key, it))?,
             Value::Object(entries) => {
                 for (name, value) in entries {
                     self.interpolate_all(&format!("{key}.{name}"), value)?;
@@ -194,7 +201,8 @@ mod tests {
     use super::*;
     use crate::fuzz::fuzz;
 
-    const FILE: &str = "# a=1\nexport A = one # two\nB='$A\n\\'x'\nC=\"$A\\t\\$A\" # c\r\nSET\nNO\n";
+    const FILE: &str =
+        "# a=1\nexport A = one # two\nB='$A\n\\'x'\nC=\"$A\\t\\$A\" # c\r\nSET\nNO\n";
 
     fn variables() -> Variables {
         let values = [("SET", "x"), ("EMPTY", "")].map(|(name, it)| (name.into(), it.into()));
@@ -224,13 +232,23 @@ mod tests {
     #[test]
     fn environment_file_has_quotes_comments_and_earlier_entries() {
         let entries = variables().parse_file(FILE).unwrap();
-        let expected = [("A", "one"), ("B", "$A\n'x"), ("C", "one\t$A"), ("SET", "x")];
-        assert_eq!(entries, expected.map(|(name, it)| (name.into(), it.into())).into());
+        let expected = [
+            ("A", "one"),
+            ("B", "$A\n'x"),
+            ("C", "one\t$A"),
+            ("SET", "x"),
+        ];
+        assert_eq!(
+            entries,
+            expected.map(|(name, it)| (name.into(), it.into())).into()
+        );
     }
 
     #[test]
     fn environment_files_fuzzed() {
         let samples = [FILE, "A=${NO:-${SET:+é}}\n"].map(str::to_owned);
-        fuzz("env_files", samples, |text| variables().parse_file(text).is_ok());
+        fuzz("env_files", samples, |text| {
+            variables().parse_file(text).is_ok()
+        });
     }
 }

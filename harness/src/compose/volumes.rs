@@ -55,7 +55,8 @@ impl Attachment {
     ) -> Result<Option<Self>, String> {
         let (kind, source, target, is_read_only) = match entry {
             Value::Object(mut options) => {
-                let mut take = |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
+                let mut take =
+                    |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
                 let (kind, source, target) = (take("type")?, take("source")?, take("target")?);
                 let is_read_only = take("read_only")? == "true";
                 import.ignore_rest(&format!("{key}[{target}]"), &options);
@@ -66,11 +67,18 @@ impl Attachment {
                 let (source, rest) = short.split_once(':').unwrap_or(("", &short));
                 let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
                 let is_read_only = modes.split(',').any(|mode| mode == "ro");
-                (String::new(), source.to_owned(), target.to_owned(), is_read_only)
+                (
+                    String::new(),
+                    source.to_owned(),
+                    target.to_owned(),
+                    is_read_only,
+                )
             }
         };
         if !target.starts_with('/') {
-            return Err(format!("{key}: the path {target:?} in the container must be absolute"));
+            return Err(format!(
+                "{key}: the path {target:?} in the container must be absolute"
+            ));
         }
         let path = match (source.strip_prefix("~/"), std::env::home_dir()) {
             (Some(rest), Some(home)) => home.join(rest),
@@ -86,7 +94,9 @@ impl Attachment {
             _ if path.is_file() => Source::File(path),
             _ if path.is_dir() => {
                 import.notes.extend((!is_read_only).then(|| {
-                    format!("{key}: {target} is read-only; list it in `volumes` for a writable copy")
+                    format!(
+                        "{key}: {target} is read-only; list it in `volumes` for a writable copy"
+                    )
                 }));
                 Source::Directory(path)
             }
@@ -123,7 +133,9 @@ pub(super) fn assign(services: &[(&[Attachment], u8)], import: &mut Import) -> V
                 format!("{{shared}}/{}", name(volume.as_ref()))
             }
             Source::File(path) => {
-                import.files.insert(format!("mounts/{}", name(path)), path.clone());
+                import
+                    .files
+                    .insert(format!("mounts/{}", name(path)), path.clone());
                 format!("{{dir}}/mounts/{}", name(path))
             }
             Source::Directory(path) => super::literal(&path.display().to_string()),

@@ -70,7 +70,8 @@ impl Reader<'_> {
             if depth_of(&value) > DEPTH_MAX {
                 return Err(self.error("the document is nested too deeply"));
             }
-            self.anchors.insert(anchor, (value.clone(), self.size - before));
+            self.anchors
+                .insert(anchor, (value.clone(), self.size - before));
         }
         Ok(Some(value))
     }

@@ -19,6 +19,9 @@ pub(crate) struct AssertionSummary {
     pub(crate) excused: usize,
     /// The number of state digests that were compared with another node's.
     pub(crate) digests: u64,
+    /// The number of test commands that exited with 0, if the target has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) commands: Option<u64>,
 }
 
 /// The result of the `events` check.
@@ -27,4 +30,32 @@ pub(crate) struct ReachedEvents {
     /// The number of occurrences of each log event and of each assertion that is meant to be
     /// reached. An SDK reports an assertion once per process.
     pub(crate) counts: BTreeMap<String, u64>,
+}
+
+/// The result of the `test_commands` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct CommandCoverage {
+    /// The counts of each command of the run's template, by name.
+    pub(crate) commands: BTreeMap<String, CommandCounts>,
+    /// Whether some driver or `anytime_` command ended by itself.
+    pub(crate) has_driven: bool,
+    /// The first command that ran without faults and did not end by itself.
+    pub(crate) unfinished: Option<String>,
+}
+
+/// The number of times that a test command ended in each way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct CommandCounts {
+    pub(crate) succeeded: u64,
+    pub(crate) failed: u64,
+    pub(crate) killed: u64,
+}
+
+/// The result of a check that would use the history, in a run that has none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum WithoutHistory {
+    NotChecked,
+    /// Every node was up after the last heal.
+    NodesUp,
 }

@@ -27,6 +27,20 @@ pub(crate) enum NodeEventKind {
     LogFailure { line: String, is_sanitizer: bool },
     /// An SDK declared or evaluated an assertion.
     Assertion(Assertion),
+    /// A process sent Antithesis's `setup_complete`.
+    SetupComplete,
+    /// A test command was found, or has ended.
+    TestCommand {
+        /// The names of its template and its file, separated by a slash.
+        name: String,
+        /// Whether it runs while faults are injected.
+        is_driver: bool,
+        #[serde(flatten)]
+        outcome: CommandOutcome,
+        /// The last line of its output, if it failed.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        line: String,
+    },
     /// The node's state digest differs from the one that `other` reported for the same index.
     Divergence {
         index: u64,
@@ -36,6 +50,22 @@ pub(crate) enum NodeEventKind {
     },
     /// The target's auditor found a violation in the traces.
     TraceViolation { description: String },
+}
+
+/// What happened to a test command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub(crate) enum CommandOutcome {
+    /// It belongs to the run's template.
+    Found,
+    Succeeded,
+    Failed {
+        code: i32,
+    },
+    /// Its container ended while it ran.
+    Interrupted,
+    /// It was still running at its timeout, or when the run stopped early.
+    TimedOut,
 }
 
 /// An assertion record of an Antithesis SDK, with the field names of that format.
@@ -94,6 +124,10 @@ impl NodeEventKind {
     pub(crate) fn is_violation(&self) -> bool {
         match self {
             NodeEventKind::Status { .. } | NodeEventKind::LogEvent { .. } => false,
+            NodeEventKind::SetupComplete => false,
+            NodeEventKind::TestCommand { outcome, .. } => {
+                matches!(outcome, CommandOutcome::Failed { .. })
+            }
             NodeEventKind::Assertion(assertion) => assertion.is_violated(),
             _ => true,
         }
@@ -106,7 +140,7 @@ impl NodeEventKind {
             NodeEventKind::LogFailure {
                 is_sanitizer: false,
                 ..
-            }
+            } | NodeEventKind::TestCommand { .. }
         )
     }
 }

@@ -125,7 +125,9 @@ impl Archive {
     fn document(&self, name: &str) -> io::Result<Vec<u8>> {
         let (mut member, mut bytes) = (self.member(name)?, Vec::new());
         if member.limit() > DOCUMENT_BYTES_MAX {
-            return Err(io::Error::other(format!("{name} exceeds the limit of 4 MiB")));
+            return Err(io::Error::other(format!(
+                "{name} exceeds the limit of 4 MiB"
+            )));
         }
         member.read_to_end(&mut bytes)?;
         let stem = name.rsplit(['/', ':']).next().unwrap_or_default();

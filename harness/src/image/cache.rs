@@ -59,7 +59,8 @@ impl Cache {
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
         let is_own = |path: &PathBuf| {
             let owner = path.ancestors().find_map(|it| it.metadata().ok());
-            path.is_absolute() && owner.is_some_and(|it| [0, geteuid().as_raw()].contains(&it.uid()))
+            path.is_absolute()
+                && owner.is_some_and(|it| [0, geteuid().as_raw()].contains(&it.uid()))
         };
         let account = User::from_uid(geteuid()).ok().flatten();
         let candidates = [
@@ -77,9 +78,15 @@ impl Cache {
         let advice = "set ORDEAL_CACHE_DIR to the absolute path of a directory of your own";
         let missing = || io::Error::other(format!("there is no cache directory; {advice}"));
         let cache = Cache::locate().ok_or_else(missing)?;
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(&cache.0);
+        let created = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&cache.0);
         created.map_err(|error| {
-            io::Error::other(format!("cannot create {}: {error}; {advice}", cache.0.display()))
+            io::Error::other(format!(
+                "cannot create {}: {error}; {advice}",
+                cache.0.display()
+            ))
         })?;
         Ok(cache)
     }
@@ -175,7 +182,12 @@ impl Change<'_> {
         let layers = layers.collect::<io::Result<Vec<_>>>();
         let layers = layers.map_err(context("cannot read a layer"))?;
         print_error_line(format_args!("unpacking {}", printable::line(source)));
-        let bar = ProgressBar::new(layers.iter().map(io::Take::limit).fold(0, u64::saturating_add));
+        let bar = ProgressBar::new(
+            layers
+                .iter()
+                .map(io::Take::limit)
+                .fold(0, u64::saturating_add),
+        );
         let style = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes}");
         bar.set_style(style.expect("the template is valid"));
         let directory = self.partial.join("image");

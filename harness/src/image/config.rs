@@ -106,7 +106,9 @@ impl Account {
         let (users, groups) = (table(root, "etc/passwd"), table(root, "etc/group"));
         let is_named = |row: &&Vec<String>, name: &str| row[0] == name || row[2] == name;
         let unknown = |kind: &str, name: &str| {
-            io::Error::other(format!("the image has no {kind} {name}; set `user` to a number"))
+            io::Error::other(format!(
+                "the image has no {kind} {name}; set `user` to a number"
+            ))
         };
         let entry = users.iter().find(|row| is_named(row, user));
         let uid = entry.map_or(user, |row| &row[2]).parse();
@@ -124,7 +126,10 @@ impl Account {
             uid: uid.map_err(|_| unknown("user", user))?,
             gid: gid.parse().map_err(|_| unknown("group", gid))?,
             groups: groups.filter_map(|row| row[2].parse().ok()).collect(),
-            home: entry.and_then(|row| row.get(5)).map_or("/", |it| it).to_owned(),
+            home: entry
+                .and_then(|row| row.get(5))
+                .map_or("/", |it| it)
+                .to_owned(),
         })
     }
 }
@@ -138,7 +143,9 @@ fn table(root: &Path, name: &str) -> Vec<Vec<String>> {
         let _ = file.take(ACCOUNTS_BYTES_MAX).read_to_end(&mut bytes);
     }
     let text = String::from_utf8_lossy(&bytes);
-    let rows = text.lines().map(|line| Vec::from_iter(line.split(':').map(str::to_owned)));
+    let rows = text
+        .lines()
+        .map(|line| Vec::from_iter(line.split(':').map(str::to_owned)));
     rows.filter(|row| row.len() >= 4).collect()
 }
 

@@ -92,7 +92,11 @@ impl Running {
     pub(crate) fn of(home: &Path) -> Option<Self> {
         let mut file = File::open(home.join(PID_FILE)).ok()?;
         file.try_lock_shared().err()?;
-        io::read_to_string(&mut file).ok()?.parse().ok().map(Running)
+        io::read_to_string(&mut file)
+            .ok()?
+            .parse()
+            .ok()
+            .map(Running)
     }
 
     /// Returns the location at which this process can read the container's `path`.
@@ -137,7 +141,8 @@ impl Container {
             // The directory must exist before the user may lack the permission to create it.
             let process = self.process(config, &account);
             fs::create_dir_all(&process.workdir).map_err(context("cannot create `workdir`"))?;
-            unshare(CloneFlags::CLONE_NEWUSER).map_err(context("cannot create a user namespace"))?;
+            unshare(CloneFlags::CLONE_NEWUSER)
+                .map_err(context("cannot create a user namespace"))?;
             inner.write_all(&[0])?;
             inner.read_exact(&mut [0])?;
             assume(&account, has_many_ids)?;
@@ -215,11 +220,20 @@ impl Container {
             ("HOSTNAME", &self.hostname),
         ];
         let declared = config.env.iter().flatten();
-        let env = defaults.into_iter().chain(declared.filter_map(|it| it.split_once('=')));
+        let env = defaults
+            .into_iter()
+            .chain(declared.filter_map(|it| it.split_once('=')));
         let workdir = self.workdir.as_deref().or(config.working_dir.as_deref());
         Process {
-            prefix: entrypoint.into_iter().chain(command).flatten().cloned().collect(),
-            env: env.map(|(name, value)| (name.into(), value.into())).collect(),
+            prefix: entrypoint
+                .into_iter()
+                .chain(command)
+                .flatten()
+                .cloned()
+                .collect(),
+            env: env
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
             workdir: Path::new("/").join(workdir.unwrap_or_default()),
             stop_signal: config.stop_signal(),
         }
@@ -230,10 +244,12 @@ impl Container {
 /// stands for `single`.
 fn map_ids(child: Pid, file: &str, single: Option<u32>) -> io::Result<()> {
     let own = fs::read_to_string(format!("/proc/self/{file}"))?;
-    let identity = own.lines().map(|line| match Vec::from_iter(line.split_whitespace())[..] {
-        [first, _, count] => format!("{first} {first} {count}\n"),
-        _ => String::new(),
-    });
+    let identity = own
+        .lines()
+        .map(|line| match Vec::from_iter(line.split_whitespace())[..] {
+            [first, _, count] => format!("{first} {first} {count}\n"),
+            _ => String::new(),
+        });
     let own = if file == "uid_map" {
         unistd::geteuid().as_raw()
     } else {

@@ -44,7 +44,13 @@ fn identify(engine: &str, name: &str) -> io::Result<Vec<u8>> {
         let remote = format!("docker://{name}");
         return run(engine, &["inspect", "--config", "--raw", &remote], here);
     }
-    let inspect = || run(engine, &["image", "inspect", "--format={{.Id}}", name], here);
+    let inspect = || {
+        run(
+            engine,
+            &["image", "inspect", "--format={{.Id}}", name],
+            here,
+        )
+    };
     match inspect() {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             print_error_line(format_args!("pulling {name} with {engine}"));
@@ -66,7 +72,10 @@ fn export(engine: &str, name: &str, identity: &[u8], cache: &Cache) -> io::Resul
         return Ok(image);
     }
     print_error_line(format_args!("exporting {name} with {engine}"));
-    let (from, to) = (format!("docker://{name}"), format!("docker-archive:{ARCHIVE}"));
+    let (from, to) = (
+        format!("docker://{name}"),
+        format!("docker-archive:{ARCHIVE}"),
+    );
     let args: &[&str] = match engine {
         "skopeo" => &["copy", &from, &to],
         _ => &["save", "--output", ARCHIVE, name],
@@ -91,5 +100,7 @@ fn run(engine: &str, args: &[&str], directory: &Path) -> io::Result<Vec<u8>> {
     let reason = printed.lines().rfind(|line| !line.trim().is_empty());
     let reason = reason.map_or_else(|| output.status.to_string(), str::to_owned);
     let args = args.join(" ");
-    Err(io::Error::other(format!("`{engine} {args}` failed: {reason}")))
+    Err(io::Error::other(format!(
+        "`{engine} {args}` failed: {reason}"
+    )))
 }

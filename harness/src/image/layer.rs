@@ -89,7 +89,11 @@ impl<'a> Unpacker<'a> {
             Some(hidden) => {
                 let hidden = directory.join(OsStr::from_bytes(hidden));
                 let is_own = self.written.contains(&hidden);
-                return if is_own { Ok(()) } else { root::remove(&hidden) };
+                return if is_own {
+                    Ok(())
+                } else {
+                    root::remove(&hidden)
+                };
             }
             None => {}
         }
@@ -216,9 +220,10 @@ impl Read for Zstd<'_> {
                 frame.reset(&mut **source)
             };
             match step {
-                Err(FrameDecoderError::ReadFrameHeaderError(
-                    ReadFrameHeaderError::SkipFrame { length, .. },
-                )) => drop(io::copy(&mut source.take(length.into()), &mut io::sink())?),
+                Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                    length,
+                    ..
+                })) => drop(io::copy(&mut source.take(length.into()), &mut io::sink())?),
                 step => step.map_err(io::Error::other)?,
             }
         }
@@ -236,7 +241,9 @@ mod tests {
         let mut header = tar::Header::new_gnu();
         header.set_size(0);
         header.set_mode(0o644);
-        builder.append_data(&mut header, "a/b/c", io::empty()).unwrap();
+        builder
+            .append_data(&mut header, "a/b/c", io::empty())
+            .unwrap();
         let layer = builder.into_inner().unwrap();
         for (left, fits) in [(3, true), (2, false)] {
             let root = tempfile::tempdir().unwrap();

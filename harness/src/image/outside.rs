@@ -44,7 +44,10 @@ pub(crate) struct WatchedDisks {
 }
 
 impl WatchedDisks {
-    pub(crate) fn new(disks: Arc<dyn Disks>, nodes: BTreeMap<Node, (PathBuf, Vec<String>)>) -> Self {
+    pub(crate) fn new(
+        disks: Arc<dyn Disks>,
+        nodes: BTreeMap<Node, (PathBuf, Vec<String>)>,
+    ) -> Self {
         WatchedDisks {
             disks,
             nodes,
@@ -58,8 +61,12 @@ fn versions((home, scratch): &(PathBuf, Vec<String>)) -> BTreeSet<Version> {
     let upper = upper_layer(home);
     let version = |file: &Path| {
         let path = Path::new("/").join(file.strip_prefix(&upper).ok()?);
-        let mut ignored = SCRATCH.into_iter().chain(scratch.iter().map(String::as_str));
-        let is_runtime_file = path.extension().is_some_and(|it| it == "pid" || it == "pyc")
+        let mut ignored = SCRATCH
+            .into_iter()
+            .chain(scratch.iter().map(String::as_str));
+        let is_runtime_file = path
+            .extension()
+            .is_some_and(|it| it == "pid" || it == "pyc")
             || path.to_string_lossy().starts_with("/tmp/hsperfdata_");
         if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
             return None;
@@ -70,7 +77,10 @@ fn versions((home, scratch): &(PathBuf, Vec<String>)) -> BTreeSet<Version> {
             checksum.update(&fs::read(file).ok()?);
             checksum.sum().into()
         } else {
-            metadata.mtime().wrapping_mul(1_000_000_000).wrapping_add(metadata.mtime_nsec())
+            metadata
+                .mtime()
+                .wrapping_mul(1_000_000_000)
+                .wrapping_add(metadata.mtime_nsec())
         };
         Some((path, metadata.len(), state))
     };

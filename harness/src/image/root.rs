@@ -42,7 +42,8 @@ pub(super) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
 
 /// Returns the names and `..` components of `path`, from the last to the first.
 fn steps(path: &Path) -> impl Iterator<Item = OsString> {
-    let is_step = |part: &Component<'_>| matches!(part, Component::Normal(_) | Component::ParentDir);
+    let is_step =
+        |part: &Component<'_>| matches!(part, Component::Normal(_) | Component::ParentDir);
     let parts = path.components().rev().filter(is_step);
     parts.map(|part| part.as_os_str().to_owned())
 }

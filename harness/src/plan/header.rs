@@ -28,6 +28,7 @@ impl Plan {
         let defects = list(&self.defects, ", ").map(|all| format!("{all} (violation expected)"));
         let promotion = |after| format!("after a majority has had no primary for {after}");
         let stop = || "at the first violation".to_owned();
+        let of_clients = |text| (!self.has_test_commands()).then_some(text);
         let binary = self.node_binary.as_ref();
         let network = backends.network.clone();
         let network = network.or_else(|| Some(self.network.to_string()));
@@ -45,9 +46,15 @@ impl Plan {
             ("workload", Some(self.describe_workload())),
             ("levels", self.guarantees.describe_levels()),
             ("losses", self.guarantees.describe_loss_window()),
-            ("clients", Some(self.describe_workers())),
-            ("rate", Some(format!("{} operations/s", grouped(self.rate)))),
-            ("timeout", Some(format!("{} per request", self.op_timeout))),
+            ("clients", of_clients(self.describe_workers())),
+            (
+                "rate",
+                of_clients(format!("{} operations/s", grouped(self.rate))),
+            ),
+            (
+                "timeout",
+                of_clients(format!("{} per request", self.op_timeout)),
+            ),
             ("scenario", self.scenario.as_ref().map(ToString::to_string)),
             (
                 "summary",
@@ -93,6 +100,9 @@ impl Plan {
     }
 
     fn describe_workload(&self) -> String {
+        if self.has_test_commands() {
+            return format!("test commands, up to {} in parallel", self.concurrency);
+        }
         if let Some(custom) = &self.custom {
             return format!("{}: from a workload file", custom.name);
         }

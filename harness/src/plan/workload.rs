@@ -23,6 +23,9 @@ impl Draft {
         if let Some(settings) = &self.maelstrom {
             return self.select_maelstrom(settings);
         }
+        if self.system.as_ref().is_some_and(|it| it.test_commands) {
+            return self.select_test_commands();
+        }
         check_custom(self.workload.as_deref(), self.custom.as_ref()).map_err(PlanError::Invalid)?;
         if let Some(definition) = &self.custom {
             return self.select_custom(definition);
@@ -100,6 +103,17 @@ impl Draft {
         } else {
             KeyLifetimes::Zipf
         })
+    }
+
+    /// Returns the workload of a target with test commands, whose requests are never sent.
+    fn select_test_commands(&self) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
+        let own = WorkloadName::CUSTOM;
+        let is_other = self.workload.as_ref().is_some_and(|it| it != own.as_str());
+        if is_other || self.custom.is_some() || self.mix.is_some() || self.scenario.is_some() {
+            let message = "a target with `test_commands` runs no workload or scenario; remove it";
+            return Err(PlanError::Invalid(message.to_owned()));
+        }
+        Ok((own, own.build(1)))
     }
 
     fn select_custom(

@@ -1,8 +1,8 @@
 //! The wording of the findings on evidence from inside the nodes.
 
 use super::{list, timestamp};
-use crate::facts::{AssertionSummary, ReachedEvents};
-use crate::facts::{AssertionType, NodeEvent, NodeEventKind};
+use crate::facts::{AssertionSummary, CommandCoverage, ReachedEvents, WithoutHistory};
+use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use ordeal_checker::render::{counted, grouped};
 use std::fmt::{self, Display};
 
@@ -34,6 +34,19 @@ impl Display for NodeEvent {
                     details => write!(f, "\nDetails: {details:.DETAILS_CHARS_MAX$}"),
                 }
             }
+            NodeEventKind::SetupComplete => write!(f, "{node} sent setup_complete at {time}"),
+            NodeEventKind::TestCommand {
+                name,
+                outcome,
+                line,
+                ..
+            } => {
+                write!(f, "{name} on {node} {outcome} at {time}")?;
+                match line.as_str() {
+                    "" => Ok(()),
+                    line => write!(f, "\nIts last line, from commands.log: {line}"),
+                }
+            }
             NodeEventKind::Divergence {
                 index,
                 digest,
@@ -62,6 +75,7 @@ impl Display for AssertionSummary {
             (self.properties as u64, "assertion"),
             (self.patterns as u64, "log pattern"),
             (self.digests, "state digest"),
+            (self.commands.unwrap_or(0), "exit code"),
         ];
         let checked = checked.into_iter().filter(|(count, _)| *count > 0);
         write!(
@@ -74,7 +88,7 @@ impl Display for AssertionSummary {
             count => write!(
                 f,
                 "; injected faults explain {}",
-                counted(count, "matching line")
+                counted(count, self.commands.map_or("matching line", |_| "failure"))
             ),
         }
     }
@@ -102,5 +116,50 @@ impl Display for ReachedEvents {
                 }
             });
         f.write_str(&parts.collect::<Vec<_>>().join("; "))
+    }
+}
+
+impl Display for CommandOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            CommandOutcome::Found => f.write_str("was found"),
+            CommandOutcome::Succeeded => f.write_str("exited with 0"),
+            CommandOutcome::Failed { code } => write!(f, "exited with {code}"),
+            CommandOutcome::Interrupted => f.write_str("ended with its container"),
+            CommandOutcome::TimedOut => f.write_str("did not end in time"),
+        }
+    }
+}
+
+impl Display for CommandCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let advice = "raise `timeouts.command` if it needs longer";
+        match &self.unfinished {
+            Some(name) => write!(f, "{name} did not end by itself ({advice}); ")?,
+            None if !self.has_driven => write!(f, "no driver ended by itself ({advice}); ")?,
+            None => {}
+        }
+        let each = self.commands.iter().map(|(name, counts)| {
+            let all = [
+                (counts.succeeded, "ok"),
+                (counts.failed, "failed"),
+                (counts.killed, "killed"),
+            ];
+            let all = all.into_iter().filter(|(count, _)| *count > 0);
+            let all = list(all.map(|(count, word)| format!("{} {word}", grouped(count))));
+            format!("{name} {}", if all.is_empty() { "not run" } else { &all })
+        });
+        f.write_str(&Vec::from_iter(each).join("; "))
+    }
+}
+
+impl Display for WithoutHistory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            WithoutHistory::NotChecked => {
+                "no history was checked, because the target has no client"
+            }
+            WithoutHistory::NodesUp => "every node was up after the last heal",
+        })
     }
 }

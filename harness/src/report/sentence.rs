@@ -1,7 +1,7 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
 use crate::maelstrom::AVAILABILITY;
-use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, Verdict};
+use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, NotExercised, RECOVERY, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
@@ -24,6 +24,15 @@ pub(super) fn title(exit: Exit) -> &'static str {
 pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: &str| failed(&verdict.progress).any(|found| found.check == check);
     let reason = match verdict.exit() {
+        Exit::Valid
+            if verdict
+                .consistency
+                .findings
+                .iter()
+                .any(|it| it.check == NO_HISTORY) =>
+        {
+            "no assertion or test command failed; no history was checked"
+        }
         Exit::Valid => NO_VIOLATIONS,
         Exit::Violated => {
             return violations(&verdict.consistency, Some(&verdict.durability))
@@ -59,6 +68,7 @@ fn internal_violation(verdict: &Verdict) -> &'static str {
     match anomalies.next().map(|anomaly| anomaly.kind.as_str()) {
         None => "the nodes' traces violate an invariant",
         Some("failed_assertion") => "an assertion inside a node failed",
+        Some("failed_command") => "a test command failed",
         Some("diverged_state") => "the replicas diverged",
         Some(_) => "a node's log reports an error",
     }

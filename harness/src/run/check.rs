@@ -16,6 +16,7 @@ mod exercised;
 mod history;
 mod maelstrom;
 mod progress;
+mod test_commands;
 mod witness;
 
 pub(super) use assertions::may_excuse;
@@ -149,6 +150,9 @@ pub(crate) fn check_run(
         not_exercised: Some(exercised.finish()),
     };
     maelstrom::add_findings(&mut verdict, evidence)?;
+    if plan.has_test_commands() {
+        test_commands::revise(&mut verdict, evidence);
+    }
     attach_witnesses(&mut verdict, evidence)?;
     Ok(CheckedRun {
         verdict,

@@ -35,6 +35,16 @@ impl InjectionContext {
         }
     }
 
+    /// Returns a number that grows while the cluster acknowledges writes. Test commands report
+    /// none, so their faults wait only until the nodes are up.
+    fn progress(&self) -> u64 {
+        if self.plan.has_test_commands() {
+            self.clock.now().0
+        } else {
+            self.counters.ok_writes()
+        }
+    }
+
     /// Runs the plan's schedule or scenario until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
@@ -88,7 +98,7 @@ impl InjectionContext {
                 awaits_recovery: plan.timing.await_recovery,
                 has_leader,
                 time: plan.time.0,
-                writes: &|| self.counters.ok_writes(),
+                writes: &|| self.progress(),
             };
             return injector.run(&plan.schedule, &pacing);
         };

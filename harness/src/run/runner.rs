@@ -10,6 +10,7 @@ mod first_start;
 mod first_write;
 mod main_phase;
 mod roles;
+mod test_commands;
 
 use super::RunSetting;
 use super::audit::Audit;
@@ -26,6 +27,7 @@ use super::recording::Recordings;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::evidence::{FaultLine, RunRecord};
+use crate::facts::NodeEventKind;
 use crate::plan::Plan;
 use crate::target::ClientError;
 use ordeal_checker::history::Process;
@@ -33,7 +35,7 @@ use ordeal_checker::history::Process;
 use ordeal_workloads::{Key, Request};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use tokio::task::JoinSet;
 
 /// A run in progress.
@@ -45,6 +47,9 @@ pub(super) struct Runner<'a> {
     /// The latest node statuses from `observers`.
     cluster: Arc<ClusterView>,
     audit: Audit,
+    stream: EventStream,
+    /// Whether a node has sent Antithesis's `setup_complete`.
+    is_set_up: Arc<AtomicBool>,
     /// The reader of the nodes' output, if the target has a description or a fault waits for it.
     output: Option<OutputMonitor>,
     load_monitor: LoadMonitor,
@@ -80,7 +85,8 @@ impl<'a> Runner<'a> {
         let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         let live = Arc::new(live);
         let deployment = Deployment::start(&plan, setting, &cluster, live.clone())?;
-        let subscribers = vec![recordings.subscriber(), stopper(&plan, setting)];
+        let (is_set_up, setup) = setup_watcher();
+        let subscribers = vec![recordings.subscriber(), stopper(&plan, setting), setup];
         let stream = EventStream::new(setting.clock, subscribers);
         let audit = Audit::start(setting, &plan, stream.clone());
         let output = OutputMonitor::is_needed(&plan)
@@ -117,6 +123,8 @@ impl<'a> Runner<'a> {
             observers,
             cluster,
             audit,
+            stream,
+            is_set_up,
             output,
             load_monitor,
             live,
@@ -200,6 +208,16 @@ fn stopper(plan: &Plan, setting: &RunSetting) -> Subscriber {
             drop(violation.set(event.to_string()));
         }
     })
+}
+
+/// Returns a flag, and a subscriber that sets it at the first `setup_complete`.
+fn setup_watcher() -> (Arc<AtomicBool>, Subscriber) {
+    let flag = Arc::new(AtomicBool::new(false));
+    let subscriber: Subscriber = Box::new({
+        let flag = flag.clone();
+        move |event| _ = flag.fetch_or(event.kind == NodeEventKind::SetupComplete, Relaxed)
+    });
+    (flag, subscriber)
 }
 
 /// Creates the context that all client sessions of a run share.

@@ -47,6 +47,11 @@ pub(crate) trait NodePrograms: Send + Sync {
         Ok(())
     }
 
+    /// Returns the command that runs `args` in the container of `node`.
+    fn command_in(&self, _node: Node, _args: Vec<String>) -> Option<std::process::Command> {
+        None
+    }
+
     /// Returns the lifecycle of the role with the index `role`.
     fn lifecycle(&self, _role: usize) -> RoleLifecycle {
         RoleLifecycle::default()

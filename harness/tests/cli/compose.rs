@@ -1,1 +1,269 @@
-//! compose
+//! Tests the conversion of compose files, and runs of Antithesis set-ups.
+
+use crate::image::builder::{Image, Layer};
+use crate::image::{SETUP_COMPLETE, User};
+use crate::{cluster_slot, cluster_slots, finding, skip_without, transcript};
+use serde_json::{Value, json};
+use std::fs;
+
+const NEW: &str = "target new new --from compose.yaml";
+
+/// A file with every kind of key that the conversion reads, and some that it ignores.
+const VARIED: &str = r#"
+name: shop
+x-db: &db
+  image: ./${IMAGE:-app}.tar
+  restart: always
+  env_file: [db.env, {path: absent.env, required: false}]
+services:
+  db_1:
+    <<: *db
+    command: server --json '{"a": 1}' --color=#fff $$HOME ${UNSET}
+    ports: ["127.0.0.1:15432:5432", "53:53/udp"]
+    environment: {VERSION: 1.10, FROM_FILE: overridden, FROM_SHELL: }
+    volumes: [one:/data, ./db.env:/etc/db.conf:ro, ./conf:/conf, backups:/backups]
+    healthcheck: {test: [CMD-SHELL, "ready || exit 1"], interval: 1s}
+    networks: {back: {aliases: [primary], ipv4_address: 10.0.0.2}}
+    stop_signal: SIGINT
+  db_2:
+    <<: *db
+    command: [server]
+    hostname: second
+    depends_on: [db_1]
+    environment: [A=b=c, FROM_DOT_ENV]
+    volumes: [./data2:/data, {type: volume, source: backups, target: /backups, volume: {}}]
+    tmpfs: /cache:size=1m
+  leader:
+    image: ./app.tar
+    entrypoint: /migrate
+    user: "1:2"
+    working_dir: /srv
+    depends_on: {db_1: {condition: service_healthy, restart: true}}
+  web:
+    image: ./app.tar
+    build: .
+    deploy: {replicas: 1, resources: {}}
+    depends_on: {leader: {condition: service_completed_successfully}}
+  debug: {image: ./absent.tar, profiles: [debug]}
+volumes: {one: , backups: {driver: local}}
+"#;
+
+#[test]
+fn services_become_roles_and_ignored_keys_are_listed() {
+    let user = User::current();
+    Image::new(&json!({"ExposedPorts": {"80/tcp": {}}}), &[]).save(&user.path("app.tar"));
+    user.write("compose.yaml", VARIED);
+    user.write(".env", "FROM_DOT_ENV=dot\nFROM_SHELL=loses");
+    user.write("db.env", "FROM_FILE=file\nQUOTED='$a b'");
+    user.write("conf/file", "");
+    let output = user
+        .command(NEW)
+        .env("FROM_SHELL", "shell")
+        .output()
+        .unwrap();
+    let description = fs::read_to_string(user.path("new/target.toml")).unwrap();
+    let text = format!("{}\n{description}", transcript(&output));
+    insta::assert_snapshot!(text.replace(user.results().path().to_str().unwrap(), "DIR"));
+    user.expect(0, "run --target ./new --dry-run");
+}
+
+#[test]
+fn invalid_compose_files_name_the_key() {
+    let user = User::current();
+    let service = |keys: &str| format!("services: {{a: {{image: ./a.tar, {keys}}}}}");
+    let files = [
+        "services: [".to_owned(),
+        "services: {a: {build: .}}".to_owned(),
+        "services: {a: 1, a: 2}".to_owned(),
+        "include: [other.yaml]".to_owned(),
+        "version: '3'".to_owned(),
+        service("extends: b"),
+        service("command: \"sh -c 'open\""),
+        service("user: '${WHO:?name a user}'"),
+        service("ports: [http]"),
+        service("env_file: absent.env"),
+        service("volumes: ['data:relative']"),
+        service("healthcheck: {test: [true]}"),
+    ];
+    let errors = files.map(|file| {
+        user.write("compose.yaml", &file);
+        format!("{file}\n  {}", user.expect(64, NEW).trim())
+    });
+    let directory = user.results().path().to_str().unwrap();
+    insta::assert_snapshot!(errors.join("\n").replace(directory, "DIR"));
+}
+
+/// An Antithesis set-up: a store, a job that needs it, and a container with the test commands.
+const SET_UP: &str = "
+services:
+  store:
+    image: ./image.tar
+    command: sh -c 'sleep 0.3; echo >/tmp/up; exec sleep 99'
+    healthcheck: {test: 'cat /tmp/up && echo healthy >>/log/order'}
+    volumes: [log:/log]
+  job:
+    image: ./image.tar
+    command: sh -c 'echo job >>/log/order'
+    depends_on: {store: {condition: service_healthy}}
+    volumes: [log:/log]
+  tester:
+    image: ./image.tar
+    depends_on: {job: {condition: service_completed_successfully}}
+    volumes: [log:/log, ./tests:/opt/antithesis/test/v1:ro]
+";
+
+/// Converts [`SET_UP`] with these test commands. `setup` is the tester's first command.
+fn convert_set_up(user: &User, setup: &str, commands: &[(&str, &str)]) {
+    let main = format!("sleep 0.2; echo setup >>/log/order; {setup}; exec sleep 99");
+    let config = json!({"Cmd": ["/main"]});
+    Image::new(&config, &[Layer::base().script("main", &main)]).save(&user.path("image.tar"));
+    for (name, script) in commands {
+        user.write(
+            &format!("tests/t/{name}"),
+            &format!("#!/bin/sh\n{script}\n"),
+        );
+    }
+    user.write("compose.yaml", SET_UP);
+    user.expect(0, NEW);
+    assert!(!user.path("new/client.py").exists());
+}
+
+#[test]
+fn test_commands_run_in_order_under_faults() {
+    let (_guard, user) = (cluster_slot(), User::current());
+    let commands = [
+        ("first_a", "echo first >>/log/order; cat /etc/hosts"),
+        ("parallel_driver_a", "echo driver >>/log/order; sleep 0.5"),
+        ("anytime_a", ""),
+        ("eventually_a", "echo eventually >>/log/order"),
+        (
+            "finally_a",
+            "echo a driver was killed, so this must not run; exit 1",
+        ),
+        ("helper_a", "exit 1"),
+        ("unknown_a", "exit 1"),
+    ];
+    convert_set_up(&user, SETUP_COMPLETE, &commands);
+    let faults = [(300, 200, "kill job"), (1000, 200, "kill tester")];
+    user.write_plan(
+        "time = '2500ms'\nwarm_up = '500ms'\nconcurrency = 3",
+        &faults,
+    );
+    let printed = user.expect(0, "run plan.toml --results . --target ./new");
+    assert!(printed.contains("no history was checked") && printed.contains("t/unknown_a"));
+    let order = fs::read_dir(user.results().latest("shared"))
+        .unwrap()
+        .next();
+    let order = fs::read_to_string(order.unwrap().unwrap().path().join("order")).unwrap();
+    let mut order = Vec::from_iter(order.lines());
+    assert_eq!(order[..5], ["healthy", "job", "setup", "first", "driver"]);
+    assert_eq!(order.pop(), Some("eventually"));
+    assert!(
+        order[5..].iter().all(|it| ["driver", "setup"].contains(it)),
+        "{order:?}"
+    );
+    assert!(user.read("commands.log").contains(" store n"));
+    let verdict = user.results().verdict();
+    let counts = &finding(&verdict, "test_commands")["details"]["commands"];
+    let driver = &counts["t/parallel_driver_a"];
+    assert!(
+        driver["killed"] != 0 && driver["succeeded"] != 0,
+        "{counts}"
+    );
+    user.expect(0, "check runs/latest");
+}
+
+#[test]
+fn failed_commands_and_assertions_are_violations() {
+    let (_guard, user) = (cluster_slot(), User::current());
+    let record = json!({"antithesis_assert": {
+        "assert_type": "always", "message": "balanced", "hit": true, "condition": false,
+        "must_hit": true,
+    }});
+    let assertion = format!("echo '{record}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
+    let commands = [
+        ("singleton_driver_a", &*assertion),
+        ("finally_a", "echo off by 1; exit 3"),
+    ];
+    convert_set_up(&user, SETUP_COMPLETE, &commands);
+    let printed = user.expect(1, "run --results . --target ./new --nemesis none --time 1s");
+    let verdict = user.results().verdict();
+    let anomalies = verdict["assertions"]["findings"][0]["anomalies"]
+        .as_array()
+        .unwrap();
+    let found = Vec::from_iter(anomalies.iter().map(|it| json!([it["kind"], it["key"]])));
+    let expected = json!([
+        ["failed_assertion", "balanced"],
+        ["failed_command", "t/finally_a"]
+    ]);
+    assert_eq!(Value::from(found), expected);
+    assert!(
+        printed.contains("off by 1") && anomalies[1]["details"]["code"] == 3,
+        "{printed}"
+    );
+}
+
+#[test]
+fn commands_wait_for_setup_complete_and_must_end() {
+    let _guard = cluster_slot();
+    for (setup, timeout, code) in [
+        (":", "startup = '3s'", 70),
+        (SETUP_COMPLETE, "command = '1s'", 2),
+    ] {
+        let user = User::current();
+        convert_set_up(&user, setup, &[("serial_driver_a", "exec sleep 99")]);
+        let text = fs::read_to_string(user.path("new/target.toml")).unwrap();
+        let key = &timeout[..7];
+        let lines = text.lines().map(|it| {
+            if it.starts_with(&format!("{key} = \"")) {
+                timeout
+            } else {
+                it
+            }
+        });
+        user.write("new/target.toml", &Vec::from_iter(lines).join("\n"));
+        user.expect(
+            code,
+            "run --results . --target ./new --nemesis none --time 1s --warm-up 0s",
+        );
+        assert_eq!(
+            user.read("commands.log").contains("serial_driver_a"),
+            code == 2
+        );
+    }
+}
+
+const ETCD: &str = "
+x-etcd: &etcd
+  image: ./etcd.tar
+  healthcheck: {test: [CMD, etcdctl, endpoint, health], interval: 1s}
+  env_file: etcd.env
+services:
+";
+
+#[test]
+#[ignore = "takes 5 min"]
+fn three_etcd_services_pass_default_runs() {
+    let Some(image) = Image::etcd() else {
+        return skip_without("etcd", "apt install etcd-server etcd-client");
+    };
+    let _guard = cluster_slots(4);
+    let services = ["etcd1", "etcd2", "etcd3"].map(|name| {
+        format!(
+            "  {name}:\n    <<: *etcd\n    volumes: ['{name}:/var/lib/etcd']\n    command: etcd \
+             --name={name} --initial-advertise-peer-urls=http://{name}:2380 \
+             --advertise-client-urls=http://{name}:2379\n"
+        )
+    });
+    let env = "ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380\n\
+               ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379\nETCD_INITIAL_CLUSTER=\
+               etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380\n";
+    for user in [User::current(), User::unprivileged()] {
+        image.save(&user.path("etcd.tar"));
+        user.write("etcd.env", env);
+        user.write("compose.yaml", &(ETCD.to_owned() + &services.concat()));
+        user.expect(0, &format!("{NEW} --like etcd"));
+        user.expect(0, "target check ./new");
+        user.pass_default_runs("./new");
+    }
+}

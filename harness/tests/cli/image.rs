@@ -1,1 +1,312 @@
-//! image
+//! Tests nodes that run in container images. All images are built from this machine's programs.
+
+pub(crate) mod builder;
+mod sources;
+
+use crate::rootless::Rootless;
+use crate::{Results, cluster_slot, cluster_slots, finding, ordeal, skip_without, transcript};
+use builder::{Image, Layer};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A shell command that sends Antithesis's `setup_complete`.
+pub(crate) const SETUP_COMPLETE: &str =
+    r#"echo '{"antithesis_setup":{"status":"complete"}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"#;
+
+/// A user with a private cache of images, and a directory for files and results.
+pub(crate) enum User {
+    Current(Results),
+    Unprivileged(Rootless),
+}
+
+impl User {
+    pub(crate) fn current() -> Self {
+        User::Current(Results::new())
+    }
+
+    pub(crate) fn unprivileged() -> Self {
+        User::Unprivileged(Rootless::new("0666"))
+    }
+
+    pub(crate) fn results(&self) -> &Results {
+        match self {
+            User::Current(results) => results,
+            User::Unprivileged(user) => &user.results,
+        }
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.results().path().join(name)
+    }
+
+    pub(crate) fn write(&self, name: &str, text: &str) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), text).unwrap();
+        fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    pub(crate) fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.results().latest(file)).expect(file)
+    }
+
+    /// Returns an `ordeal` command that runs in the user's directory.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = match self {
+            User::Current(_) => ordeal(&[]),
+            User::Unprivileged(user) => user.command(&user.binary()),
+        };
+        command.args(line.split(' ')).current_dir(self.path(""));
+        command.env("ORDEAL_CACHE_DIR", self.path("cache"));
+        command.env("ORDEAL_STATE_DIR", self.path("state"));
+        command
+    }
+
+    /// Runs `ordeal`, asserts that it exits with `code`, and returns its output.
+    pub(crate) fn expect(&self, code: i32, line: &str) -> String {
+        let output = self.command(line).output().unwrap();
+        let printed = transcript(&output);
+        assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
+        printed
+    }
+
+    /// Writes `plan.toml` with the top-level `keys`, and `faults` with their start and duration.
+    pub(crate) fn write_plan(&self, keys: &str, faults: &[(u32, u32, &str)]) {
+        let each = (1..).zip(faults).map(|(id, (at, length, fault))| {
+            format!("[[fault]]\nid = {id}\nat_ms = {at}\nfor_ms = {length}\nfault = '{fault}'\n")
+        });
+        self.write("plan.toml", &format!("{keys}\n{}", String::from_iter(each)));
+    }
+
+    /// Returns the classes of the latest run's confirmed faults.
+    pub(crate) fn confirmed(&self) -> BTreeSet<String> {
+        let verdict = self.results().verdict();
+        let classes = finding(&verdict, "faults")["details"]["classes"].as_object();
+        let classes = classes
+            .unwrap()
+            .iter()
+            .filter(|(_, it)| it["confirmed"] != 0);
+        classes.map(|(class, _)| class.clone()).collect()
+    }
+
+    /// Runs the target in `directory` with three consecutive seeds and otherwise default settings.
+    /// Asserts that each run is valid, and that they confirm every class that they plan.
+    pub(crate) fn pass_default_runs(&self, directory: &str) {
+        let mut confirmed = BTreeSet::new();
+        for seed in 1..=3 {
+            self.expect(
+                0,
+                &format!("run --results . --target {directory} --seed {seed}"),
+            );
+            confirmed.extend(self.confirmed());
+        }
+        println!("confirmed: {confirmed:?}");
+        let expected = [
+            "kill",
+            "pause",
+            "partition",
+            "packet",
+            "clock",
+            "disk",
+            "power-loss",
+        ];
+        assert!(
+            expected.iter().all(|it| confirmed.contains(*it)),
+            "{confirmed:?}"
+        );
+    }
+}
+
+/// Saves an image whose node runs `script`, and a `target.toml` with test commands and `keys`.
+fn write_scripted_target(user: &User, script: &str, keys: &str) {
+    let layer = Layer::default().script("node", &format!("{SETUP_COMPLETE}\n{script}"));
+    let layer = layer.script("opt/antithesis/test/v1/t/singleton_driver_idle", "");
+    let config = json!({"Cmd": ["/node"], "Volumes": {"/data": {}}});
+    Image::new(&config, &[Layer::base(), layer]).save(&user.path("image.tar"));
+    let description = format!("name = 't'\nimage = 'image.tar'\ntest_commands = true\n{keys}");
+    user.write("target.toml", &description);
+}
+
+/// Reports its environment and its volume at every start, and then writes two files.
+const REPORTER: &str = r#"
+trap 'echo stopped by USR1; exit 0' USR1
+echo "start: $(id -u):$(id -g) $PWD $HOME $GREETING $OWN $(cat /proc/sys/kernel/hostname) $*"
+echo "files:" /old/* /var/lib/app/* "$(cat /var/lib/app/*)" >/dev/stdout
+echo 1 >/proc/sys/kernel/hostname && echo escaped
+echo kept >/var/lib/app/synced; sync /var/lib/app/synced /var/lib/app
+while [ ! -e /var/lib/app/unsynced ]; do sleep 0.1; done
+echo lost >/var/lib/app/unsynced
+while :; do sleep 0.1; done"#;
+
+fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
+    let _guard = cluster_slot();
+    let first = Layer::base()
+        .file("old/removed", "")
+        .file("var/lib/app/hidden", "");
+    let second = Layer::default()
+        .file("old/.wh.removed", "")
+        .file("old/added", "");
+    let second = second.script("entrypoint", &format!("{SETUP_COMPLETE}\n{REPORTER}"));
+    let third = Layer::default()
+        .directory("var/lib/app")
+        .file("var/lib/app/seed", "seed ");
+    let driver = "sleep 0.5; id -u >/var/lib/app/unsynced";
+    let third = third.file("var/lib/app/.wh..wh..opq", "");
+    let third = third.script("opt/antithesis/test/v1/t/singleton_driver_write", driver);
+    let config = json!({
+        "User": "app", "WorkingDir": "/srv", "Entrypoint": ["/entrypoint", "a"], "Cmd": ["b"],
+        "Env": ["PATH=/bin", "GREETING=hello", "OWN=image"], "StopSignal": "SIGUSR1",
+        "Volumes": {"/var/lib/app": {}},
+    });
+    Image::new(&config, &[first, second, third]).lay_out(&user.path("layout"));
+    let keys = "name = 't'\nimage = 'layout#latest'\ntest_commands = true\n\
+                hostnames = ['host{id}']\nenv = { OWN = 'role' }\n";
+    user.write("target.toml", keys);
+    let faults = [(2000, 100, "power-loss n1"), (3500, 100, "stop n1")];
+    user.write_plan("nodes = 1\ntime = '4500ms'\nwarm_up = '0s'", &faults);
+    user.expect(0, "run plan.toml --results . --target .");
+    let log = user.read("nodes/n1/log.txt");
+    let lines = |start| Vec::from_iter(log.lines().filter(|it| it.starts_with(start)));
+    assert_eq!(
+        lines("start"),
+        ["start: 999:999 /srv /app hello role host1 a b"; 3],
+        "{log}"
+    );
+    let files = [
+        "files: /old/added /var/lib/app/seed seed ",
+        "files: /old/added /var/lib/app/seed /var/lib/app/synced seed kept",
+    ];
+    assert_eq!(lines("files")[..2], files, "{log}");
+    assert_eq!(
+        [lines("stopped").len(), lines("escaped").len()],
+        [2, 0],
+        "{log}"
+    );
+    assert_eq!(Vec::from_iter(user.confirmed()), ["power-loss", "stop"]);
+    let proofs = user.results().json_lines("faults.jsonl");
+    let lost = |it: &Value| it["proof"]["nodes"][0]["lost"]["names"].as_u64() > Some(0);
+    assert!(proofs.iter().any(lost), "{proofs:?}");
+}
+
+#[test]
+fn image_runs_as_declared() {
+    honors_the_dockerfile_and_loses_unsynced_data(&User::current());
+}
+
+#[test]
+fn image_runs_as_declared_without_root() {
+    honors_the_dockerfile_and_loses_unsynced_data(&User::unprivileged());
+}
+
+#[test]
+fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
+    let (_guard, user) = (cluster_slot(), User::current());
+    let script = "mkdir -p /db; echo same >/generated.conf; echo id >/data/id\n\
+                  while :; do echo row >>/db/table; sleep 0.05; done";
+    user.write_plan(
+        "nodes = 1\ntime = '1500ms'\nwarm_up = '500ms'",
+        &[(500, 100, "power-loss n1")],
+    );
+    write_scripted_target(&user, script, "");
+    let printed = user.expect(2, "run plan.toml --results . --target .");
+    assert!(
+        printed.contains("/db/table") && user.confirmed().is_empty(),
+        "{printed}"
+    );
+    write_scripted_target(&user, script, "volumes = ['/db']");
+    user.expect(0, "run plan.toml --results . --target .");
+}
+
+#[test]
+fn seccomp_faults_reach_a_volume() {
+    let (_guard, user) = (cluster_slot(), User::current());
+    let script = "cd /data; while :; do echo >>log || echo failed >&2; sleep 0.05; done";
+    write_scripted_target(&user, script, "");
+    let keys = "nodes = 1\ntime = '1500ms'\nwarm_up = '0s'\ndisk = 'seccomp'";
+    user.write_plan(keys, &[(200, 1000, "disk n1: write-error")]);
+    user.expect(0, "run plan.toml --results . --target .");
+    assert!(user.read("nodes/n1/log.txt").contains("failed"));
+}
+
+/// Writes a target for the etcd image with the built-in client. Returns false without etcd.
+fn write_etcd_target(user: &User) -> bool {
+    let Some(image) = Image::etcd() else {
+        skip_without("etcd", "apt install etcd-server etcd-client");
+        return false;
+    };
+    image.save(&user.path("etcd.tar"));
+    let client = Path::new(env!("CARGO_MANIFEST_DIR")).join("systems/etcd/client.py");
+    user.write("client.py", &fs::read_to_string(client).unwrap());
+    let description = r#"
+        name = "etcd-image"
+        image = "etcd.tar"
+        workloads = ["register", "set"]
+        port = 2379
+        lists.peers = "{host}=http://{host}:2380"
+        [env]
+        ETCD_NAME = "{host}"
+        ETCD_LISTEN_PEER_URLS = "http://0.0.0.0:2380"
+        ETCD_INITIAL_ADVERTISE_PEER_URLS = "http://{host}:2380"
+        ETCD_LISTEN_CLIENT_URLS = "http://0.0.0.0:2379"
+        ETCD_ADVERTISE_CLIENT_URLS = "http://{node}"
+        ETCD_INITIAL_CLUSTER = "{peers}"
+        [client]
+        command = ["python3", "{dir}/client.py", "{node}", "--reads=linearizable"]
+        reports_leader = true
+        max_concurrent_requests = 8
+    "#;
+    user.write("target.toml", description);
+    true
+}
+
+fn etcd_survives_one_fault_of_each_class(user: &User) {
+    let _guard = cluster_slots(2);
+    if !write_etcd_target(user) {
+        return;
+    }
+    let faults = [
+        (0, 500, "kill n1"),
+        (1000, 1000, "pause n2"),
+        (2000, 1000, "isolate n3"),
+        (3000, 1000, "packets all: delay 10ms"),
+        (4000, 4000, "clock n1: +3600s"),
+        (5000, 500, "power-loss n1"),
+        (8000, 1500, "disk n2: fsync-error"),
+        (11000, 3000, "kill n3 after fsync var_lib_etcd/member/wal/*"),
+        (15000, 500, "stop n2"),
+    ];
+    let keys = "nodes = 3\ntime = '18s'\nrate = 40\nconcurrency = 6\nawait_recovery = true";
+    user.write_plan(keys, &faults);
+    user.expect(0, "run plan.toml --results . --target .");
+    let record = user.results().json("course.json");
+    let is_confirmed = |fault: &Value| fault["effect"].get("installed").is_some();
+    assert!(
+        record["faults"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(is_confirmed),
+        "{record:#}"
+    );
+}
+
+#[test]
+#[ignore = "takes 50 s"]
+fn etcd_image_confirms_every_fault() {
+    etcd_survives_one_fault_of_each_class(&User::current());
+    etcd_survives_one_fault_of_each_class(&User::unprivileged());
+}
+
+#[test]
+#[ignore = "takes 5 min"]
+fn etcd_image_passes_default_runs() {
+    let _guard = cluster_slots(4);
+    for user in [User::current(), User::unprivileged()] {
+        if write_etcd_target(&user) {
+            user.pass_default_runs(".");
+        }
+    }
+}

@@ -27,14 +27,14 @@ const DEVICES: &str = "
     shift 2 && exec \"$@\"";
 
 /// The environment of an unprivileged user, with a copy of the executable that this user can run.
-struct Rootless {
+pub(crate) struct Rootless {
     directory: TempDir,
-    results: Results,
+    pub(crate) results: Results,
     devices: &'static str,
 }
 
 impl Rootless {
-    fn new(devices: &'static str) -> Self {
+    pub(crate) fn new(devices: &'static str) -> Self {
         let (directory, results) = (
             TempDir::with_prefix("ordeal-user-").unwrap(),
             Results::new(),
@@ -56,12 +56,12 @@ impl Rootless {
         }
     }
 
-    fn binary(&self) -> PathBuf {
+    pub(crate) fn binary(&self) -> PathBuf {
         self.directory.path().join("ordeal")
     }
 
     /// Returns a command that runs `program` as the unprivileged user.
-    fn command(&self, program: &Path) -> Command {
+    pub(crate) fn command(&self, program: &Path) -> Command {
         if !geteuid().is_root() {
             return Command::new(program);
         }

@@ -5,8 +5,8 @@ use crate::failure::Failure;
 use crate::printable;
 use crate::target::system::built_in_files;
 use std::fmt::Write as _;
-use std::path::Path;
 use std::fs;
+use std::path::Path;
 use toml::{Table, Value};
 
 /// The keys of a built-in system that belong to its client and its protocol, not to its servers.
@@ -62,7 +62,9 @@ pub(super) fn convert(
     for (name, source) in &import.files {
         let created = fs::create_dir_all(directory.join("mounts"));
         let copied = created.and_then(|()| fs::copy(source, directory.join(name)));
-        copied.map_err(|error| Failure::usage(format!("cannot copy {}: {error}", source.display())))?;
+        copied.map_err(|error| {
+            Failure::usage(format!("cannot copy {}: {error}", source.display()))
+        })?;
     }
     let (keys, timeouts) = if import.has_test_commands {
         ("test_commands = true\n".to_owned(), "command = \"2m\"\n")
@@ -84,7 +86,9 @@ fn report(import: &Import) -> String {
     let mut text = String::new();
     for (heading, lines) in [("Ignored keys", &import.ignored), ("Review", &import.notes)] {
         if !lines.is_empty() {
-            let lines = lines.iter().map(|line| format!("  {}\n", printable::line(line)));
+            let lines = lines
+                .iter()
+                .map(|line| format!("  {}\n", printable::line(line)));
             let _ = write!(text, "{heading}:\n{}", String::from_iter(lines));
         }
     }

@@ -38,7 +38,10 @@ pub(in crate::image) fn upper_layer(home: &Path) -> PathBuf {
 pub(crate) fn release(home: &Path) {
     // A start that was killed may have left a second mount below the first.
     while umount2(&home.join(LAYER), MntFlags::MNT_DETACH).is_ok() {}
-    let _ = (fs::remove_dir(home.join(LAYER)), fs::remove_file(home.join(PID_FILE)));
+    let _ = (
+        fs::remove_dir(home.join(LAYER)),
+        fs::remove_file(home.join(PID_FILE)),
+    );
 }
 
 /// Mounts the overlay at the node's first start. Returns its root.
@@ -63,7 +66,9 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         if has_many_ids() { "" } else { ",userxattr" }
     );
     mount_new("overlay", &root, MsFlags::MS_NODEV, &options).map_err(|error| {
-        io::Error::other(format!("{error}; without root, images require Linux 5.11 or later"))
+        io::Error::other(format!(
+            "{error}; without root, images require Linux 5.11 or later"
+        ))
     })?;
     let hosts = format!("127.0.0.1 localhost\n::1 localhost\n{}", container.hosts);
     for (name, text) in [
@@ -129,7 +134,9 @@ fn mount_at(
     let is_new = !root::resolve(root, path)?.exists();
     let target = directory(root, path)?;
     if target == root {
-        return Err(io::Error::other("it is the root directory; use a directory below it"));
+        return Err(io::Error::other(
+            "it is the root directory; use a directory below it",
+        ));
     }
     hand_over(&target, owner.filter(|_| is_new))?;
     if let Some(source) = container.writable.get(path) {
@@ -152,7 +159,10 @@ fn mount_at(
             File::open(&data)?.sync_all()?;
         }
         // The container can write to the disk, so the volume may have become a link.
-        bind(&root::resolve(&data, volume.strip_prefix(&data).unwrap_or(path))?, &target)?;
+        bind(
+            &root::resolve(&data, volume.strip_prefix(&data).unwrap_or(path))?,
+            &target,
+        )?;
     }
     Ok(())
 }
@@ -168,14 +178,24 @@ fn mount_system(root: &Path) -> io::Result<()> {
         }
     }
     // A user namespace cannot mount it if parts of it are masked. Few programs need it.
-    let _ = mount_new("sysfs", &directory(root, "/sys")?, flags | MsFlags::MS_RDONLY, "");
+    let _ = mount_new(
+        "sysfs",
+        &directory(root, "/sys")?,
+        flags | MsFlags::MS_RDONLY,
+        "",
+    );
     mount_new("tmpfs", &dev, MsFlags::MS_NOSUID, "mode=755")?;
     mount_new("tmpfs", &dev.join("shm"), MsFlags::MS_NOSUID, "mode=1777")?;
     for name in ["null", "zero", "full", "random", "urandom"] {
         File::create(dev.join(name))?;
         bind(&Path::new("/dev").join(name), &dev.join(name))?;
     }
-    for (name, target) in [("fd", ""), ("stdin", "/0"), ("stdout", "/1"), ("stderr", "/2")] {
+    for (name, target) in [
+        ("fd", ""),
+        ("stdin", "/0"),
+        ("stdout", "/1"),
+        ("stderr", "/2"),
+    ] {
         symlink(format!("/proc/self/fd{target}"), dev.join(name))?;
     }
     Ok(())
@@ -185,7 +205,8 @@ fn mount_system(root: &Path) -> io::Result<()> {
 fn directory(root: &Path, path: impl AsRef<Path>) -> io::Result<PathBuf> {
     let directory = root::resolve(root, path.as_ref())?;
     let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
-    fs::create_dir_all(&directory).map_err(context(format!("cannot create {:?}", path.as_ref())))?;
+    fs::create_dir_all(&directory)
+        .map_err(context(format!("cannot create {:?}", path.as_ref())))?;
     for created in missing {
         fs::set_permissions(created, Permissions::from_mode(0o755))?;
     }
@@ -240,7 +261,10 @@ fn bind_read_only(source: &Path, target: &Path) -> io::Result<()> {
     // A user namespace may not clear any of these flags.
     let mut flags = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
     flags |= MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    flags.set(MsFlags::MS_NOEXEC, statvfs(target)?.flags().contains(FsFlags::ST_NOEXEC));
+    flags.set(
+        MsFlags::MS_NOEXEC,
+        statvfs(target)?.flags().contains(FsFlags::ST_NOEXEC),
+    );
     let mounted = mount(NONE, target, NONE, flags, NONE);
     mounted.map_err(context(format!("cannot make {source:?} read-only")))
 }

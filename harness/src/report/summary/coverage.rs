@@ -3,7 +3,7 @@
 use super::StatusLine;
 use crate::facts::ShortTime;
 use crate::maelstrom::{MESSAGES, STABILITY};
-use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS};
+use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS, TEST_COMMANDS};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::render::{counted, grouped};
 use serde::Deserialize;
@@ -16,6 +16,7 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
         ("faults", _) => ("faults", faults_text(finding)),
         (EVENTS, _) => ("events", finding.details.to_string()),
         (CRASH_POINTS, _) => ("points", finding.details.to_string()),
+        (TEST_COMMANDS, _) => ("commands", finding.details.to_string()),
         (CLOSING, _) => (CLOSING, finding.details.to_string()),
         (MESSAGES, _) => (MESSAGES, finding.details.to_string()),
         (STABILITY, _) => (STABILITY, finding.details.to_string()),

@@ -3,7 +3,7 @@
 use super::progress::excuses;
 use crate::evidence::Evidence;
 use crate::facts::{AssertionSummary, ReachedEvents};
-use crate::facts::{AssertionType, NodeEvent, NodeEventKind};
+use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use crate::verdict::{AxisVerdict, EVENTS};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::{FaultKind, FaultReport};
@@ -32,6 +32,10 @@ pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
         }
     }
     let system = evidence.plan.system.as_ref();
+    let succeeded = evidence.events.iter().filter(|event| {
+        let success = CommandOutcome::Succeeded;
+        matches!(event.kind, NodeEventKind::TestCommand { outcome, .. } if outcome == success)
+    });
     let facts = AssertionSummary {
         first: violations.first().map(|(.., event)| (*event).clone()),
         violations: violations.len(),
@@ -39,9 +43,11 @@ pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
         patterns: system.map_or(0, |system| system.logs.fail.len()),
         excused,
         digests: evidence.record.digests_compared,
+        commands: Some(succeeded.count() as u64).filter(|count| *count > 0),
     };
     let validity = match facts.first {
         Some(_) => Validity::Invalid,
+        None if facts.commands.is_some() => Validity::Valid,
         None if facts.properties + facts.patterns == 0 && facts.digests == 0 => return None,
         None => Validity::Valid,
     };
@@ -69,6 +75,9 @@ fn classify(event: &NodeEventKind) -> Option<(&'static str, Option<&str>)> {
         NodeEventKind::Divergence { .. } => ("diverged_state", None),
         NodeEventKind::Assertion(one) if one.is_violated() => {
             ("failed_assertion", Some(&one.message))
+        }
+        NodeEventKind::TestCommand { name, .. } if event.is_violation() => {
+            ("failed_command", Some(name))
         }
         _ => return None,
     })

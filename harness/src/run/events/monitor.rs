@@ -175,6 +175,8 @@ struct NodeReader {
 #[serde(expecting = "a JSON object")]
 struct SdkRecord {
     antithesis_assert: Option<Assertion>,
+    #[serde(default)]
+    antithesis_setup: serde_json::Value,
 }
 
 impl NodeReader {
@@ -233,7 +235,7 @@ impl NodeReader {
             let (tail, seen) = self.assertions.entry(path.clone()).or_default();
             let _ = tail.read(&path, |line| match parse(line) {
                 Ok(None) => {}
-                Ok(Some(one)) => {
+                Ok(Some(NodeEventKind::Assertion(one))) => {
                     let seen = if one.hit {
                         &mut *seen
                     } else {
@@ -243,6 +245,7 @@ impl NodeReader {
                         stream.publish(self.node, NodeEventKind::Assertion(one));
                     }
                 }
+                Ok(Some(event)) => stream.publish(self.node, event),
                 Err(_) if result.is_err() => {}
                 Err(problem) => {
                     result = Err(format!(
@@ -258,13 +261,16 @@ impl NodeReader {
     }
 }
 
-fn parse(line: &str) -> Result<Option<Assertion>, String> {
+fn parse(line: &str) -> Result<Option<NodeEventKind>, String> {
     // A file that was truncated under a writer has a hole before that writer's next record.
     match line.trim_start_matches('\0').trim() {
         "" => Ok(None),
         _ if line.len() as u64 >= LINE_BYTES_MAX => Err("the record exceeds 1 MiB".to_owned()),
         record => match serde_json::from_str::<SdkRecord>(record) {
-            Ok(record) => Ok(record.antithesis_assert),
+            Ok(record) if record.antithesis_setup["status"] == "complete" => {
+                Ok(Some(NodeEventKind::SetupComplete))
+            }
+            Ok(record) => Ok(record.antithesis_assert.map(NodeEventKind::Assertion)),
             Err(error) => Err(error.to_string()),
         },
     }

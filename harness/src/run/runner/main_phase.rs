@@ -48,6 +48,9 @@ impl Runner<'_> {
     /// Creates a connected session for each worker. This precedes the timed phases, because
     /// starting many client processes can take several seconds on a busy machine.
     async fn connect_workers(&self) -> Result<Vec<ClientSession>, RunError> {
+        if self.plan.has_test_commands() {
+            return Ok(Vec::new());
+        }
         let connecting = self.plan.each_worker().map(|worker| {
             let mut context = self.context.clone();
             context.deadlines.default = worker.deadline;

@@ -14,6 +14,7 @@ use crate::target::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe
 use ordeal_nemesis::Node;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -148,6 +149,13 @@ impl NodePrograms for System {
 
     fn erase(&self, node: Node) -> io::Result<()> {
         launch::erase(&self.site().home(node).join("data"))
+    }
+
+    fn command_in(&self, node: Node, args: Vec<String>) -> Option<Command> {
+        let launch = Launch::of_task(&self.values(node), args, true);
+        let mut command = Command::new("/proc/self/exe");
+        command.args(["launch", &launch.to_json()]);
+        Some(command)
     }
 
     fn lifecycle(&self, role: usize) -> RoleLifecycle {

@@ -24,9 +24,8 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let declared = role.mounts.iter();
     let declared = declared.map(|(target, source)| (target.into(), values.fill(source).into()));
     let all = own.into_iter().map(|it| (it.clone(), it)).chain(declared);
-    let is_writable = |(_, source): &(PathBuf, PathBuf)| {
-        source.starts_with(&shared) || source.starts_with(&home)
-    };
+    let is_writable =
+        |(_, source): &(PathBuf, PathBuf)| source.starts_with(&shared) || source.starts_with(&home);
     let (writable, mounts): (BTreeMap<_, _>, _) = all.partition(is_writable);
     Some(Container {
         image,
@@ -71,15 +70,24 @@ impl System {
         }
         let values = Placeholders::new(&self.description, &self.options, site, Node(1));
         let (machine, path) = (Path::new("/etc/hosts"), site.run_dir.join("hostnames"));
-        fs::write(&path, [hosts(&values).into_bytes(), fs::read(machine)?].concat())?;
+        fs::write(
+            &path,
+            [hosts(&values).into_bytes(), fs::read(machine)?].concat(),
+        )?;
         let none = None::<&str>;
         Ok(mount(Some(&path), machine, none, MsFlags::MS_BIND, none)?)
     }
 
     /// Discards what the containers, which have exited, wrote outside their volumes.
     pub(super) fn release_containers(&self) {
-        for site in self.site.get().filter(|_| self.description.has_images()).iter() {
-            site.nodes().for_each(|node| image::release(&site.home(node)));
+        for site in self
+            .site
+            .get()
+            .filter(|_| self.description.has_images())
+            .iter()
+        {
+            site.nodes()
+                .for_each(|node| image::release(&site.home(node)));
         }
     }
 }

@@ -149,11 +149,18 @@ impl Launch {
     fn command(&self, args: &[String]) -> Command {
         // An SDK truncates its file, so each process needs a new one.
         static COMMANDS: AtomicU32 = AtomicU32::new(0);
-        let file = format!("{}-{}.jsonl", self.pid, COMMANDS.fetch_add(1, Ordering::Relaxed));
+        let file = format!(
+            "{}-{}.jsonl",
+            self.pid,
+            COMMANDS.fetch_add(1, Ordering::Relaxed)
+        );
         let assertions = self.home.join(ASSERTIONS_DIR);
         let mut command = Command::new(&args[0]);
         match &self.inside {
-            Some(image) => command.env_clear().envs(&image.env).current_dir(&image.workdir),
+            Some(image) => command
+                .env_clear()
+                .envs(&image.env)
+                .current_dir(&image.workdir),
             None => command.env("PATH", search_path()).current_dir(&self.home),
         };
         command
@@ -227,7 +234,10 @@ impl Launch {
         entered.map_err(failed("user"))?;
         let marker = self.begin_preparation()?;
         if let Some(container) = &self.container {
-            match container.enter(supervised_signals()).map_err(failed("image"))? {
+            match container
+                .enter(supervised_signals())
+                .map_err(failed("image"))?
+            {
                 Entered::Outside(code) => return Ok(code.into()),
                 Entered::Inside(image) => {
                     self.programs[0].1.splice(..0, image.prefix.clone());
@@ -236,7 +246,9 @@ impl Launch {
             }
         }
         if self.programs[0].1.is_empty() {
-            return Err(io::Error::other("the image has no ENTRYPOINT or CMD; set `command`"));
+            return Err(io::Error::other(
+                "the image has no ENTRYPOINT or CMD; set `command`",
+            ));
         }
         marker.into_iter().try_for_each(|it| self.prepare(it))?;
         self.configure()?;
@@ -506,7 +518,9 @@ mod tests {
         };
         let prepared = || {
             let marker = launch.begin_preparation().unwrap();
-            marker.into_iter().for_each(|it| launch.prepare(it).unwrap());
+            marker
+                .into_iter()
+                .for_each(|it| launch.prepare(it).unwrap());
             launch.configure().unwrap();
             assert_eq!(fs::read_to_string(data.join("conf")).unwrap(), "text");
             fs::read_to_string(&count).unwrap().lines().count()

@@ -11,7 +11,11 @@ impl Role {
     pub(in crate::target::system::description) fn container_templates(
         &self,
     ) -> Vec<(String, String)> {
-        let entrypoint = self.entrypoint.iter().flatten().map(|it| ("entrypoint", it));
+        let entrypoint = self
+            .entrypoint
+            .iter()
+            .flatten()
+            .map(|it| ("entrypoint", it));
         let hostnames = self.hostnames.iter().map(|it| ("hostnames", it));
         let mounts = self.mounts.values().map(|it| ("mounts", it));
         let all = entrypoint.chain(hostnames).chain(mounts);
@@ -30,20 +34,38 @@ impl Role {
             ("hostnames", !self.hostnames.is_empty()),
             ("one_shot", self.one_shot),
         ];
-        if let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set && self.image.is_none()) {
+        if let Some((key, _)) = keys
+            .iter()
+            .find(|(_, is_set)| *is_set && self.image.is_none())
+        {
             return Err((key, "requires `image`".to_owned()));
         }
         let volumes = self.volumes.iter().map(|it| ("volumes", it));
         let scratch = self.scratch.iter().map(|it| ("scratch", it));
         let mounts = self.mounts.keys().map(|it| ("mounts", it));
-        let climbs = |path: &str| Path::new(path).components().any(|it| it == Component::ParentDir);
+        let climbs = |path: &str| {
+            Path::new(path)
+                .components()
+                .any(|it| it == Component::ParentDir)
+        };
         for (key, path) in volumes.chain(scratch).chain(mounts) {
             if !path.starts_with('/') || climbs(path) {
-                return Err((key, format!("{path:?} must be an absolute path without `..`")));
+                return Err((
+                    key,
+                    format!("{path:?} must be an absolute path without `..`"),
+                ));
             }
         }
-        let is_anchored = |it: &str| ["/", "{dir}/", "{shared}"].iter().any(|p| it.starts_with(p));
-        if let Some(source) = self.mounts.values().find(|it| !is_anchored(it) || climbs(it)) {
+        let is_anchored = |it: &str| {
+            ["/", "{dir}/", "{shared}"]
+                .iter()
+                .any(|p| it.starts_with(p))
+        };
+        if let Some(source) = self
+            .mounts
+            .values()
+            .find(|it| !is_anchored(it) || climbs(it))
+        {
             let message = "must start with /, {dir}/ or {shared}, and must not contain `..`";
             return Err(("mounts", format!("{source:?} {message}")));
         }
@@ -131,7 +153,10 @@ impl Description {
                 let message = format!("{source} does not exist; create it, or remove the entry");
                 return Err(SystemError::at(format!("{}mounts", role.prefix), message));
             }
-            let Some(source) = role.image.filter(|it| !self.unpacked_images.contains_key(it)) else {
+            let Some(source) = role
+                .image
+                .filter(|it| !self.unpacked_images.contains_key(it))
+            else {
                 continue;
             };
             let pinned = self.image_digests.get(&source).map(String::as_str);

@@ -1,0 +1,123 @@
+//! The phases of a run whose target has Antithesis test commands instead of a client.
+//!
+//! ```text
+//!   start ─▶ setup_complete ─▶ first_ ─▶ drivers, anytime_ ─▶ recovery ─▶ eventually_ or finally_
+//!                                        └ faults, then healed ┘
+//! ```
+
+use super::Runner;
+use crate::image::Running;
+use crate::run::composer::{Composer, Kind, Template};
+use crate::run::error::RunError;
+use ordeal_nemesis::Node;
+use ordeal_workloads::seed;
+use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The interval between checks of whether the set-up is complete.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl Runner<'_> {
+    /// Runs all phases up to the stop of the cluster.
+    pub(in crate::run) async fn run_test_commands(&mut self) -> Result<(), RunError> {
+        let system = self
+            .plan
+            .system
+            .clone()
+            .expect("the target has a description");
+        let (setting, timeout) = (self.setting, system.command_timeout());
+        self.probers.clear();
+        let mut containers = Vec::new();
+        let (topology, roles) = (self.plan.topology(), system.roles());
+        for role in roles.iter().filter(|role| role.image.is_some()) {
+            for node in Node::first(self.plan.nodes) {
+                if topology.role_of(node).name == role.name {
+                    containers.push((node, setting.directory.node(node)?));
+                }
+            }
+        }
+        self.await_setup(&containers).await?;
+        let rng = seed::derive(self.plan.seed, "test commands", 0);
+        let found = Template::find(&containers, system.test_template.as_deref(), rng);
+        let (template, unknown) = found.map_err(RunError::Declaration)?;
+        for name in unknown {
+            let warning = format!("{name} is not executable or has no known prefix; ignoring it");
+            self.live.log("warning", warning);
+        }
+        let (programs, log) = (
+            setting.parts.programs.clone(),
+            setting.directory.file("commands.log"),
+        );
+        let mut composer = Composer::new(template, programs, self.stream.clone(), log);
+        self.unless_interrupted(composer.run_one(&[Kind::First], timeout))
+            .await?;
+        self.check_startup()?;
+        let parallel = usize::try_from(self.plan.concurrency).unwrap_or(usize::MAX);
+        let drivers = tokio::spawn(composer.drive(parallel, self.control.stop.clone()));
+        let driven = async {
+            self.warm_up().await?;
+            self.main_phase().await
+        };
+        let driven = driven.await;
+        self.control.stop.cancel();
+        let mut composer = drivers.await?.map_err(failure)?;
+        driven?;
+        self.recover().await?;
+        self.live.phase("final commands");
+        let record = &self.record;
+        let is_healthy = record.interrupted.is_none()
+            && record.probe_skip_reason.is_none()
+            && record.stalled_groups.is_empty();
+        if is_healthy {
+            self.unless_interrupted(async {
+                composer.finish(timeout).await?;
+                composer.run_one(composer.closing_kinds(), timeout).await
+            })
+            .await?;
+        }
+        composer.finish(Duration::ZERO).await.map_err(failure)
+    }
+
+    /// Starts the roles, and waits until all `containers` run and one has sent `setup_complete`.
+    async fn await_setup(&mut self, containers: &[(Node, PathBuf)]) -> Result<(), RunError> {
+        let within = self.setting.parts.target.times().start;
+        let deadline = Instant::now() + within;
+        self.start_roles(deadline).await?;
+        let are_running = || {
+            containers
+                .iter()
+                .all(|(_, home)| Running::of(home).is_some())
+        };
+        while !(self.is_set_up.load(Relaxed) && are_running()) {
+            self.check_startup()?;
+            if Instant::now() >= deadline {
+                let last = "no container sent `setup_complete`, through an SDK or in \
+                            $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
+                let (last, logs) = (last.to_owned(), self.logs());
+                return Err(RunError::NotSetUp { within, last, logs });
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        self.record.phases.first_write = self.setting.clock.now();
+        Ok(())
+    }
+
+    async fn unless_interrupted(
+        &self,
+        commands: impl Future<Output = io::Result<()>>,
+    ) -> Result<(), RunError> {
+        tokio::select! {
+            result = commands => result.map_err(failure),
+            () = self.setting.interrupt.requested() => Ok(()),
+        }
+    }
+}
+
+fn failure(error: io::Error) -> RunError {
+    RunError::Client(crate::target::ClientError::new(format!(
+        "cannot run a test command: {error}"
+    )))
+}

@@ -1,0 +1,248 @@
+//! Tests where images come from: untrusted archives, the cache, and a private registry.
+
+use super::builder::{Image, Layer, installed};
+use super::{User, write_scripted_target};
+use crate::{cluster_slot, skip_without, transcript};
+use serde_json::json;
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, symlink};
+use std::process::Command;
+use tar::EntryType::{Char, Link, Regular, Symlink};
+
+const RUN: &str = "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s";
+
+fn cached(user: &User) -> Vec<std::path::PathBuf> {
+    let entries = fs::read_dir(user.path("cache/images")).unwrap();
+    entries.map(|entry| entry.unwrap().path()).collect()
+}
+
+/// Converts a compose file that refers to `image`, which unpacks it. Returns the output.
+fn unpack(user: &User, image: &str) -> String {
+    let _ = fs::remove_dir_all(user.path("new"));
+    user.write(
+        "compose.yaml",
+        &format!("services: {{a: {{image: {image}}}}}"),
+    );
+    user.expect(0, "target new new --from compose.yaml")
+}
+
+#[test]
+fn links_cannot_leave_the_root() {
+    let user = User::current();
+    user.write("outside/victim", "intact");
+    let outside = user.path("outside");
+    let layer = Layer::default().link(Symlink, "absolute", outside.to_str().unwrap());
+    let layer = layer.link(Symlink, "relative", "../../../../../outside");
+    let layer = layer.link(Symlink, "file", outside.join("victim").to_str().unwrap());
+    let layer = layer.entry(Regular, ("setuid", ""), (0o6755, 0), b"");
+    let layer = layer.entry(Char, ("device", ""), (0o666, 0), b"");
+    let attack = ["absolute", "relative"]
+        .iter()
+        .fold(Layer::default(), |layer, link| {
+            let layer = layer.file(&format!("{link}/.wh.victim"), "");
+            let layer = layer.file(&format!("{link}/.wh..wh..opq"), "");
+            layer.file(&format!("{link}/planted"), "")
+        });
+    let image = Image::new(&json!({}), &[layer, attack.file("file", "changed")]);
+    image.save(&user.path("image.tar"));
+    unpack(&user, "image.tar");
+    assert_eq!(
+        fs::read_to_string(outside.join("victim")).unwrap(),
+        "intact"
+    );
+    assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
+    let root = cached(&user)[0].join("rootfs");
+    assert!(root.join("outside/planted").exists() && !root.join("device").exists());
+    assert!(
+        root.join(outside.strip_prefix("/").unwrap())
+            .join("planted")
+            .exists()
+    );
+    assert_eq!(
+        root.join("setuid").metadata().unwrap().mode() & 0o7777,
+        0o755
+    );
+}
+
+/// Returns images that must be rejected, each with the reason.
+fn invalid_images(victim: &str) -> Vec<(&'static str, Image)> {
+    let of = |layer: Layer| Image::new(&json!({}), &[layer]);
+    let (empty, plain) = (
+        Layer::default,
+        || of(Layer::default().file("a", "contents")),
+    );
+    let mut huge = tar::Header::new_gnu();
+    huge.set_path("huge").unwrap();
+    huge.set_size(33 << 30);
+    huge.set_cksum();
+    let name = (tar::EntryType::GNULongName, vec![b'a'; 2 << 20]);
+    let (mut foreign, mut missing, mut changed) = (plain(), plain(), plain());
+    foreign.document["architecture"] = "s390x".into();
+    missing.layers.clear();
+    changed.layers[0][512] ^= 1;
+    vec![
+        ("parent", of(empty().file("a/../../b", ""))),
+        ("whiteout", of(empty().file(".wh...", ""))),
+        ("hard link", of(empty().link(Link, "a", victim))),
+        ("loop", of(empty().link(Symlink, "a", "a").file("a/b", ""))),
+        ("size", of(Layer(huge.as_bytes().to_vec()))),
+        (
+            "header",
+            of(empty().entry(name.0, ("name", ""), (0, 0), &name.1)),
+        ),
+        ("layers", Image::new(&json!({}), &vec![empty(); 257])),
+        ("architecture", foreign),
+        ("missing layer", missing),
+        ("digest", changed),
+    ]
+}
+
+#[test]
+fn invalid_archives_are_rejected_and_leave_nothing() {
+    let user = User::current();
+    let reject = |case: &str, source: &str| {
+        user.write(
+            "target.toml",
+            &format!("name = 't'\nimage = '{source}'\ntest_commands = true"),
+        );
+        let printed = user.expect(64, RUN);
+        assert!(cached(&user).is_empty(), "{case}");
+        let error = printed
+            .lines()
+            .find(|line| line.starts_with("ordeal: "))
+            .unwrap();
+        let error = error.replace(user.results().path().to_str().unwrap(), "DIR");
+        let words = error
+            .split(' ')
+            .map(|it| if it.contains("sha256") { "DIGEST" } else { it });
+        format!(
+            "{case}: {}\n",
+            Vec::from_iter(words).join(" ").replace("arm64", "amd64")
+        )
+    };
+    user.write("victim", "");
+    let mut errors = String::new();
+    for (case, image) in invalid_images(user.path("victim").to_str().unwrap()) {
+        image.save(&user.path("image.tar"));
+        errors += &reject(case, "image.tar");
+    }
+    user.write("text.tar", &"text ".repeat(200));
+    let image = Image::new(&json!({}), &[]);
+    image.lay_out(&user.path("layout"));
+    errors += &(reject("text", "text.tar") + &reject("absent", "absent.tar"));
+    errors += &reject("tag", "layout#old");
+    user.write(
+        &format!("layout/blobs/sha256/{}", &image.digest()[7..]),
+        "{}",
+    );
+    errors += &reject("configuration", "layout");
+    insta::assert_snapshot!(errors);
+}
+
+#[test]
+fn plan_pins_the_digest_until_the_cache_is_cleaned() {
+    let (_guard, user) = (cluster_slot(), User::current());
+    write_scripted_target(&user, "echo first; exec sleep 99", "");
+    user.expect(0, RUN);
+    let (plan, name) = (user.read("plan.toml"), cached(&user).remove(0));
+    let hex = &name.file_name().unwrap().to_str().unwrap()[..64];
+    assert!(plan.contains(&format!("sha256:{hex}")), "{plan}");
+    user.write("plan.toml", &plan);
+    write_scripted_target(&user, "echo second; exec sleep 99", "");
+    user.expect(0, "run plan.toml --results . --yes");
+    assert!(user.read("nodes/n1/log.txt").contains("first"));
+    let in_use = fs::File::open(&name).unwrap();
+    in_use.lock_shared().unwrap();
+    user.expect(0, "clean --results . --images");
+    assert_eq!(cached(&user), [name.clone()]);
+    in_use.unlock().unwrap();
+    user.expect(0, "clean --results . --images");
+    assert!(cached(&user).is_empty());
+    let printed = user.expect(64, "run plan.toml --results . --yes");
+    assert!(
+        printed.contains(&format!("requires sha256:{hex}")),
+        "{printed}"
+    );
+}
+
+/// Starts a registry on loopback, pushes `image.tar`, and runs `$@` twice.
+const WITH_REGISTRY: &str = "
+    ip link set lo up && { docker-registry serve registry.yml >registry.log 2>&1 & } &&
+    for attempt in $(seq 100); do grep -q listening registry.log && break; sleep 0.1; done &&
+    skopeo copy -q docker-archive:image.tar docker://127.0.0.1:5000/test:1 &&
+    PATH=$PWD/engines \"$@\" && echo again >&2 && PATH=$PWD/engines \"$@\"";
+
+#[test]
+fn name_is_resolved_once_through_a_private_registry() {
+    let programs = ["skopeo", "docker-registry", "ip"].map(installed);
+    let [Some(skopeo), Some(_), Some(_)] = programs else {
+        return skip_without("skopeo", "apt install skopeo docker-registry iproute2");
+    };
+    let (_guard, user) = (cluster_slot(), User::current());
+    write_scripted_target(&user, "exec sleep 99", "");
+    user.write(
+        "target.toml",
+        "name = 't'\nimage = '127.0.0.1:5000/test:1'\ntest_commands = true",
+    );
+    let storage = "storage: {filesystem: {rootdirectory: registry}}";
+    user.write(
+        "registry.yml",
+        &format!("version: 0.1\n{storage}\nhttp: {{addr: '127.0.0.1:5000'}}"),
+    );
+    let registries = "[[registry]]\nlocation = '127.0.0.1:5000'\ninsecure = true\n";
+    user.write(".config/containers/registries.conf", registries);
+    // No other engine is in `PATH`, and the namespace reaches no other registry.
+    fs::create_dir(user.path("engines")).unwrap();
+    symlink(skopeo, user.path("engines/skopeo")).unwrap();
+    let (run, mut command) = (user.command(RUN), Command::new("unshare"));
+    command.args((!nix::unistd::geteuid().is_root()).then_some("--map-root-user"));
+    command.args([
+        "--net",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        "sh",
+        "-c",
+        WITH_REGISTRY,
+        "sh",
+    ]);
+    command.arg(run.get_program()).args(run.get_args());
+    command.envs(
+        run.get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    let output = command
+        .env("HOME", user.path(""))
+        .current_dir(user.path(""))
+        .output()
+        .unwrap();
+    let printed = transcript(&output);
+    assert!(output.status.success(), "{printed}");
+    let (first, second) = printed.split_once("again\n").unwrap();
+    assert!(
+        first.contains("exporting") && !second.contains("exporting"),
+        "{printed}"
+    );
+    assert_eq!(cached(&user).len(), 1);
+}
+
+#[test]
+fn next_engine_is_tried_and_pulls_a_missing_image() {
+    let user = User::current();
+    user.write("compose.yaml", "services: {a: {image: 'localhost/test:1'}}");
+    let convert = |directory: &str| {
+        let mut command = user.command(&format!("target new {directory} --from compose.yaml"));
+        transcript(&command.env("PATH", user.path("engines")).output().unwrap())
+    };
+    assert!(convert("none").contains("none is installed"));
+    user.write("engines/docker", "#!/bin/sh\necho no daemon >&2; exit 1");
+    assert!(convert("failing").contains("no daemon"));
+    let config = json!({"ExposedPorts": {"7000/tcp": {}}});
+    Image::new(&config, &[]).save(&user.path("image.tar"));
+    let podman = "#!/bin/sh\nPATH=/usr/bin:/bin; home=${0%/engines/*}\ncase $1 in\n\
+                  image) cat $home/id;;\npull) echo 1234 >$home/id;;\n\
+                  save) cp $home/image.tar $3;;\nesac";
+    user.write("engines/podman", podman);
+    let printed = convert("pulled");
+    assert!(printed.contains("port 7000"), "{printed}");
+}
