@@ -44,18 +44,28 @@ pub(crate) struct Import {
 /// # Errors
 /// If the file is unreadable or invalid. The message names the key.
 pub(crate) fn import(path: &Path, client_port: Option<u16>) -> Result<Import, String> {
-    let text = read(path)?;
+    let contents = read(path)?;
     let absolute = std::path::absolute(path).map_err(|error| error.to_string())?;
     let directory = absolute.parent().unwrap_or(&absolute);
-    let Value::Object(mut top) = yaml::parse(&text)? else {
+    let Value::Object(mut top) = yaml::parse(&contents)? else {
         return Err("expected a mapping with the key `services`".to_owned());
     };
     if top.contains_key("include") {
         return Err(format!("include: {FLATTEN}"));
     }
+    let mut variables = Variables::of_project(directory)?;
+    let mut name = top.remove("name").unwrap_or_default();
+    variables.interpolate_all("name", &mut name)?;
+    let name = variables
+        .get("COMPOSE_PROJECT_NAME")
+        .or(text("name", Some(name))?);
+    let name = name.or(directory.file_name().map(|it| it.display().to_string()));
+    let mut name = name.unwrap_or_default().to_lowercase();
+    name.retain(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
     let mut project = Project {
+        name,
         directory,
-        variables: Variables::of_project(directory)?,
+        variables,
         import: Import::default(),
     };
     let mut services = Vec::new();
@@ -88,12 +98,12 @@ pub(crate) fn import(path: &Path, client_port: Option<u16>) -> Result<Import, St
 const FLATTEN: &str =
     "not supported; run `docker compose config > flat.yaml`, and convert that file instead";
 
-/// Records the port that each service's image exposes, and whether any has test commands.
+/// Applies the port and the health check of each service's image, and looks for test commands.
 fn inspect_images(services: &mut [Service], import: &mut Import) {
-    let mut ports: BTreeMap<String, Option<u16>> = BTreeMap::new();
+    let mut configs = BTreeMap::new();
     for service in services {
         let source = &service.image;
-        service.image_port = *ports.entry(source.clone()).or_insert_with(|| {
+        let config = configs.entry(source.clone()).or_insert_with(|| {
             let image = image::fetch(source, None).inspect_err(|error| {
                 import
                     .notes
@@ -101,8 +111,15 @@ fn inspect_images(services: &mut [Service], import: &mut Import) {
             });
             let image = image.ok()?;
             import.has_test_commands |= image.has(TEST_COMMANDS);
-            Image::config(&image.directory).ok()?.port()
+            Image::config(&image.directory).ok()
         });
+        if let Some(config) = config {
+            service.image_port = config.port();
+            let inherited = service::health_command(config.health_test());
+            service
+                .health_check
+                .get_or_insert(inherited.unwrap_or_default());
+        }
         let mut targets = service.attachments.iter().map(|it| &it.target);
         import.has_test_commands |= targets.any(|it| it.starts_with("/opt/antithesis/test"));
     }

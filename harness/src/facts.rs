@@ -17,7 +17,9 @@ pub(crate) use coverage::{
     FaultOutcome, MissedRate, NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress,
     Service, ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
 };
-pub(crate) use events::{Assertion, AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
+pub(crate) use events::{
+    Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
+};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
     NodeOutput, NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,

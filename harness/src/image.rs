@@ -21,7 +21,8 @@ mod root;
 pub(crate) use cache::{Cache, Image};
 pub(crate) use container::{Container, Entered, NOT_RUNNING, Process, Running, release};
 pub(crate) use digest::is_digest;
-pub(crate) use outside::WatchedDisks;
+pub(crate) use engine::LOCAL;
+pub(crate) use outside::{Watched, WatchedDisks};
 
 use archive::Archive;
 use std::io;
@@ -29,6 +30,9 @@ use std::path::Path;
 
 /// The directory of an image that holds Antithesis test templates.
 pub(crate) const TEST_COMMANDS: &str = "/opt/antithesis/test/v1";
+
+/// The source of a mount that is in memory, and empty at every start.
+pub(crate) const TMPFS: &str = "tmpfs";
 
 /// Returns `source` with an absolute path if it refers to a file in `directory`, and unchanged if
 /// it is a name.

@@ -53,6 +53,31 @@ fn claim(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
     name
 }
 
+/// Returns the words of a service's command line that name its program: the first, and those that
+/// interpreters among them run.
+fn program(service: &Service) -> Vec<&str> {
+    const INTERPRETERS: &str = "sh bash env exec python node java ruby perl php dotnet";
+    let is_interpreter = |word: &str| {
+        let name = word.rsplit('/').next().unwrap_or(word);
+        let name = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        INTERPRETERS.split(' ').any(|it| it == name)
+    };
+    let arguments = service.entrypoint.iter().flatten().chain(&service.command);
+    let mut program = Vec::new();
+    for word in arguments.flat_map(|it| it.split_whitespace()) {
+        match word.starts_with('-') {
+            // These are the flags of the image's entrypoint.
+            true if program.is_empty() => break,
+            true => continue,
+            false => program.push(word),
+        }
+        if !is_interpreter(word) {
+            break;
+        }
+    }
+    program
+}
+
 fn groups<'a>(services: &'a [Service], taken: &mut BTreeSet<String>) -> Vec<Group<'a>> {
     let mut by_program: BTreeMap<_, Vec<&Service>> = BTreeMap::new();
     for service in services {
@@ -60,10 +85,9 @@ fn groups<'a>(services: &'a [Service], taken: &mut BTreeSet<String>) -> Vec<Grou
             .iter()
             .filter_map(|it| it.dependencies.get(&service.name));
         let is_one_shot = conditions.any(|it| *it == Condition::Completed);
-        let program = service.command.first().filter(|it| !it.starts_with('-'));
-        let entrypoint = service.entrypoint.as_ref().map(|it| it.first());
+
         let job = is_one_shot.then_some(&service.name);
-        let key = (job, &service.image, entrypoint, program);
+        let key = (job, &service.image, program(service));
         by_program.entry(key).or_default().push(service);
     }
     let groups = by_program.into_iter().map(|((job, ..), services)| {
@@ -199,10 +223,9 @@ fn role(
             entrypoint.map(|it| templates(it).unwrap_or(Value::Array(Vec::new()))),
         ),
         ("command", templates(&service.command)),
-        ("ready", templates(&service.health_check)),
+        ("ready", service.health_check.as_deref().and_then(templates)),
         ("stop_signal", service.stop_signal.clone().map(Value::from)),
         ("volumes", paths(&storage.volumes)),
-        ("scratch", paths(&storage.scratch)),
     ];
     let mut text = format!(
         "\n[roles.{name}]\nimage = {}\n",

@@ -10,6 +10,7 @@ use std::path::Path;
 
 /// The surroundings of a compose file, and the result so far.
 pub(super) struct Project<'a> {
+    pub(super) name: String,
     pub(super) directory: &'a Path,
     pub(super) variables: Variables,
     pub(super) import: Import,
@@ -36,7 +37,8 @@ pub(super) struct Service {
     pub(super) stop_signal: Option<String>,
     pub(super) hostnames: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
-    pub(super) health_check: Vec<String>,
+    /// The command, which is empty if it is disabled, or `None` if the image's applies.
+    pub(super) health_check: Option<Vec<String>>,
     pub(super) dependencies: BTreeMap<String, Condition>,
     /// The container's side of the TCP ports in `ports`, and then those in `expose`.
     pub(super) ports: Vec<u16>,
@@ -75,9 +77,10 @@ impl Service {
         if keys.rest.contains_key("extends") {
             return Err(format!("{}.extends: {FLATTEN}", keys.prefix));
         }
-        let Some(image) = keys.text("image")? else {
-            let advice = "add one, and run `docker compose build` if the service has `build`";
-            return Err(format!("{}: there is no `image`; {advice}", keys.prefix));
+        let built = format!("{}{}-{name}", image::LOCAL, keys.project.name);
+        let built = keys.rest.contains_key("build").then_some(built);
+        let Some(image) = keys.text("image")?.or(built) else {
+            return Err(format!("{}: there is no `image`; add one", keys.prefix));
         };
         let published = keys.ports("ports")?;
         let service = Service {
@@ -226,23 +229,20 @@ impl Keys<'_, '_> {
         Ok(env)
     }
 
-    fn health_check(&mut self) -> Result<Vec<String>, String> {
+    fn health_check(&mut self) -> Result<Option<Vec<String>>, String> {
         let (key, options) = self.take("healthcheck");
         let mut options = mapping(&key, options)?;
         let is_disabled = options.remove("disable").is_some_and(|it| it == "true");
         let is_line = options.get("test").is_some_and(Value::is_string);
         let mut words = texts(&format!("{key}.test"), options.remove("test"))?;
         self.project.import.ignore_rest(&key, &options);
-        let in_shell = |words: &[String]| vec!["/bin/sh".into(), "-c".into(), words.join(" ")];
-        match words.first().map(String::as_str).filter(|_| !is_disabled) {
-            Some(_) if is_line => Ok(in_shell(&words)),
-            None | Some("NONE") => Ok(Vec::new()),
-            Some("CMD") => Ok(words.split_off(1)),
-            Some("CMD-SHELL") => Ok(in_shell(&words[1..])),
-            Some(other) => Err(format!(
-                "{key}.test: must start with CMD, CMD-SHELL or NONE, got {other:?}"
-            )),
+        if is_line || is_disabled {
+            words.insert(0, if is_disabled { "NONE" } else { "CMD-SHELL" }.to_owned());
         }
+        let command = (!words.is_empty()).then(|| health_command(&words));
+        command
+            .transpose()
+            .map_err(|problem| format!("{key}.test: {problem}"))
     }
 
     fn dependencies(&mut self) -> Result<BTreeMap<String, Condition>, String> {
@@ -297,3 +297,18 @@ impl Keys<'_, '_> {
 }
 
 type Options = Map<String, Value>;
+
+/// Returns the command of a health check's `test`, which is empty if the check is disabled.
+pub(super) fn health_command(test: &[String]) -> Result<Vec<String>, String> {
+    match test
+        .split_first()
+        .map(|(kind, words)| (kind.as_str(), words))
+    {
+        None | Some(("NONE", _)) => Ok(Vec::new()),
+        Some(("CMD", words)) => Ok(words.to_vec()),
+        Some(("CMD-SHELL", words)) => Ok(vec!["/bin/sh".into(), "-c".into(), words.join(" ")]),
+        Some((other, _)) => Err(format!(
+            "must start with CMD, CMD-SHELL or NONE, got {other:?}"
+        )),
+    }
+}

@@ -6,13 +6,15 @@ use std::path::Path;
 
 /// The limit on the nesting of `${A:-${B}}`.
 const DEPTH_MAX: usize = 16;
-/// The limit on the length of an interpolated string.
-const BYTES_MAX: usize = 1 << 20;
+/// The limit on the total length of the values that replace variables.
+const BYTES_MAX: usize = 16 << 20;
 
 /// The variables that a compose file can refer to.
 #[derive(Default)]
 pub(super) struct Variables {
     values: BTreeMap<String, String>,
+    /// The total length of the values so far.
+    bytes: usize,
     /// The variables that were used without a value or a default.
     pub(super) unset: BTreeSet<String>,
 }
@@ -24,7 +26,7 @@ impl Variables {
         let values = std::env::vars_os().filter_map(|(name, it)| Some((text(name)?, text(it)?)));
         let mut variables = Variables {
             values: values.collect(),
-            unset: BTreeSet::new(),
+            ..Variables::default()
         };
         let path = directory.join(".env");
         if path.is_file() {
@@ -118,9 +120,10 @@ impl Variables {
                 rest = rest.strip_prefix('$').unwrap_or(rest);
                 continue;
             }
-            expanded += &self.evaluate(expression, earlier, depth + 1)?;
-            if expanded.len() > BYTES_MAX {
-                return Err("the value exceeds the limit of 1 MiB".to_owned());
+            let value = self.evaluate(expression, earlier, depth + 1)?;
+            (expanded, self.bytes) = (expanded + &value, self.bytes + value.len());
+            if self.bytes > BYTES_MAX {
+                return Err("the variables expand to more than 16 MiB".to_owned());
             }
         }
         Ok(expanded + rest)

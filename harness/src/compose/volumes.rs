@@ -32,7 +32,7 @@ enum Source {
 #[derive(Default)]
 pub(super) struct Storage {
     pub(super) volumes: Vec<String>,
-    pub(super) scratch: Vec<String>,
+
     /// The template of each mount's source, by its path in the container.
     pub(super) mounts: BTreeMap<String, String>,
 }
@@ -132,6 +132,7 @@ pub(super) fn assign(services: &[(&[Attachment], u8)], import: &mut Import) -> V
                 import.notes.push(format!("the volume {volume} {note}"));
                 format!("{{shared}}/{}", name(volume.as_ref()))
             }
+            Source::Memory => crate::image::TMPFS.to_owned(),
             Source::File(path) => {
                 import
                     .files
@@ -148,7 +149,7 @@ pub(super) fn assign(services: &[(&[Attachment], u8)], import: &mut Import) -> V
         for Attachment { source, target } in *attachments {
             match templates.get(source) {
                 Some(template) => drop(storage.mounts.insert(target.clone(), template.clone())),
-                None if *source == Source::Memory => storage.scratch.push(target.clone()),
+
                 None => storage.volumes.push(target.clone()),
             }
         }

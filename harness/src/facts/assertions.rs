@@ -37,7 +37,7 @@ pub(crate) struct ReachedEvents {
 pub(crate) struct CommandCoverage {
     /// The counts of each command of the run's template, by name.
     pub(crate) commands: BTreeMap<String, CommandCounts>,
-    /// Whether some driver or `anytime_` command ended by itself.
+    /// Whether some driver succeeded after the first fault began.
     pub(crate) has_driven: bool,
     /// The first command that ran without faults and did not end by itself.
     pub(crate) unfinished: Option<String>,

@@ -33,8 +33,7 @@ pub(crate) enum NodeEventKind {
     TestCommand {
         /// The names of its template and its file, separated by a slash.
         name: String,
-        /// Whether it runs while faults are injected.
-        is_driver: bool,
+        kind: CommandKind,
         #[serde(flatten)]
         outcome: CommandOutcome,
         /// The last line of its output, if it failed.
@@ -50,6 +49,29 @@ pub(crate) enum NodeEventKind {
     },
     /// The target's auditor found a violation in the traces.
     TraceViolation { description: String },
+}
+
+/// The kind of a test command, which the prefix of its file name determines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CommandKind {
+    First,
+    Parallel,
+    Serial,
+    Singleton,
+    Anytime,
+    Eventually,
+    Finally,
+}
+
+impl CommandKind {
+    pub(crate) fn is_driver(self) -> bool {
+        matches!(self, Self::Parallel | Self::Serial | Self::Singleton)
+    }
+
+    pub(crate) fn runs_under_faults(self) -> bool {
+        self.is_driver() || self == Self::Anytime
+    }
 }
 
 /// What happened to a test command.

@@ -64,11 +64,24 @@ pub(crate) struct Config {
     volumes: Option<BTreeMap<String, IgnoredAny>>,
     exposed_ports: Option<BTreeMap<String, IgnoredAny>>,
     stop_signal: Option<String>,
+    healthcheck: Option<HealthCheck>,
+}
+
+#[derive(Deserialize)]
+struct HealthCheck {
+    #[serde(rename = "Test")]
+    test: Option<Vec<String>>,
 }
 
 impl Config {
     pub(crate) fn volumes(&self) -> impl Iterator<Item = &String> {
         self.volumes.iter().flat_map(BTreeMap::keys)
+    }
+
+    /// Returns the test of `HEALTHCHECK`, which starts with its kind.
+    pub(crate) fn health_test(&self) -> &[String] {
+        let test = self.healthcheck.as_ref().and_then(|it| it.test.as_deref());
+        test.unwrap_or_default()
     }
 
     /// Returns the lowest exposed TCP port.

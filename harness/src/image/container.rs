@@ -24,7 +24,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{self, ForkResult, Gid, Pid, Uid};
 use ordeal_nemesis::internal::fork;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -64,6 +64,8 @@ pub(crate) struct Container {
     pub(crate) mounts: BTreeMap<PathBuf, PathBuf>,
     /// Directories that the container can write, by their path in the container.
     pub(crate) writable: BTreeMap<PathBuf, PathBuf>,
+    /// Directories that are in memory, and empty at every start.
+    pub(crate) tmpfs: BTreeSet<PathBuf>,
 }
 
 /// The result of [`Container::enter`] in each of its two processes.

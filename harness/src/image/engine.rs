@@ -10,26 +10,34 @@ use std::process::{Command, Stdio};
 
 /// The programs, in the order in which they are tried.
 const ENGINES: [&str; 3] = ["docker", "podman", "skopeo"];
+/// The prefix of the name of an image that was built on this machine, and is never pulled.
+pub(crate) const LOCAL: &str = "local://";
 /// The archive that an engine writes into its working directory.
 const ARCHIVE: &str = "image.tar";
 
 /// Returns the image `name` from the first installed engine that provides it.
 pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
+    let (name, engines) = name
+        .strip_prefix(LOCAL)
+        .map_or((name, &ENGINES[..]), |it| (it, &ENGINES[..2]));
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-/:@[]".contains(c);
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(is_plain) {
         let message = "it is not a valid name; start the path of an archive with ./";
         return Err(io::Error::other(message));
     }
     let mut failures = Vec::new();
-    for engine in ENGINES {
-        match identify(engine, name) {
+    for engine in engines {
+        match identify(engine, name, engines == ENGINES) {
             Ok(identity) => return export(engine, name, &identity, cache),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => failures.push(error.to_string()),
         }
     }
     if failures.is_empty() {
-        failures.push("a name requires docker, podman or skopeo, and none is installed".to_owned());
+        failures.push(format!(
+            "it requires one of {}, and none is installed",
+            engines.join(", ")
+        ));
     }
     Err(io::Error::other(format!(
         "{}; alternatively, set `image` to the path of a `docker save` archive",
@@ -37,8 +45,9 @@ pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
     )))
 }
 
-/// Returns bytes that change whenever `name` refers to another image. Pulls a missing image.
-fn identify(engine: &str, name: &str) -> io::Result<Vec<u8>> {
+/// Returns bytes that change whenever `name` refers to another image. Pulls a missing image if
+/// it `may_pull`.
+fn identify(engine: &str, name: &str, may_pull: bool) -> io::Result<Vec<u8>> {
     let here = Path::new(".");
     if engine == "skopeo" {
         let remote = format!("docker://{name}");
@@ -52,7 +61,7 @@ fn identify(engine: &str, name: &str) -> io::Result<Vec<u8>> {
         )
     };
     match inspect() {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+        Err(error) if may_pull && error.kind() != io::ErrorKind::NotFound => {
             print_error_line(format_args!("pulling {name} with {engine}"));
             run(engine, &["pull", name], here)?;
             inspect()

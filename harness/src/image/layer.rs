@@ -25,6 +25,9 @@ const BYTES_MAX: u64 = 32 << 30;
 const ENTRIES_MAX: u64 = 1_000_000;
 /// The limit on the headers of one entry, which are held in memory, and on a layer's padding.
 const HEADER_BYTES_MAX: u64 = 1 << 20;
+/// The limits on the length and the depth of a path, after links are resolved.
+const PATH_BYTES_MAX: usize = 1024;
+const DEPTH_MAX: usize = 128;
 const BUFFER_BYTES: usize = 1 << 16;
 /// The prefix of an entry that removes a file of an earlier layer.
 const WHITEOUT: &[u8] = b".wh.";
@@ -68,7 +71,10 @@ impl<'a> Unpacker<'a> {
             let name = entry.path()?.into_owned();
             allowance.set(entry.size().saturating_add(1));
             let added = self.add(&name, &mut entry);
-            added.map_err(context(format!("entry {name:?}")))?;
+            added.map_err(context(format!(
+                "entry {:?}",
+                format!("{:.200}", name.to_string_lossy())
+            )))?;
             io::copy(&mut entry, &mut io::sink())?;
             allowance.set(HEADER_BYTES_MAX);
         }
@@ -134,7 +140,14 @@ impl<'a> Unpacker<'a> {
         let (Some(parent), Some(last)) = (name.parent(), name.file_name()) else {
             return Ok(None);
         };
-        Ok(Some(root::resolve(self.root, parent)?.join(last)))
+        let path = root::resolve(self.root, parent)?.join(last);
+        let inside = path.strip_prefix(self.root).unwrap_or(&path);
+        if inside.as_os_str().len() > PATH_BYTES_MAX || inside.iter().count() > DEPTH_MAX {
+            return Err(io::Error::other(format!(
+                "its path exceeds the limit of {PATH_BYTES_MAX} bytes or {DEPTH_MAX} components"
+            )));
+        }
+        Ok(Some(path))
     }
 
     /// Removes what earlier layers put in `directory`.

@@ -5,15 +5,15 @@
 
 use super::container::upper_layer;
 use crate::store::files;
-use flate2::Crc;
+use flate2::CrcWriter;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::{Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep};
 use ordeal_nemesis::internal::{Aim, CrashPoints};
 use ordeal_nemesis::proof::{Damaged, Lost};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::os::unix::fs::MetadataExt as _;
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -27,27 +27,31 @@ const SCRATCH: [&str; 7] = [
     "/var/log",
     "/var/cache",
 ];
-/// The size up to which files are compared by their contents, so that a configuration file that an
-/// entrypoint writes at every start does not count as changed.
-const COMPARED_BYTES_MAX: u64 = 1 << 20;
 
-/// The path of a file in a container, its length, and its checksum or modification time.
-type Version = (PathBuf, u64, i64);
+/// The path of a file in a container, its length and its checksum. A configuration file that an
+/// entrypoint writes at every start thus does not count as changed.
+type Version = (PathBuf, u64, u32);
+
+/// A node that runs in a container.
+pub(crate) struct Watched {
+    /// The node's directory.
+    pub(crate) home: PathBuf,
+    /// The paths in the container that hold no data.
+    pub(crate) scratch: Vec<String>,
+    /// The directories that the node shares with others.
+    pub(crate) shared: Vec<PathBuf>,
+}
 
 /// A disk backend whose power loss fails for a node that has data outside its disk.
 pub(crate) struct WatchedDisks {
     disks: Arc<dyn Disks>,
-    /// The directory and the `scratch` paths of each node that runs in a container.
-    nodes: BTreeMap<Node, (PathBuf, Vec<String>)>,
+    nodes: BTreeMap<Node, Watched>,
     /// The files of each node at the last flush.
     flushed: Mutex<BTreeMap<Node, BTreeSet<Version>>>,
 }
 
 impl WatchedDisks {
-    pub(crate) fn new(
-        disks: Arc<dyn Disks>,
-        nodes: BTreeMap<Node, (PathBuf, Vec<String>)>,
-    ) -> Self {
+    pub(crate) fn new(disks: Arc<dyn Disks>, nodes: BTreeMap<Node, Watched>) -> Self {
         WatchedDisks {
             disks,
             nodes,
@@ -57,7 +61,7 @@ impl WatchedDisks {
 }
 
 /// Returns the files outside the volumes that may hold data.
-fn versions((home, scratch): &(PathBuf, Vec<String>)) -> BTreeSet<Version> {
+fn versions(Watched { home, scratch, .. }: &Watched) -> BTreeSet<Version> {
     let upper = upper_layer(home);
     let version = |file: &Path| {
         let path = Path::new("/").join(file.strip_prefix(&upper).ok()?);
@@ -71,18 +75,9 @@ fn versions((home, scratch): &(PathBuf, Vec<String>)) -> BTreeSet<Version> {
         if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
             return None;
         }
-        let metadata = file.metadata().ok().filter(|it| it.len() > 0)?;
-        let state = if metadata.len() <= COMPARED_BYTES_MAX {
-            let mut checksum = Crc::new();
-            checksum.update(&fs::read(file).ok()?);
-            checksum.sum().into()
-        } else {
-            metadata
-                .mtime()
-                .wrapping_mul(1_000_000_000)
-                .wrapping_add(metadata.mtime_nsec())
-        };
-        Some((path, metadata.len(), state))
+        let mut checksum = CrcWriter::new(io::sink());
+        let length = io::copy(&mut File::open(file).ok()?, &mut checksum).ok()?;
+        (length > 0).then(|| (path, length, checksum.crc().sum()))
     };
     let regular = files(&upper).into_iter().filter(|file| file.is_file);
     regular.filter_map(|file| version(&file.path)).collect()
@@ -110,11 +105,11 @@ impl Disks for WatchedDisks {
         };
         let lost = self.disks.lose_power(node, keep, seed)?;
         let mut outside = versions(container);
-        // If the disk is empty, even unchanged files are the only data that the node has.
-        if !outside.is_empty()
-            && !files(&container.0.join("data")).is_empty()
-            && let Some(flushed) = self.flushed.lock().get(&node)
-        {
+        if files(&container.home.join("data")).is_empty() {
+            // Even unchanged and shared files are then the only data that the node can have.
+            let shared = container.shared.iter().flat_map(|it| files(it));
+            outside.extend(shared.map(|file| (file.path, file.bytes, 0)));
+        } else if let Some(flushed) = self.flushed.lock().get(&node) {
             outside.retain(|version| !flushed.contains(version));
         }
         match outside.into_iter().max_by_key(|(_, length, _)| *length) {

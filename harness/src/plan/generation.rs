@@ -85,7 +85,7 @@ impl Generation<'_> {
             sources.push(episodes);
         }
         // A group that is too small to be partitioned can still be cut off.
-        let mut small = model.topology.groups();
+        let mut small = self.active_groups();
         small.retain(|group| schedules.iter().all(|(other, _)| other != group));
         sources.extend(
             small
@@ -102,6 +102,19 @@ impl Generation<'_> {
         ))
     }
 
+    /// Returns the groups on which a fault can have an effect.
+    fn active_groups(&self) -> Vec<&str> {
+        let mut groups = self.model.topology.groups();
+        groups.retain(|group| {
+            !self
+                .plan
+                .system
+                .as_ref()
+                .is_some_and(|it| it.is_idle(group))
+        });
+        groups
+    }
+
     /// Returns an episode that cuts `group` off from the others, if the nemesis includes that.
     fn cut_off(&self, group: &str) -> Option<Episode> {
         use Nemesis::{Halves, Isolate, Mixed, Partition};
@@ -115,7 +128,7 @@ impl Generation<'_> {
     /// the first group, because a slow system may not get far.
     fn of_groups(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
         let topology = &self.model.topology;
-        let mut groups: Vec<(u64, &str)> = (0..).zip(topology.groups()).collect();
+        let mut groups: Vec<(u64, &str)> = (0..).zip(self.active_groups()).collect();
         let turn = self.plan.seed.wrapping_sub(1) % groups.len() as u64;
         groups.rotate_left(usize::try_from(turn).expect("the remainder is less than a length"));
         let (mut schedules, mut error) = (Vec::new(), None);

@@ -93,7 +93,8 @@ impl Plan {
         if let Err(error) = plan.guarantees.check() {
             return invalid(error);
         }
-        let workload = Some(plan.workload.as_str()).filter(|_| plan.maelstrom.is_none() && !plan.has_test_commands());
+        let workload = Some(plan.workload.as_str())
+            .filter(|_| plan.maelstrom.is_none() && !plan.has_test_commands());
         if let Err(error) = check_custom(workload, plan.custom.as_ref()) {
             return invalid(error);
         }

@@ -133,10 +133,14 @@ impl Display for CommandOutcome {
 
 impl Display for CommandCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let advice = "raise `timeouts.command` if it needs longer";
         match &self.unfinished {
-            Some(name) => write!(f, "{name} did not end by itself ({advice}); ")?,
-            None if !self.has_driven => write!(f, "no driver ended by itself ({advice}); ")?,
+            Some(name) => write!(
+                f,
+                "{name} did not end by itself within `timeouts.command`; "
+            )?,
+            None if !self.has_driven => {
+                f.write_str("no driver succeeded once faults had begun; ")?
+            }
             None => {}
         }
         let each = self.commands.iter().map(|(name, counts)| {

@@ -2,10 +2,10 @@
 
 mod template;
 
-pub(super) use template::{Kind, Template};
+pub(super) use template::Template;
 
 use super::events::EventStream;
-use crate::facts::{CommandOutcome, NodeEventKind};
+use crate::facts::{CommandKind as Kind, CommandOutcome, NodeEventKind};
 use crate::image::{NOT_RUNNING, Running};
 use crate::target::parts::NodePrograms;
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -161,10 +161,11 @@ impl Composer {
         }
     }
 
-    /// Starts `command`, unless its container is down.
+    /// Starts `command`. If its container is down, it counts as interrupted.
     fn start(&mut self, command: TestCommand) -> io::Result<()> {
         let launcher = self.programs.command_in(command.node, vec![command.path()]);
         let Some((mut launcher, container)) = launcher.zip(Running::of(&command.home)) else {
+            publish(&self.stream, &command, CommandOutcome::Interrupted, "");
             return Ok(());
         };
         let output = File::from(memfd_create("output", MFdFlags::MFD_CLOEXEC)?);
@@ -214,7 +215,7 @@ impl Composer {
 fn publish(stream: &EventStream, command: &TestCommand, outcome: CommandOutcome, line: &str) {
     let event = NodeEventKind::TestCommand {
         name: command.name.clone(),
-        is_driver: command.kind.runs_under_faults(),
+        kind: command.kind,
         outcome,
         line: line.chars().take(LINE_CHARS_MAX).collect(),
     };

@@ -1,7 +1,7 @@
 //! Creates the disks of a run.
 
 use super::error::RunError;
-use crate::image::WatchedDisks;
+use crate::image::{Watched, WatchedDisks};
 use crate::plan::Plan;
 use crate::store::RunDirectory;
 use crate::target::system::Description;
@@ -57,7 +57,16 @@ impl DiskKind {
         for role in roles.filter(|role| role.image.is_some()) {
             let nodes = Node::first(plan.processes());
             for node in nodes.filter(|node| topology.role_of(*node).name == role.name) {
-                containers.insert(node, (directory.node(node)?, role.scratch.clone()));
+                let sources = role.mounts.values();
+                let shared = sources.filter_map(|it| it.strip_prefix("{shared}"));
+                let watched = Watched {
+                    home: directory.node(node)?,
+                    scratch: role.scratch.clone(),
+                    shared: shared
+                        .map(|it| directory.file(&format!("shared{it}")))
+                        .collect(),
+                };
+                containers.insert(node, watched);
             }
         }
         Ok((Arc::new(WatchedDisks::new(disks, containers)), prepare))

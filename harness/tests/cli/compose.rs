@@ -73,7 +73,7 @@ fn invalid_compose_files_name_the_key() {
     let service = |keys: &str| format!("services: {{a: {{image: ./a.tar, {keys}}}}}");
     let files = [
         "services: [".to_owned(),
-        "services: {a: {build: .}}".to_owned(),
+        "services: {a: {user: b}}".to_owned(),
         "services: {a: 1, a: 2}".to_owned(),
         "include: [other.yaml]".to_owned(),
         "version: '3'".to_owned(),
@@ -171,6 +171,11 @@ fn test_commands_run_in_order_under_faults() {
         "{counts}"
     );
     user.expect(0, "check runs/latest");
+    let plan = user.expect(0, "run --target ./new --dry-run --seed 1");
+    assert!(
+        plan.contains("isolate store") && !plan.contains("isolate job"),
+        "{plan}"
+    );
 }
 
 #[test]
@@ -227,7 +232,8 @@ fn commands_wait_for_setup_complete_and_must_end() {
             "run --results . --target ./new --nemesis none --time 1s --warm-up 0s",
         );
         assert_eq!(
-            user.read("commands.log").contains("serial_driver_a"),
+            user.results().latest("commands.log").exists()
+                && user.read("commands.log").contains("serial_driver_a"),
             code == 2
         );
     }

@@ -123,7 +123,7 @@ impl User {
 /// Saves an image whose node runs `script`, and a `target.toml` with test commands and `keys`.
 fn write_scripted_target(user: &User, script: &str, keys: &str) {
     let layer = Layer::default().script("node", &format!("{SETUP_COMPLETE}\n{script}"));
-    let layer = layer.script("opt/antithesis/test/v1/t/singleton_driver_idle", "");
+    let layer = layer.script("opt/antithesis/test/v1/t/serial_driver_idle", "sleep 0.3");
     let config = json!({"Cmd": ["/node"], "Volumes": {"/data": {}}});
     Image::new(&config, &[Layer::base(), layer]).save(&user.path("image.tar"));
     let description = format!("name = 't'\nimage = 'image.tar'\ntest_commands = true\n{keys}");
@@ -137,7 +137,8 @@ echo "start: $(id -u):$(id -g) $PWD $HOME $GREETING $OWN $(cat /proc/sys/kernel/
 echo "files:" /old/* /var/lib/app/* "$(cat /var/lib/app/*)" >/dev/stdout
 echo 1 >/proc/sys/kernel/hostname && echo escaped
 echo kept >/var/lib/app/synced; sync /var/lib/app/synced /var/lib/app
-while [ ! -e /var/lib/app/unsynced ]; do sleep 0.1; done
+echo "memory:" /memory/*; echo >/memory/file; echo >/tmp/file
+while [ ! -e /shared/driver ]; do sleep 0.1; done
 echo lost >/var/lib/app/unsynced
 while :; do sleep 0.1; done"#;
 
@@ -153,20 +154,21 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
     let third = Layer::default()
         .directory("var/lib/app")
         .file("var/lib/app/seed", "seed ");
-    let driver = "sleep 0.5; id -u >/var/lib/app/unsynced";
+    let driver = "id -u >/shared/driver; sleep 0.3";
     let third = third.file("var/lib/app/.wh..wh..opq", "");
-    let third = third.script("opt/antithesis/test/v1/t/singleton_driver_write", driver);
+    let third = third.script("opt/antithesis/test/v1/t/serial_driver_write", driver);
     let config = json!({
         "User": "app", "WorkingDir": "/srv", "Entrypoint": ["/entrypoint", "a"], "Cmd": ["b"],
         "Env": ["PATH=/bin", "GREETING=hello", "OWN=image"], "StopSignal": "SIGUSR1",
-        "Volumes": {"/var/lib/app": {}},
+        "Volumes": {"/var/lib/app": {}, "/tmp": {}},
     });
     Image::new(&config, &[first, second, third]).lay_out(&user.path("layout"));
     let keys = "name = 't'\nimage = 'layout#latest'\ntest_commands = true\n\
-                hostnames = ['host{id}']\nenv = { OWN = 'role' }\n";
+                hostnames = ['host{id}']\nenv = { OWN = 'role' }\n\
+                mounts = { '/shared' = '{shared}', '/memory' = 'tmpfs' }";
     user.write("target.toml", keys);
     let faults = [(2000, 100, "power-loss n1"), (3500, 100, "stop n1")];
-    user.write_plan("nodes = 1\ntime = '4500ms'\nwarm_up = '0s'", &faults);
+    user.write_plan("nodes = 1\ntime = '5s'\nwarm_up = '1s'", &faults);
     user.expect(0, "run plan.toml --results . --target .");
     let log = user.read("nodes/n1/log.txt");
     let lines = |start| Vec::from_iter(log.lines().filter(|it| it.starts_with(start)));
@@ -175,6 +177,8 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
         ["start: 999:999 /srv /app hello role host1 a b"; 3],
         "{log}"
     );
+    assert_eq!(lines("memory"), ["memory: /memory/*"; 3], "{log}");
+    assert_eq!(user.read("shared/driver"), "999\n");
     let files = [
         "files: /old/added /var/lib/app/seed seed ",
         "files: /old/added /var/lib/app/seed /var/lib/app/synced seed kept",

@@ -24,7 +24,7 @@ impl Client {
     /// Returns a client with `command`, which the user adapts to the system.
     pub(super) fn starter(command: &str) -> Self {
         let text = format!(
-            "workloads = ['register']\nclient = {{ protocol = 2, command = [{command}, '{{node}}'] }}"
+            "workloads = ['register']\n[client]\nprotocol = 2\ncommand = [{command}, '{{node}}']"
         );
         Client {
             keys: text.parse().expect("the text is valid TOML"),

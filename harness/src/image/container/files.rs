@@ -10,7 +10,7 @@ use super::super::{context, root};
 use super::{Container, PID_FILE};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -101,16 +101,19 @@ pub(super) fn enter_root(
 ) -> io::Result<()> {
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
     mount_system(root)?;
-    let data = container.home.join("data");
-    hand_over(&directory(root, &container.home)?, owner)?;
+    let (home, data) = (&container.home, container.home.join("data"));
     hand_over(&data, owner)?;
-    bind(&data, &directory(root, &data)?)?;
-    let declared = config.volumes().chain(&container.volumes);
-    let volumes: BTreeSet<PathBuf> = declared.map(|it| Path::new("/").join(it)).collect();
+    let volumes = volumes(container, config)?;
     let mounted = container.mounts.keys().chain(container.writable.keys());
+    let paths = mounted.chain(&container.tmpfs).chain(volumes.keys());
     // In this order, each directory precedes those inside it.
-    for path in BTreeSet::from_iter(mounted.chain(&volumes)) {
-        let mounted = mount_at(container, root, (path, volumes.contains(path)), owner);
+    for path in BTreeSet::from_iter(paths.chain([home])) {
+        let mounted = match container.mounts.get(path) {
+            _ if path == home => hand_over(&directory(root, home)?, owner)
+                .and_then(|()| bind(&data, &directory(root, &data)?)),
+            Some(source) if !source.is_dir() => mount_file(container, root, path),
+            _ => mount_directory(container, root, (path, volumes.get(path)), owner),
+        };
         mounted.map_err(context(format!("cannot mount {path:?}")))?;
     }
     std::env::set_current_dir(root)?;
@@ -120,17 +123,50 @@ pub(super) fn enter_root(
     std::env::set_current_dir("/")
 }
 
-/// Mounts what belongs at `path`. A volume starts with a copy of what it hides.
-fn mount_at(
-    container: &Container,
-    root: &Path,
-    (path, is_volume): (&Path, bool),
-    owner: Owner,
-) -> io::Result<()> {
-    let source = container.mounts.get(path);
-    if source.is_some_and(|source| !source.is_dir()) {
+/// Returns the name of each volume on the disk, by its path in the container.
+fn volumes(container: &Container, config: &Config) -> io::Result<BTreeMap<PathBuf, String>> {
+    let mut volumes = BTreeMap::new();
+    for path in config.volumes().chain(&container.volumes) {
+        let path = Path::new("/").join(path);
+        let name = Vec::from_iter(path.iter().skip(1).map(|it| it.to_string_lossy())).join("_");
+        if let Some((other, _)) = volumes
+            .iter()
+            .find(|(it, used)| **used == name && **it != path)
+        {
+            let message =
+                format!("the volumes {other:?} and {path:?} get the same name on the disk");
+            return Err(io::Error::other(format!("{message}; move one of them")));
+        }
+        volumes.insert(path, name);
+    }
+    volumes.retain(|path, _| !container.tmpfs.contains(path));
+    Ok(volumes)
+}
+
+/// Mounts the file that belongs at `path`, if another mount hides its copy.
+fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()> {
+    let mounted = container.mounts.keys().chain(container.writable.keys());
+    if !mounted
+        .chain(&container.tmpfs)
+        .any(|it| it != path && path.starts_with(it))
+    {
         return Ok(());
     }
+    let target = root::resolve(root, path)?;
+    if !target.exists() {
+        directory(root, path.parent().unwrap_or(path))?;
+        File::create(&target)?;
+    }
+    bind_read_only(&container.mounts[path], &target)
+}
+
+/// Mounts the directory that belongs at `path`. A `volume` starts with a copy of what it hides.
+fn mount_directory(
+    container: &Container,
+    root: &Path,
+    (path, volume): (&Path, Option<&String>),
+    owner: Owner,
+) -> io::Result<()> {
     let is_new = !root::resolve(root, path)?.exists();
     let target = directory(root, path)?;
     if target == root {
@@ -144,13 +180,16 @@ fn mount_at(
         fs::set_permissions(source, Permissions::from_mode(0o777))?;
         return bind(source, &target);
     }
-    if let Some(source) = source {
+    if container.tmpfs.contains(path) {
+        return mount_new("tmpfs", &target, MsFlags::MS_NOSUID, "mode=1777");
+    }
+    if let Some(source) = container.mounts.get(path) {
         bind_read_only(source, &target)?;
     }
-    if is_volume {
-        let name = Vec::from_iter(path.iter().skip(1).map(|part| part.to_string_lossy()));
+    if let Some(name) = volume {
         let data = container.home.join("data");
-        let volume = data.join(name.join("_"));
+        // The container can write to the disk, so the volume may have become a link.
+        let volume = root::resolve(&data, name.as_ref())?;
         if !volume.exists() {
             let partial = data.join(".new-volume");
             root::remove(&partial)?;
@@ -158,11 +197,7 @@ fn mount_at(
             fs::rename(partial, &volume)?;
             File::open(&data)?.sync_all()?;
         }
-        // The container can write to the disk, so the volume may have become a link.
-        bind(
-            &root::resolve(&data, volume.strip_prefix(&data).unwrap_or(path))?,
-            &target,
-        )?;
+        bind(&volume, &target)?;
     }
     Ok(())
 }

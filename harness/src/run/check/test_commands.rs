@@ -31,33 +31,47 @@ pub(super) fn revise(verdict: &mut Verdict, evidence: &Evidence) {
     verdict.timing.recovery_ms = None;
 }
 
-/// Counts the commands. The result is unknown if no driver ended by itself, or if a command that
-/// runs without faults did not.
+/// Counts the commands. The result is unknown if no driver succeeded after the first fault began,
+/// or if a command that runs without faults did not end by itself. `anytime_` commands stand in for
+/// the drivers of a template that has none.
 fn coverage(evidence: &Evidence) -> Finding {
+    let faults = evidence.record.faults.iter();
+    let faults =
+        faults.filter(|it| it.effect.is_installed() && !it.planned.fault.is_background_latency());
+    let first_fault = faults
+        .filter_map(|it| Some(it.window_ns?.0))
+        .min()
+        .unwrap_or(0);
+    let events = evidence
+        .events
+        .iter()
+        .filter_map(|event| match &event.kind {
+            NodeEventKind::TestCommand {
+                name,
+                kind,
+                outcome,
+                ..
+            } => Some((event.time, name, kind, outcome)),
+            _ => None,
+        });
+    let has_drivers = events.clone().any(|(_, _, kind, _)| kind.is_driver());
     let mut commands: BTreeMap<String, CommandCounts> = BTreeMap::new();
     let (mut has_driven, mut unfinished) = (false, None);
-    for event in &evidence.events {
-        let NodeEventKind::TestCommand {
-            name,
-            is_driver,
-            outcome,
-            ..
-        } = &event.kind
-        else {
-            continue;
-        };
+    for (time, name, kind, outcome) in events {
         let counts = commands.entry(name.clone()).or_default();
         match outcome {
-            CommandOutcome::Found => continue,
-            CommandOutcome::Succeeded => counts.succeeded += 1,
+            CommandOutcome::Found => {}
+            CommandOutcome::Succeeded => {
+                counts.succeeded += 1;
+                let drives = kind.is_driver() || !has_drivers && kind.runs_under_faults();
+                has_driven |= drives && time.0 >= first_fault;
+            }
             CommandOutcome::Failed { .. } => counts.failed += 1,
             CommandOutcome::Interrupted | CommandOutcome::TimedOut => {
                 counts.killed += 1;
-                unfinished = unfinished.or((!is_driver).then(|| name.clone()));
-                continue;
+                unfinished = unfinished.or((!kind.runs_under_faults()).then(|| name.clone()));
             }
         }
-        has_driven |= is_driver;
     }
     let validity = if has_driven && unfinished.is_none() {
         Validity::Valid

@@ -1,5 +1,6 @@
 //! Finds the test commands of one template, and decides which of them starts next.
 
+use crate::facts::CommandKind as Kind;
 use crate::image::{Running, TEST_COMMANDS};
 use ordeal_nemesis::Node;
 use rand::rngs::ChaCha8Rng;
@@ -7,18 +8,6 @@ use rand::seq::IndexedRandom as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-
-/// The kind of a test command, which the prefix of its file name determines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::run) enum Kind {
-    First,
-    Parallel,
-    Serial,
-    Singleton,
-    Anytime,
-    Eventually,
-    Finally,
-}
 
 const PREFIXES: [(&str, Kind); 7] = [
     ("first_", Kind::First),
@@ -29,12 +18,6 @@ const PREFIXES: [(&str, Kind); 7] = [
     ("eventually_", Kind::Eventually),
     ("finally_", Kind::Finally),
 ];
-
-impl Kind {
-    pub(super) fn runs_under_faults(self) -> bool {
-        !matches!(self, Kind::First | Kind::Eventually | Kind::Finally)
-    }
-}
 
 /// An executable in one node's container.
 #[derive(Clone, Debug)]

@@ -6,8 +6,9 @@
 //! ```
 
 use super::Runner;
+use crate::facts::CommandKind;
 use crate::image::Running;
-use crate::run::composer::{Composer, Kind, Template};
+use crate::run::composer::{Composer, Template};
 use crate::run::error::RunError;
 use ordeal_nemesis::Node;
 use ordeal_workloads::seed;
@@ -52,16 +53,13 @@ impl Runner<'_> {
             setting.directory.file("commands.log"),
         );
         let mut composer = Composer::new(template, programs, self.stream.clone(), log);
-        self.unless_interrupted(composer.run_one(&[Kind::First], timeout))
+        self.unless_interrupted(composer.run_one(&[CommandKind::First], timeout))
             .await?;
         self.check_startup()?;
+        self.warm_up().await?;
         let parallel = usize::try_from(self.plan.concurrency).unwrap_or(usize::MAX);
         let drivers = tokio::spawn(composer.drive(parallel, self.control.stop.clone()));
-        let driven = async {
-            self.warm_up().await?;
-            self.main_phase().await
-        };
-        let driven = driven.await;
+        let driven = self.main_phase().await;
         self.control.stop.cancel();
         let mut composer = drivers.await?.map_err(failure)?;
         driven?;

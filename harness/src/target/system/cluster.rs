@@ -1,6 +1,6 @@
 //! The parts of a described target that a run uses: its node programs and its driver.
 
-use super::container::ContainerProbe;
+use super::container::{self, ContainerProbe};
 use super::description::{Action, Placeholders, Protocol, SHARED, Site};
 use super::launch::{self, Launch};
 use super::probe::{ConnectionProbe, ProgramProbe};
@@ -77,6 +77,7 @@ impl System {
             reports_leader: role.reports_leader(),
             has_details: protocol == Protocol::V2,
             cluster: site.addresses.clone(),
+            hostnames: container::nodes_by_name(&self.values(Node(1))),
         };
         let (command, log) = (self.client_command(node), self.pool.log.clone());
         (role.has_status == Some(true))

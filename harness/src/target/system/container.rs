@@ -2,7 +2,7 @@
 
 use super::description::{Placeholders, SHARED};
 use super::{ASSERTIONS_DIR, System};
-use crate::image::{self, Container, Running};
+use crate::image::{self, Container, Running, TMPFS};
 use crate::target::{BoxFuture, NodeReport, Probe};
 use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
@@ -21,7 +21,8 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let image = values.description.unpacked_image(role)?.to_owned();
     let shared = site.run_dir.join(SHARED);
     let own = [site.dir.clone(), shared.clone(), home.join(ASSERTIONS_DIR)];
-    let declared = role.mounts.iter();
+    let (tmpfs, declared): (Vec<_>, Vec<_>) = role.mounts.iter().partition(|it| it.1 == TMPFS);
+    let declared = declared.into_iter();
     let declared = declared.map(|(target, source)| (target.into(), values.fill(source).into()));
     let all = own.into_iter().map(|it| (it.clone(), it)).chain(declared);
     let is_writable =
@@ -39,6 +40,7 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         volumes: role.volumes.clone(),
         mounts,
         writable,
+        tmpfs: tmpfs.into_iter().map(|(path, _)| path.into()).collect(),
         home,
     })
 }
@@ -48,6 +50,15 @@ fn hostnames(values: &Placeholders<'_>) -> Vec<String> {
     let mut names = values.fill_all(&values.site.role(values.node).hostnames);
     names.push(values.node.to_string());
     names
+}
+
+/// Returns the node that each name refers to.
+pub(super) fn nodes_by_name(values: &Placeholders<'_>) -> BTreeMap<String, Node> {
+    let of_node = |node| {
+        let names = hostnames(&Placeholders { node, ..*values });
+        names.into_iter().map(move |name| (name, node))
+    };
+    values.site.nodes().flat_map(of_node).collect()
 }
 
 /// Returns the lines of `/etc/hosts` for all nodes.

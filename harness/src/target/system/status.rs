@@ -6,7 +6,7 @@ use crate::target::{ClockOffset, NodeReport};
 use ordeal_nemesis::Node;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::SystemTime;
 
@@ -19,6 +19,8 @@ pub(super) struct StatusFormat {
     pub(super) has_details: bool,
     /// The address of each node.
     pub(super) cluster: Vec<Ipv4Addr>,
+    /// The node that each of the roles' `hostnames` refers to.
+    pub(super) hostnames: BTreeMap<String, Node>,
 }
 
 impl StatusFormat {
@@ -90,7 +92,10 @@ impl StatusFormat {
         name: &str,
     ) -> Result<Option<BTreeSet<Node>>, String> {
         let nodes = field::<Vec<String>>(fields, name)?.map(|names| {
-            let find = |node: &String| find_node(&self.cluster, name, node);
+            let find = |node: &String| {
+                let named = self.hostnames.get(node.split(':').next().unwrap_or(node));
+                named.map_or_else(|| find_node(&self.cluster, name, node), |it| Ok(*it))
+            };
             names.iter().map(find).collect()
         });
         nodes.transpose()
@@ -116,6 +121,7 @@ mod tests {
             reports_leader: true,
             has_details,
             cluster: vec![[10, 77, 0, 1].into(), [10, 77, 0, 2].into()],
+            hostnames: [("db".to_owned(), Node(1))].into(),
         };
         format.parse(result, SystemTime::now())
     }
@@ -125,6 +131,8 @@ mod tests {
         let result = json!({"is_leader": true, "members": ["n1", "10.77.0.2:80"], "applied": 7});
         let status = parse(true, &result).unwrap().unwrap();
         assert_eq!(status.members, Some([Node(1), Node(2)].into()));
+        let named = parse(true, &json!({"is_leader": true, "members": ["db:80"]}));
+        assert_eq!(named.unwrap().unwrap().members, Some([Node(1)].into()));
         assert_eq!((status.report.applied, status.report.last), (Some(7), 7));
     }
 

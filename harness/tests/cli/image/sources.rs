@@ -85,6 +85,13 @@ fn invalid_images(victim: &str) -> Vec<(&'static str, Image)> {
         ("whiteout", of(empty().file(".wh...", ""))),
         ("hard link", of(empty().link(Link, "a", victim))),
         ("loop", of(empty().link(Symlink, "a", "a").file("a/b", ""))),
+        (
+            "depth",
+            of(empty()
+                .link(Symlink, "a", &"b/".repeat(49))
+                .link(Symlink, "a/a", &"b/".repeat(49))
+                .file(&format!("a/a/{}c", "b/".repeat(40)), "")),
+        ),
         ("size", of(Layer(huge.as_bytes().to_vec()))),
         (
             "header",
@@ -245,4 +252,7 @@ fn next_engine_is_tried_and_pulls_a_missing_image() {
     user.write("engines/podman", podman);
     let printed = convert("pulled");
     assert!(printed.contains("port 7000"), "{printed}");
+    fs::remove_file(user.path("id")).unwrap();
+    user.write("compose.yaml", "name: shop\nservices: {a: {build: .}}");
+    assert!(convert("built").contains("local://shop-a") && !user.path("id").exists());
 }

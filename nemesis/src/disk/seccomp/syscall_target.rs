@@ -47,7 +47,9 @@ fn identity(path: &Path) -> Option<(u64, u64)> {
 /// Returns the caller's root directory if it is not this process's, as in a container.
 fn foreign_root(call: &Syscall) -> Option<PathBuf> {
     let root = PathBuf::from(format!("/proc/{}/root", call.thread));
-    (identity(&root)? != identity(Path::new("/"))?).then_some(root)
+    // After `chroot`, the link names the directory, and so do the caller's other links.
+    let is_detached = fs::read_link(&root).ok()? == Path::new("/");
+    (is_detached && identity(&root)? != identity(Path::new("/"))?).then_some(root)
 }
 
 /// Returns true if the caller is in a container, and its `path` is in `directory` or in a mount of

@@ -110,6 +110,7 @@ impl Role {
 
     fn availability(&self) -> Availability {
         match self.available {
+            None if self.one_shot => Availability::AtLeast(0),
             None | Some(Available::Rule(Rule::Majority)) => Availability::Majority,
             Some(Available::Rule(Rule::Any)) => Availability::AtLeast(1),
             Some(Available::Rule(Rule::All)) => Availability::All,

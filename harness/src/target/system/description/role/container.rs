@@ -2,7 +2,7 @@
 
 use super::super::{Description, SystemError};
 use super::Role;
-use crate::image;
+use crate::image::{self, TMPFS};
 use std::collections::BTreeSet;
 use std::path::{Component, Path};
 
@@ -40,6 +40,9 @@ impl Role {
         {
             return Err((key, "requires `image`".to_owned()));
         }
+        if self.one_shot && self.serves_clients() {
+            return Err(("one_shot", "requires `serves_clients = false`".to_owned()));
+        }
         let volumes = self.volumes.iter().map(|it| ("volumes", it));
         let scratch = self.scratch.iter().map(|it| ("scratch", it));
         let mounts = self.mounts.keys().map(|it| ("mounts", it));
@@ -64,9 +67,9 @@ impl Role {
         if let Some(source) = self
             .mounts
             .values()
-            .find(|it| !is_anchored(it) || climbs(it))
+            .find(|it| *it != TMPFS && (!is_anchored(it) || climbs(it)))
         {
-            let message = "must start with /, {dir}/ or {shared}, and must not contain `..`";
+            let message = "must be `tmpfs`, or start with /, {dir}/ or {shared} and have no `..`";
             return Err(("mounts", format!("{source:?} {message}")));
         }
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.{}".contains(c);
@@ -85,6 +88,15 @@ impl Description {
     /// Returns true if some node runs in a container.
     pub(crate) fn has_images(&self) -> bool {
         self.image.is_some() || self.roles.values().any(|role| role.image.is_some())
+    }
+
+    /// Returns true if `group` consists of jobs, which are idle by the time of the first fault.
+    pub(crate) fn is_idle(&self, group: &str) -> bool {
+        let is_member = |role: &Role| role.group.as_ref().unwrap_or(&role.name) == group;
+        self.roles()
+            .into_iter()
+            .filter(is_member)
+            .all(|role| role.one_shot)
     }
 
     /// Returns true unless no client connects to `role`, and its container shows that it is up.
@@ -148,7 +160,8 @@ impl Description {
     /// If an image is unavailable or invalid, or a mounted path of the machine does not exist.
     pub(crate) fn fetch_images(&mut self) -> Result<(), SystemError> {
         for role in self.roles() {
-            let is_missing = |it: &&String| !it.contains('{') && !Path::new(it).exists();
+            let is_missing =
+                |it: &&String| it.starts_with('/') && !it.contains('{') && !Path::new(it).exists();
             if let Some(source) = role.mounts.values().find(is_missing) {
                 let message = format!("{source} does not exist; create it, or remove the entry");
                 return Err(SystemError::at(format!("{}mounts", role.prefix), message));
