@@ -18,7 +18,7 @@ x-db: &db
 services:
   db_1:
     <<: *db
-    command: server --json '{"a": 1}' --color=#fff $$HOME ${UNSET}
+    command: server --json '{"a":1}' --color=#fff $$HOME ${UNSET}
     ports: ["127.0.0.1:15432:5432", "53:53/udp"]
     environment: {VERSION: 1.10, FROM_FILE: overridden, FROM_SHELL: }
     volumes: [one:/data, ./db.env:/etc/db.conf:ro, ./conf:/conf, backups:/backups]
@@ -173,7 +173,7 @@ fn test_commands_run_in_order_under_faults() {
     user.expect(0, "check runs/latest");
     let plan = user.expect(0, "run --target ./new --dry-run --seed 1");
     assert!(
-        plan.contains("isolate store") && !plan.contains("isolate job"),
+        plan.contains(" of store") && !plan.contains(" of job"),
         "{plan}"
     );
 }
