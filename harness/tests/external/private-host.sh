@@ -26,8 +26,8 @@ start_hosts() {
         'GlobalKnownHostsFile none' 'IdentitiesOnly yes' 'IdentityAgent none' \
         'KexAlgorithms curve25519-sha256' >ssh-config
     mkdir /run/sshd
-    printf '%s\n' "root:*:0:0::$PWD:/bin/sh" 'sshd:*:990:65534::/run/sshd:/bin/false' >/etc/passwd
-    : >/etc/shadow
+    printf '%s\n' "root:x:0:0::$PWD:/bin/sh" 'sshd:*:990:65534::/run/sshd:/bin/false' >/etc/passwd
+    echo 'root:*:::::::' >/etc/shadow
     ip link add bridge0 type bridge
     ip address add 192.0.2.254/24 dev bridge0
     ip link set bridge0 up
