@@ -12,9 +12,10 @@ use std::time::{Duration, Instant};
 
 /// The number of renewals within one expiry time, so that one of them may fail.
 const RENEWALS: u32 = 3;
-/// The number of attempts to heal a fault, and the pause between them.
+/// The number of attempts to heal a fault.
 const HEAL_ATTEMPTS: u32 = 3;
-const HEAL_PAUSE: Duration = Duration::from_millis(500);
+/// The shortest pause between two heals or renewals of a fault.
+const PAUSE: Duration = Duration::from_millis(500);
 
 /// A function that reports a doubt about a fault that its record cannot express.
 pub(crate) type Warn = Box<dyn Fn(String) + Send + Sync>;
@@ -142,8 +143,9 @@ impl Leases {
 
     fn keep_renewing(&self, lease: &Lease) {
         let mut phase = lease.phase.lock();
-        while matches!(*phase, Phase::Renewed(_)) {
-            lease.ended.wait_for(&mut phase, self.expiry / RENEWALS);
+        while let Phase::Renewed(at) = *phase {
+            let pause = (self.expiry / RENEWALS).saturating_sub(at.elapsed());
+            lease.ended.wait_for(&mut phase, pause.max(PAUSE));
             self.renew(&lease.undo, &mut phase);
         }
     }
@@ -152,22 +154,22 @@ impl Leases {
         if matches!(phase, Phase::Renewed(_)) {
             let started = Instant::now();
             let result = self.commands.run(undo, ExternalAction::Renew);
-            if !self.has_lapsed(undo, phase) && result.is_ok() {
+            self.check_lapse(undo, phase);
+            // A slow renewal may still have been in time.
+            if result.is_ok() {
                 *phase = Phase::Renewed(started);
             }
         }
     }
 
-    /// Returns true, and stops the renewals, if the last one is older than the expiry time.
-    fn has_lapsed(&self, undo: &Undo, phase: &mut Phase) -> bool {
-        let has_lapsed = matches!(phase, Phase::Renewed(at) if at.elapsed() >= self.expiry);
-        if has_lapsed {
+    /// Warns, and stops the renewals, if the last one is older than the expiry time.
+    fn check_lapse(&self, undo: &Undo, phase: &mut Phase) {
+        if matches!(phase, Phase::Renewed(at) if at.elapsed() >= self.expiry) {
             *phase = Phase::Unrenewed;
             (self.warn)(format!(
                 "{undo} was not renewed in time and may have expired; see commands.log"
             ));
         }
-        has_lapsed
     }
 
     /// Renews the partitions of `node` now, because its restart may have removed them.
@@ -191,13 +193,13 @@ impl Leases {
         if *phase == Phase::Healed {
             return Ok(String::new());
         }
-        self.has_lapsed(&lease.undo, &mut phase);
+        self.check_lapse(&lease.undo, &mut phase);
         *phase = Phase::Unrenewed;
         lease.ended.notify_all();
         let mut result = self.commands.heal(&lease.undo);
         for _ in 1..HEAL_ATTEMPTS {
             if result.is_err() {
-                std::thread::sleep(HEAL_PAUSE);
+                std::thread::sleep(PAUSE);
                 result = self.commands.heal(&lease.undo);
             }
         }

@@ -46,9 +46,11 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     if search.is_found && approval::is_approved(&first) {
         approval::approve_stored(&replays.directory);
     }
+    let flag = first.has_external_faults().then_some(" --allow-faults");
+    let flag = flag.unwrap_or_default();
     let printed = if search.is_found {
         print(&format!(
-            "from  {}\nto    {}\nthe violation recurred in {}\n\nordeal run {}\n",
+            "from  {}\nto    {}\nthe violation recurred in {}\n\nordeal run {}{flag}\n",
             describe(&first),
             describe(search.shrink.best()),
             search.shrink.rate(),

@@ -77,8 +77,11 @@ impl Attachment {
         let warnings = Arc::<Mutex<Vec<String>>>::default();
         let collected = warnings.clone();
         let warn: Warn = Box::new(move |message| {
-            live.log("warning", &message);
-            collected.lock().push(message);
+            let mut all = collected.lock();
+            if !all.contains(&message) {
+                live.log("warning", &message);
+                all.push(message);
+            }
         });
         let facts = facts(plan, external, &nodes, &prefix);
         let leases = Arc::new(Leases::new(commands, log, prefix, external.expiry(), warn));

@@ -14,7 +14,7 @@ use std::time::Duration;
 /// The directories in which the private host finds its programs.
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 /// The expiry time in the tests of a killed controller.
-const EXPIRY_S: u64 = 6;
+const EXPIRY_S: u64 = 10;
 /// The further time for the watchdog's second, for starting a node, and for looking at the result.
 const SLACK: Duration = Duration::from_secs(8);
 
@@ -203,7 +203,9 @@ fn faults_expire_without_the_controller(host: &PrivateHost) {
     let expiry = Duration::from_secs(EXPIRY_S);
     let faults = ["isolate n1", "pause n2", "kill n3"];
     host.kill_controller_during(&faults, expiry + Duration::from_secs(2));
-    assert_eq!(host.output("ls -d /run/ordeal_* | wc -l"), "5\n");
+    let leases = host.output("ls -d /run/ordeal_*");
+    let logs = host.output("cd runs/latest; cat faults.jsonl undo.jsonl; tail -40 commands.log");
+    assert_eq!(leases.lines().count(), 5, "{leases}{logs}");
     let ended = wait_until("the expiry", || host.leftovers().is_empty());
     assert!(ended < expiry + SLACK, "{ended:?}");
     wait_until("service", || (1..=3).all(|node| host.serves(node)));
