@@ -115,6 +115,7 @@ fn inspect_images(services: &mut [Service], import: &mut Import) {
         });
         if let Some(config) = config {
             service.image_port = config.port();
+            service.lacks_image_volumes = config.volumes().next().is_none();
             let inherited = service::health_command(config.health_test());
             service
                 .health_check

@@ -214,6 +214,10 @@ fn role(
         hostnames.insert(0, format!("{}-{{index}}", literal(&service.name)));
     }
     let entrypoint = service.entrypoint.as_deref();
+    // Power losses remain, because they reveal data outside the volumes.
+    let diskless = ["disk", "damage"].map(|class| (class.to_owned(), "it has no volume".into()));
+    let diskless = (service.lacks_image_volumes && storage.volumes.is_empty())
+        .then(|| Value::Table(diskless.into_iter().collect()));
     let own = [
         ("hostnames", paths(&hostnames)),
         ("user", service.user.clone().map(Value::from)),
@@ -226,6 +230,7 @@ fn role(
         ("ready", service.health_check.as_deref().and_then(templates)),
         ("stop_signal", service.stop_signal.clone().map(Value::from)),
         ("volumes", paths(&storage.volumes)),
+        ("unsupported_faults", diskless),
     ];
     let mut text = format!(
         "\n[roles.{name}]\nimage = {}\n",

@@ -45,6 +45,8 @@ pub(super) struct Service {
     pub(super) is_published: bool,
     /// The port that the image exposes.
     pub(super) image_port: Option<u16>,
+    /// Whether the image is known to declare no volume.
+    pub(super) lacks_image_volumes: bool,
     pub(super) attachments: Vec<Attachment>,
 }
 

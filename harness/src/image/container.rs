@@ -13,7 +13,7 @@
 mod files;
 
 pub(crate) use files::release;
-pub(super) use files::upper_layer;
+pub(super) use files::{PROVIDED, upper_layer};
 
 use super::cache::Image;
 use super::config::{Account, Config, has_many_ids};

@@ -3,7 +3,7 @@
 //! A power loss affects only the node's disk. If a node has changed other files since its disk was
 //! last flushed, they survive although they may not have been synced, so the fault proves nothing.
 
-use super::container::upper_layer;
+use super::container::{PROVIDED, upper_layer};
 use crate::store::files;
 use flate2::CrcWriter;
 use ordeal_nemesis::Node;
@@ -17,16 +17,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The paths that hold no data in any image: the launcher's files, logs, caches and pid files.
-const SCRATCH: [&str; 7] = [
-    "/etc/hosts",
-    "/etc/hostname",
-    "/etc/resolv.conf",
-    "/run",
-    "/var/run",
-    "/var/log",
-    "/var/cache",
-];
+/// The paths that hold no data in any image: logs, caches and pid files.
+const SCRATCH: [&str; 4] = ["/run", "/var/run", "/var/log", "/var/cache"];
 
 /// The path of a file in a container, its length and its checksum. A configuration file that an
 /// entrypoint writes at every start thus does not count as changed.
@@ -73,6 +65,9 @@ fn versions(Watched { home, scratch, .. }: &Watched) -> BTreeSet<Version> {
             .is_some_and(|it| it == "pid" || it == "pyc")
             || path.to_string_lossy().starts_with("/tmp/hsperfdata_");
         if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
+            return None;
+        }
+        if file.metadata().ok()?.modified().ok()? == PROVIDED {
             return None;
         }
         let mut checksum = CrcWriter::new(io::sink());

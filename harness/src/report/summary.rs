@@ -8,7 +8,7 @@ mod coverage;
 use super::lost_files::lost_files;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
-use crate::verdict::{AxisVerdict, Exit, Verdict};
+use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, Verdict};
 use coverage::coverage_line;
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
 use ordeal_checker::render::{counted, grouped};
@@ -129,7 +129,8 @@ impl Summary {
         let missing = verdict.not_exercised.as_ref().and_then(not_exercised);
         notes.extend(missing.map(|text| ("not tested", text)));
         let mut lines = Vec::new();
-        if consistency.findings.is_empty() {
+        let has_history = consistency.findings.iter().any(|it| it.check != NO_HISTORY);
+        if !has_history {
             lines.push(axis_line("consistency", consistency));
         }
         lines.push(durability_line(durability, consistency));
@@ -274,7 +275,10 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
             },
         }
     };
-    let checks = consistency.findings.iter().filter(|found| !is_hint(found));
+    let checks = consistency
+        .findings
+        .iter()
+        .filter(|found| !is_hint(found) && found.check != NO_HISTORY);
     checks.map(row).collect()
 }
 

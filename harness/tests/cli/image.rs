@@ -222,6 +222,13 @@ fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
     );
     write_scripted_target(&user, script, "volumes = ['/db']");
     user.expect(0, "run plan.toml --results . --target .");
+    user.write("app.conf", "not data");
+    write_scripted_target(
+        &user,
+        "exec sleep 99",
+        "mounts = { '/app.conf' = '{dir}/app.conf' }",
+    );
+    user.expect(0, "run plan.toml --results . --target .");
 }
 
 #[test]
@@ -285,16 +292,15 @@ fn etcd_survives_one_fault_of_each_class(user: &User) {
     let keys = "nodes = 3\ntime = '18s'\nrate = 40\nconcurrency = 6\nawait_recovery = true";
     user.write_plan(keys, &faults);
     user.expect(0, "run plan.toml --results . --target .");
-    let record = user.results().json("course.json");
-    let is_confirmed = |fault: &Value| fault["effect"].get("installed").is_some();
-    assert!(
-        record["faults"]
+    let verdict = user.results().verdict();
+    assert_eq!(
+        finding(&verdict, "faults")["anomalies"]
             .as_array()
-            .unwrap()
-            .iter()
-            .all(is_confirmed),
-        "{record:#}"
+            .map_or(0, Vec::len),
+        0,
+        "{verdict:#}"
     );
+    assert_eq!(user.confirmed().len(), 8, "{verdict:#}");
 }
 
 #[test]

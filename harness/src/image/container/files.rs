@@ -16,9 +16,12 @@ use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// The subdirectory of a node's directory on which the writable layer is mounted.
 const LAYER: &str = "container";
+/// The modification time of the files that the launcher puts into the writable layer.
+pub(in crate::image) const PROVIDED: SystemTime = SystemTime::UNIX_EPOCH;
 const NONE: Option<&str> = None;
 
 /// The user and group of the container, or `None` if there is only one id.
@@ -80,11 +83,13 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         let path = directory(&root, "/etc")?.join(name);
         root::remove(&path)?;
         fs::write(&path, text)?;
-        fs::set_permissions(path, Permissions::from_mode(0o644))?;
+        fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+        File::open(path)?.set_modified(PROVIDED)?;
     }
     for (target, source) in container.mounts.iter().filter(|(_, it)| !it.is_dir()) {
         directory(&root, target.parent().unwrap_or(target))?;
-        let copied = fs::copy(source, root::resolve(&root, target)?);
+        let copy = root::resolve(&root, target)?;
+        let copied = fs::copy(source, &copy).and_then(|_| File::open(copy)?.set_modified(PROVIDED));
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
     }
     File::create(marker)?;

@@ -211,7 +211,10 @@ mod tests {
             }
             assert!(started.iter().all(|it| it.runs_under_faults()) && started.contains(&Anytime));
             let counts = [Singleton, Serial, Parallel].map(|kind| count(&started, kind));
-            assert!(matches!(counts, [1, 0, 0] | [0, 1.., 1..]), "{counts:?}");
+            assert!(
+                matches!(counts, [1, 0, 0] | [0, (1..), (1..)]),
+                "{counts:?}"
+            );
             has_singleton.insert(counts[0]);
         }
         assert_eq!(has_singleton.len(), 2);
