@@ -119,14 +119,14 @@ impl Hub {
                 Ok(()) => self.set_ready(node, &outbox, true),
                 Err(problem) => outbox.send_tagged(VIOLATION, &problem),
             }
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         let read = async {
             while let Some(line) = lines.next().await {
                 match parse(&line) {
                     Ok(message) => self.route(node, message),
                     Err(error) => {
-                        self.reject(node, &format!("the node sent invalid JSON: {error}"))
+                        self.reject(node, &format!("the node sent invalid JSON: {error}"));
                     }
                 }
             }

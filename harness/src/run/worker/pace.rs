@@ -70,6 +70,8 @@ pub(crate) struct WorkerPace {
     /// Whether the worker discards the requests that fell due while it was blocked.
     skips: bool,
     sprints: bool,
+    /// Whether the rate is constant, as in Maelstrom, instead of having bursts.
+    is_steady: bool,
 }
 
 impl WorkerPace {
@@ -88,6 +90,7 @@ impl WorkerPace {
             rests: worker.pauses_between_bursts().then_some(now),
             skips: worker.drops_overdue_requests(),
             sprints: worker.starts_bursts_unpaced(plan),
+            is_steady: plan.maelstrom.is_some(),
         }
     }
 
@@ -99,6 +102,7 @@ impl WorkerPace {
         let (since, initial_offset) = self.bursts;
         let speedup = match self.rests {
             Some(_) => (ACTIVE + REST).as_secs_f64() / ACTIVE.as_secs_f64(),
+            None if self.is_steady => 1.0,
             None => speedup(self.next.saturating_duration_since(since) + initial_offset),
         };
         self.next = (self.next + gap.div_f64(speedup)).max(Instant::now());
