@@ -1,7 +1,6 @@
 //! The target description of a Maelstrom test.
 
 use super::link::PORT;
-use crate::failure::Failure;
 use crate::printable;
 use crate::span::Span;
 use crate::target::system::Description;
@@ -16,10 +15,12 @@ pub(crate) const TARGET: &str = "maelstrom";
 /// Returns the description of a target whose nodes run `bin` behind the adapter.
 ///
 /// The program is not copied into the run, because it may need the files next to it.
-pub(crate) fn describe(bin: &Path, nodes: u32, settle: Duration) -> Result<Description, Failure> {
-    let invalid = |reason: &dyn std::fmt::Display| {
-        Failure::usage(format!("--bin {}: {reason}", printable::path(bin)))
-    };
+///
+/// # Errors
+/// If `bin` is not an executable file.
+pub(crate) fn describe(bin: &Path, nodes: u32, settle: Duration) -> Result<Description, String> {
+    let invalid =
+        |reason: &dyn std::fmt::Display| format!("--bin {}: {reason}", printable::path(bin));
     let path = std::path::absolute(bin).map_err(|error| invalid(&error))?;
     if !path.metadata().map_err(|error| invalid(&error))?.is_file() {
         return Err(invalid(&"it is not a file"));

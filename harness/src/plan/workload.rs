@@ -30,6 +30,13 @@ impl Draft {
         if let Some(definition) = &self.custom {
             return self.select_custom(definition);
         }
+        self.select_built_in(target)
+    }
+
+    fn select_built_in(
+        &mut self,
+        target: &dyn Target,
+    ) -> Result<(WorkloadName, Box<dyn Workload>), PlanError> {
         let flags = self.node_flags.as_deref().unwrap_or_default();
         let served = target.serves_with(flags);
         // A stored plan that names `mixed` without its parts keeps the parts that it had.

@@ -22,6 +22,7 @@ fn all_commands() -> Vec<String> {
     let mut all = commands(&[]);
     assert!(all.len() > 10 && all.contains(&"run".to_owned()), "{all:?}");
     all.extend(commands(&["target"]));
+    all.extend(commands(&["maelstrom"]));
     assert!(all.contains(&"target new".to_owned()), "{all:?}");
     all
 }

@@ -34,8 +34,9 @@ impl MaelstromArgs {
             }
             _ => op_timeout,
         };
+        let system = describe(&self.bin, nodes, settle.unwrap_or_default());
         Ok(Draft {
-            system: Some(describe(&self.bin, nodes, settle.unwrap_or_default())?),
+            system: Some(system.map_err(Failure::usage)?),
             node_flags: Some(self.arguments.clone()),
             level: level(self)?.map(|level| RequestedLevels(vec![(None, level)])),
             nodes: Some(nodes),
