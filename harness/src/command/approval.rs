@@ -202,7 +202,7 @@ pub(super) fn permit_faults(plan: &Plan, is_allowed: bool) -> Result<(), Failure
     if is_allowed || !plan.has_external_faults() {
         return Ok(());
     }
-    let hosts = Vec::from_iter(external.nodes.iter().map(|node| node.host())).join(", ");
+    let hosts = external.hosts().join(", ");
     Err(Failure::usage(format!(
         "the plan injects faults into the external nodes {hosts}; pass --allow-faults if they may \
          be disrupted, or run without faults (--nemesis none)"

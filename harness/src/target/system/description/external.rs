@@ -133,6 +133,11 @@ impl External {
         Duration::from_secs(self.expiry.map_or(EXPIRY_S, |span| span.0.as_secs()))
     }
 
+    /// Returns the name by which commands reach each node.
+    pub(crate) fn hosts(&self) -> Vec<&str> {
+        self.nodes.iter().map(ExternalNode::host).collect()
+    }
+
     /// Returns true if some class of faults has commands.
     pub(crate) fn has_commands(&self) -> bool {
         !self.commands.is_empty()
