@@ -34,6 +34,7 @@ mod observer;
 mod tasks;
 
 // Clients.
+mod composer;
 mod gate;
 mod inspection;
 mod worker;
@@ -89,10 +90,9 @@ pub(crate) struct RunSetting {
     /// The run directory.
     pub(crate) directory: RunDirectory,
     pub(crate) clock: RunClock,
-    /// The namespaces that contain the run's processes.
-    pub(crate) sandbox: Sandbox,
-    /// The network backend.
-    pub(crate) backend: Backend,
+    /// The namespaces that contain the run's processes and their network backend, unless the
+    /// cluster is external.
+    pub(crate) sandbox: Option<(Sandbox, Backend)>,
     /// The disk backend, if the plan has disk faults or asks for a real file system.
     pub(crate) disks: Option<DiskKind>,
     /// The request to stop early, made by Ctrl-C or another signal.
@@ -116,8 +116,12 @@ pub(crate) async fn run(
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
+    let has_test_commands = plan.has_test_commands();
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
+        if has_test_commands {
+            return runner.run_test_commands().await;
+        }
         runner.crash_first_start().await?;
         if let Err(error) = runner.first_write().await {
             return runner.explain_failed_start(error).await;

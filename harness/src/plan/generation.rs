@@ -92,7 +92,7 @@ impl Generation<'_> {
             sources.push(episodes);
         }
         // A group that is too small to be partitioned can still be cut off.
-        let mut small = model.topology.groups();
+        let mut small = self.active_groups();
         small.retain(|group| schedules.iter().all(|(other, _)| other != group));
         sources.extend(
             small
@@ -109,6 +109,19 @@ impl Generation<'_> {
         ))
     }
 
+    /// Returns the groups on which a fault can have an effect.
+    fn active_groups(&self) -> Vec<&str> {
+        let mut groups = self.model.topology.groups();
+        groups.retain(|group| {
+            !self
+                .plan
+                .system
+                .as_ref()
+                .is_some_and(|it| it.is_idle(group))
+        });
+        groups
+    }
+
     /// Returns an episode that cuts `group` off from the others, if the nemesis includes that.
     fn cut_off(&self, group: &str) -> Option<Episode> {
         use Nemesis::{Halves, Isolate, Mixed, Partition};
@@ -122,7 +135,7 @@ impl Generation<'_> {
     /// the first group, because a slow system may not get far.
     fn of_groups(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
         let topology = &self.model.topology;
-        let mut groups: Vec<(u64, &str)> = (0..).zip(topology.groups()).collect();
+        let mut groups: Vec<(u64, &str)> = (0..).zip(self.active_groups()).collect();
         let turn = self.plan.seed.wrapping_sub(1) % groups.len() as u64;
         groups.rotate_left(usize::try_from(turn).expect("the remainder is less than a length"));
         let (mut schedules, mut error) = (Vec::new(), None);
@@ -239,6 +252,7 @@ impl Generation<'_> {
         let is_simulated = matches!(plan.disk, DiskSetting::Backend(backend)
             if backend != DiskBackendPreference::Seccomp);
         fault.class().basic().is_none_or(has)
+            && plan.external_obstacle(fault).is_none()
             && (!fault.is_crash() || has(FaultClass::Kill))
             && (!has_delay || has(FaultClass::Packet))
             && (fails_over || !(is_chase || takes_out_leader(fault)))

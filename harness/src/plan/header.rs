@@ -28,8 +28,10 @@ impl Plan {
         let defects = list(&self.defects, ", ").map(|all| format!("{all} (violation expected)"));
         let promotion = |after| format!("after a majority has had no primary for {after}");
         let stop = || "at the first violation".to_owned();
+        let of_clients = |text| (!self.has_test_commands()).then_some(text);
         let binary = self.node_binary.as_ref();
         let network = backends.network.clone();
+        let network = network.or_else(|| Some(self.network.to_string()));
         let phases = format!(
             "{} warm-up, {} of faults, recovery within {}",
             self.warm_up, self.time, self.recovery_bound
@@ -44,9 +46,15 @@ impl Plan {
             ("workload", Some(self.describe_workload())),
             ("levels", self.guarantees.describe_levels()),
             ("losses", self.guarantees.describe_loss_window()),
-            ("clients", Some(self.describe_workers())),
-            ("rate", Some(format!("{} operations/s", grouped(self.rate)))),
-            ("timeout", Some(format!("{} per request", self.op_timeout))),
+            ("clients", of_clients(self.describe_workers())),
+            (
+                "rate",
+                of_clients(format!("{} operations/s", grouped(self.rate))),
+            ),
+            (
+                "timeout",
+                of_clients(format!("{} per request", self.op_timeout)),
+            ),
             ("scenario", self.scenario.as_ref().map(ToString::to_string)),
             (
                 "summary",
@@ -61,10 +69,8 @@ impl Plan {
             ("promote", self.promote_after.map(promotion)),
             ("phases", Some(phases)),
             ("stop", self.stop_on_violation.then(stop)),
-            (
-                "network",
-                network.or_else(|| Some(self.network.to_string())),
-            ),
+            ("network", network.filter(|_| self.external().is_none())),
+            ("expiry", self.describe_expiry()),
             ("disks", backends.disk.clone()),
             ("seed", Some(self.seed.to_string())),
         ]
@@ -73,6 +79,7 @@ impl Plan {
     fn describe_cluster(&self) -> String {
         let cluster = format!("{}, {}", self.target, counted(self.nodes, "node"));
         match self.processes() - self.nodes {
+            0 if self.external().is_some() => format!("{cluster}, external"),
             0 => cluster,
             spares => format!("{cluster} and {}", counted(spares, "spare")),
         }
@@ -93,8 +100,14 @@ impl Plan {
     }
 
     fn describe_workload(&self) -> String {
+        if self.has_test_commands() {
+            return format!("test commands, up to {} in parallel", self.concurrency);
+        }
         if let Some(custom) = &self.custom {
             return format!("{}: from a workload file", custom.name);
+        }
+        if let Some(test) = &self.maelstrom {
+            return test.to_string();
         }
         let workload = self.workload;
         match &self.mix {

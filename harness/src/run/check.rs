@@ -14,7 +14,9 @@ mod corrupt_reads;
 mod durability;
 mod exercised;
 mod history;
+mod maelstrom;
 mod progress;
+mod test_commands;
 mod witness;
 
 pub(super) use assertions::may_excuse;
@@ -147,6 +149,10 @@ pub(crate) fn check_run(
         responders_known: record.responders_known,
         not_exercised: Some(exercised.finish()),
     };
+    maelstrom::add_findings(&mut verdict, evidence)?;
+    if plan.has_test_commands() {
+        test_commands::revise(&mut verdict, evidence);
+    }
     attach_witnesses(&mut verdict, evidence)?;
     Ok(CheckedRun {
         verdict,

@@ -1,5 +1,6 @@
 //! The parts of a described target that a run uses: its node programs and its driver.
 
+use super::container::{self, ContainerProbe};
 use super::description::{Action, Placeholders, Protocol, SHARED, Site};
 use super::launch::{self, Launch};
 use super::probe::{ConnectionProbe, ProgramProbe};
@@ -13,6 +14,7 @@ use crate::target::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe
 use ordeal_nemesis::Node;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -49,6 +51,20 @@ impl System {
         args.map(|arg| template::fill(arg, value)).collect()
     }
 
+    /// Returns a probe for a node whose status the client does not report.
+    fn basic_probe(&self, node: SocketAddr, deadline: Duration) -> Box<dyn Probe> {
+        let (site, id) = (self.site(), self.node_at(node.ip()));
+        match site.role(id) {
+            role if role.one_shot || role.image.is_some() && role.port == 0 => {
+                Box::new(ContainerProbe {
+                    home: site.home(id),
+                    is_one_shot: role.one_shot,
+                })
+            }
+            _ => Box::new(ConnectionProbe { node, deadline }),
+        }
+    }
+
     /// Returns a probe that uses the client program, if that handles status requests for `node`.
     pub(super) fn program_probe(
         &self,
@@ -61,6 +77,7 @@ impl System {
             reports_leader: role.reports_leader(),
             has_details: protocol == Protocol::V2,
             cluster: site.addresses.clone(),
+            hostnames: container::nodes_by_name(&self.values(Node(1))),
         };
         let (command, log) = (self.client_command(node), self.pool.log.clone());
         (role.has_status == Some(true))
@@ -90,6 +107,9 @@ impl NodePrograms for System {
             members,
         ));
         let _ = self.pool.cluster.set(addresses.into());
+        self.publish_hostnames().map_err(|error| {
+            ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))
+        })?;
         if let Some(version) = self.query_version().map_err(ClientError::new)? {
             self.check_version(&version).map_err(ClientError::new)?;
             let _ = self.version.set(version);
@@ -132,6 +152,13 @@ impl NodePrograms for System {
         launch::erase(&self.site().home(node).join("data"))
     }
 
+    fn command_in(&self, node: Node, args: Vec<String>) -> Option<Command> {
+        let launch = Launch::of_task(&self.values(node), args, true);
+        let mut command = Command::new("/proc/self/exe");
+        command.args(["launch", &launch.to_json()]);
+        Some(command)
+    }
+
     fn lifecycle(&self, role: usize) -> RoleLifecycle {
         let role = &self.site().roles[role];
         RoleLifecycle {
@@ -144,7 +171,7 @@ impl NodePrograms for System {
 
 impl Driver for System {
     fn address(&self, ip: Ipv4Addr) -> SocketAddr {
-        (ip, self.site().role(self.node_at(ip.into())).port).into()
+        (ip, self.site().port(self.node_at(ip.into()))).into()
     }
 
     fn client(
@@ -162,7 +189,7 @@ impl Driver for System {
     ) -> Result<Box<dyn StatusProbe>, ClientError> {
         Ok(match self.program_probe(node, deadline) {
             Some(probe) => Box::new(probe),
-            None => Box::new(Box::new(ConnectionProbe { node, deadline }) as Box<dyn Probe>),
+            None => Box::new(self.basic_probe(node, deadline)),
         })
     }
 

@@ -4,6 +4,7 @@
 //! can be repeated on another machine.
 
 mod client;
+mod external;
 mod files;
 mod operations;
 mod option;
@@ -20,6 +21,7 @@ use crate::capacity::Capacity;
 use crate::guarantees::Guarantees;
 use crate::span::Span;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
+pub(crate) use external::{External, key_prefix};
 pub(crate) use files::build_command;
 pub(super) use operations::Action;
 pub(crate) use operations::Logs;
@@ -64,6 +66,7 @@ pub(crate) struct Description {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) version: Vec<String>,
     /// The workloads that the client implements.
+    #[serde(default)]
     pub(crate) workloads: Vec<WorkloadName>,
     /// What the system guarantees, unless an option says otherwise.
     #[serde(default, skip_serializing_if = "Guarantees::is_empty")]
@@ -103,6 +106,28 @@ pub(crate) struct Description {
     upgrade: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "is_default")]
     can_downgrade: bool,
+    image: Option<String>,
+    entrypoint: Option<Vec<String>>,
+    workdir: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    volumes: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    scratch: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    mounts: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    hostnames: Vec<String>,
+    /// The digest of each image, by the value of `image`. A run records them in its plan.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    image_digests: BTreeMap<String, String>,
+    /// The directory of each image in the cache, once it is unpacked.
+    #[serde(skip)]
+    unpacked_images: BTreeMap<String, PathBuf>,
+    /// Whether the images' Antithesis test commands replace the client and the workload.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) test_commands: bool,
+    /// The template whose test commands run. Without it, the seed selects one.
+    pub(crate) test_template: Option<String>,
     /// Commands that initialize the cluster once all nodes are ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) bootstrap: Vec<Vec<String>>,
@@ -113,6 +138,8 @@ pub(crate) struct Description {
     pub(crate) detects_corruption: bool,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     roles: BTreeMap<String, Role>,
+    /// The nodes, if they already run elsewhere.
+    pub(crate) external: Option<External>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) admin: Admin,
     /// The custom faults, by name.
@@ -143,6 +170,8 @@ pub(crate) struct Description {
     #[serde(rename(serialize = "vary"))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) random_flags: Vec<Vec<String>>,
+    #[serde(default = "ClientProgram::absent")]
+    #[serde(skip_serializing_if = "ClientProgram::is_absent")]
     pub(crate) client: ClientProgram,
     /// Fault classes that the system is not designed to tolerate, each with the reason.
     #[serde(rename(serialize = "without"))]
@@ -185,6 +214,7 @@ impl<'de> Deserialize<'de> for Description {
             || spellings.has_new_name(HIDDEN_KEYS.aliases);
         description.client.resolve_protocol(has_new_key);
         description.spellings = spellings;
+        description.complete_external();
         Ok(description)
     }
 }
@@ -338,6 +368,9 @@ impl Description {
     /// Returns the cluster size for `ordeal target check`: the smallest on which everything that
     /// the description declares can be tried.
     pub(crate) fn check_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
+        if self.external.is_some() {
+            return self.external_nodes();
+        }
         let needed = match (self.roles.is_empty(), self.admin.kinds().is_empty()) {
             (true, true) => 1,
             (true, false) => 3,
@@ -364,6 +397,7 @@ impl Description {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
         commands.iter().any(|command| command.is_some())
             || self.has_own_hosts()
+            || self.external.is_some()
             || self.client.has_status
             || self.admin != Admin::default()
             || !(self.roles.is_empty() && self.faults.is_empty())

@@ -30,13 +30,22 @@ impl Description {
             .iter()
             .flat_map(|role| role.commands(sidecars))
             .collect();
-        commands.insert(1, ("client.command".to_owned(), &self.client.command));
+        if !self.test_commands {
+            commands.insert(1, ("client.command".to_owned(), &self.client.command));
+        }
+        // An image has a command of its own.
+        for role in roles.iter().filter(|role| role.image.is_some()) {
+            let key = format!("{}command", role.prefix);
+            commands.retain(|(other, command)| *other != key || !command.is_empty());
+        }
         commands.extend(
             self.bootstrap
                 .iter()
                 .map(|it| ("bootstrap".to_owned(), it.as_slice())),
         );
         commands.extend(self.operation_commands());
+        // The nodes of an external cluster have no command.
+        commands.retain(|(_, command)| self.external.is_none() || !command.is_empty());
         commands
     }
 
@@ -64,6 +73,7 @@ impl Description {
         );
         for role in &roles {
             commands.push((format!("{}founder_flags", role.prefix), &role.founder_flags));
+            templates.extend(role.container_templates());
             let env = role.env.iter();
             templates
                 .extend(env.map(|(name, it)| (format!("{}env.{name}", role.prefix), it.clone())));
@@ -90,7 +100,7 @@ impl Description {
             .map(String::as_str)
             .chain(PLACEHOLDERS)
             .chain(NODE_PLACEHOLDERS);
-        let known: BTreeSet<&str> = known.chain(["shared"]).collect();
+        let known: BTreeSet<&str> = known.chain(["shared", "prefix"]).collect();
         for (key, text) in self.templates() {
             let mut known = Vec::from_iter(known.iter().copied());
             known.extend(subject_placeholders(&key));
@@ -127,6 +137,7 @@ impl Description {
                 "workloads must not contain {mix}, which is a mix; list its parts instead: {parts}"
             ));
         }
+        self.check_test_commands()?;
         for (key, command) in self.commands(&self.roles()) {
             if command.first().is_none_or(String::is_empty) {
                 return Err(format!(
@@ -201,12 +212,15 @@ impl Description {
     }
 }
 
-/// Returns the placeholders for the nodes that the admin operation `key` concerns, if it is one.
+/// Returns the placeholders for the subject of the admin operation or fault command `key`.
 fn subject_placeholders(key: &str) -> &'static [&'static str] {
     match key.strip_prefix("admin.") {
         Some("change_members") => &["members"],
         Some("transfer_leader" | "add_member" | "promote_member" | "remove_member") => {
             &["member", "member_id", "member_ip"]
+        }
+        _ if key.starts_with("external.") => {
+            &["fault", "expiry", "peer_ip", "sources", "source_hosts"]
         }
         _ => &[],
     }
