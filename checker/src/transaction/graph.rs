@@ -181,7 +181,7 @@ mod tests {
                 }
             });
             let graph = Graph { indices: (0..transactions).collect(), rows: rows.unwrap() };
-            for (_, level) in Level::NAMED {
+            for &(_, level) in Level::NAMED {
                 let expected = graph.components_of_copy(level, &effort).unwrap();
                 prop_assert_eq!(graph.components_in_place(level, &effort), Some(expected));
             }
