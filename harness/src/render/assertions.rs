@@ -139,7 +139,7 @@ impl Display for CommandCoverage {
                 "{name} did not end by itself within `timeouts.command`; "
             )?,
             None if !self.has_driven => {
-                f.write_str("no driver succeeded once faults had begun; ")?
+                f.write_str("no driver succeeded once faults had begun; ")?;
             }
             None => {}
         }

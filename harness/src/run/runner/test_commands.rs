@@ -61,7 +61,7 @@ impl Runner<'_> {
         let drivers = tokio::spawn(composer.drive(parallel, self.control.stop.clone()));
         let driven = self.main_phase().await;
         self.control.stop.cancel();
-        let mut composer = drivers.await?.map_err(failure)?;
+        let mut composer = drivers.await?.map_err(|error| failure(&error))?;
         driven?;
         self.recover().await?;
         self.live.phase("final commands");
@@ -76,7 +76,10 @@ impl Runner<'_> {
             })
             .await?;
         }
-        composer.finish(Duration::ZERO).await.map_err(failure)
+        composer
+            .finish(Duration::ZERO)
+            .await
+            .map_err(|error| failure(&error))
     }
 
     /// Starts the roles, and waits until all `containers` run and one has sent `setup_complete`.
@@ -108,13 +111,13 @@ impl Runner<'_> {
         commands: impl Future<Output = io::Result<()>>,
     ) -> Result<(), RunError> {
         tokio::select! {
-            result = commands => result.map_err(failure),
+            result = commands => result.map_err(|error| failure(&error)),
             () = self.setting.interrupt.requested() => Ok(()),
         }
     }
 }
 
-fn failure(error: io::Error) -> RunError {
+fn failure(error: &io::Error) -> RunError {
     RunError::Client(crate::target::ClientError::new(format!(
         "cannot run a test command: {error}"
     )))

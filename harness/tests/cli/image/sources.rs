@@ -161,7 +161,7 @@ fn plan_pins_the_digest_until_the_cache_is_cleaned() {
     let in_use = fs::File::open(&name).unwrap();
     in_use.lock_shared().unwrap();
     user.expect(0, "clean --results . --images");
-    assert_eq!(cached(&user), [name.clone()]);
+    assert_eq!(cached(&user), std::slice::from_ref(&name));
     in_use.unlock().unwrap();
     user.expect(0, "clean --results . --images");
     assert!(cached(&user).is_empty());
