@@ -52,28 +52,46 @@ impl Runner<'_> {
             if started.is_empty() {
                 break;
             }
-            let (name, members) = started.remove(0);
             let steps = [
                 Task::Ready,
                 Task::BootstrapRole(0),
                 Task::BootstrapCluster(0),
             ];
-            if awaited.contains(&name) || steps.iter().any(|it| nodes.tasks.has(members[0], it)) {
-                self.await_ready(&members, deadline).await?;
-                self.bootstrap(members[0], Task::BootstrapRole, deadline)
-                    .await?;
-            }
+            let is_awaited = |(name, members): &(String, Vec<Node>)| {
+                awaited.contains(name) || steps.iter().any(|it| nodes.tasks.has(members[0], it))
+            };
+            let index = match started.iter().position(|role| !is_awaited(role)) {
+                Some(index) => index,
+                None => {
+                    let index = self.await_any_ready(&started, deadline).await?;
+                    self.bootstrap(started[index].1[0], Task::BootstrapRole, deadline)
+                        .await?;
+                    index
+                }
+            };
+            let (name, _) = started.remove(index);
             done.insert(name);
         }
         self.bootstrap(Node(1), Task::BootstrapCluster, deadline)
             .await
     }
 
-    async fn await_ready(&self, members: &[Node], deadline: Instant) -> Result<(), RunError> {
-        while let Some(&node) = members
-            .iter()
-            .find(|node| self.cluster.view(**node).is_none())
-        {
+    /// Waits until all nodes of one of the `roles` are ready, and returns its index. Waiting for a
+    /// particular role could hold back another one that it needs.
+    async fn await_any_ready(
+        &self,
+        roles: &[(String, Vec<Node>)],
+        deadline: Instant,
+    ) -> Result<usize, RunError> {
+        loop {
+            let mut unready = Vec::new();
+            for (index, (_, members)) in roles.iter().enumerate() {
+                match members.iter().find(|it| self.cluster.view(**it).is_none()) {
+                    Some(&node) => unready.push(node),
+                    None => return Ok(index),
+                }
+            }
+            let node = unready[0];
             self.check_startup()?;
             if Instant::now() >= deadline {
                 let tasks = &self.deployment.nodes.tasks;
@@ -87,7 +105,6 @@ impl Runner<'_> {
             }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(())
     }
 
     /// Runs the commands `task(0)`, `task(1)` and so on for `node`, each until it succeeds.
