@@ -68,11 +68,21 @@ pub(crate) fn import(path: &Path, client_port: Option<u16>) -> Result<Import, St
         variables,
         import: Import::default(),
     };
-    let mut services = Vec::new();
-    for (name, mut value) in mapping("services", top.remove("services"))? {
+    let (mut services, declared) = (Vec::new(), mapping("services", top.remove("services"))?);
+    for (name, mut value) in declared.clone() {
         let key = format!("services.{name}");
         project.variables.interpolate_all(&key, &mut value)?;
         services.extend(Service::read(name, value, &mut project)?);
+    }
+    for Service {
+        name, dependencies, ..
+    } in &services
+    {
+        if let Some(other) = dependencies.keys().find(|it| !declared.contains_key(*it)) {
+            return Err(format!(
+                "services.{name}.depends_on: there is no service {other:?}"
+            ));
+        }
     }
     if services.is_empty() {
         return Err("services: there is no service without `profiles`".to_owned());
@@ -110,19 +120,34 @@ fn inspect_images(services: &mut [Service], import: &mut Import) {
                     .push(format!("cannot use the image {source} yet: {error}"));
             });
             let image = image.ok()?;
-            import.has_test_commands |= image.has(TEST_COMMANDS);
-            Image::config(&image.directory).ok()
+            Some((
+                Image::config(&image.directory).ok()?,
+                image.has(TEST_COMMANDS),
+            ))
         });
-        if let Some(config) = config {
+        if let Some((config, has_test_commands)) = config {
+            service.has_test_commands = *has_test_commands;
             service.image_port = config.port();
             service.lacks_image_volumes = config.volumes().next().is_none();
+            for attachment in &mut service.attachments {
+                attachment.discard_old_data(config.volumes());
+            }
             let inherited = service::health_command(config.health_test());
             service
                 .health_check
                 .get_or_insert(inherited.unwrap_or_default());
         }
         let mut targets = service.attachments.iter().map(|it| &it.target);
-        import.has_test_commands |= targets.any(|it| it.starts_with("/opt/antithesis/test"));
+        service.has_test_commands |= targets.any(|it| it.starts_with("/opt/antithesis/test"));
+        import.has_test_commands |= service.has_test_commands;
+        let key = format!("services.{}.volumes", service.name);
+        let notes = service
+            .attachments
+            .iter()
+            .filter_map(volumes::Attachment::note);
+        import
+            .notes
+            .extend(notes.map(|note| format!("{key}: {note}")));
     }
 }
 

@@ -17,6 +17,24 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
+    fn members(&self) -> String {
+        Vec::from_iter(self.services.iter().map(|it| &*it.name)).join(", ")
+    }
+
+    /// Returns the assumption behind this group, if the user should review it.
+    fn note(&self) -> Option<String> {
+        let members = self.members();
+        match &self.name {
+            Some(name) => Some(format!(
+                "{members} run the same program, so they form the group {name}, which needs a \
+                 majority"
+            )),
+            None => (self.is_one_shot && self.services[0].looks_like_job).then(|| {
+                format!("{members} looks like a job that ends; if not, remove `one_shot`")
+            }),
+        }
+    }
+
     /// Returns the port that the compose file declares, preferably for `service` itself.
     fn declared_port(&self, service: &Service) -> Option<u16> {
         let all = [service].into_iter().chain(self.services.iter().copied());
@@ -84,7 +102,8 @@ fn groups<'a>(services: &'a [Service], taken: &mut BTreeSet<String>) -> Vec<Grou
         let mut conditions = services
             .iter()
             .filter_map(|it| it.dependencies.get(&service.name));
-        let is_one_shot = conditions.any(|it| *it == Condition::Completed);
+        let is_one_shot = conditions.any(|it| *it == Condition::Completed)
+            || service.looks_like_job && !service.has_test_commands;
 
         let job = is_one_shot.then_some(&service.name);
         let key = (job, &service.image, program(service));
@@ -124,13 +143,7 @@ pub(super) fn write(services: &[Service], client_port: Option<u16>, import: &mut
     let storage = BTreeMap::from_iter(services.iter().map(|it| &it.name).zip(storage));
     let mut text = String::new();
     for (index, group) in groups.iter().enumerate() {
-        let members = Vec::from_iter(group.services.iter().map(|it| &*it.name)).join(", ");
-        import.notes.extend(group.name.as_ref().map(|name| {
-            format!(
-                "{members} run the same program, so they form the group {name}, which needs a \
-                     majority"
-            )
-        }));
+        import.notes.extend(group.note());
         let serves = Some(index) == serving;
         let has_clients = serves && !import.has_test_commands;
         let port = |service: &Service| {
@@ -141,52 +154,88 @@ pub(super) fn write(services: &[Service], client_port: Option<u16>, import: &mut
                 .or(group.declared_port(service));
             port.or(exposed).filter(|_| !group.is_one_shot)
         };
-        import
-            .notes
-            .extend(has_clients.then(|| match port(group.services[0]) {
+        if has_clients {
+            let members = group.members();
+            import.notes.push(match port(group.services[0]) {
                 Some(port) => format!("clients connect to {members} on port {port}"),
                 None => format!("clients connect to {members}, whose port is unknown; set `port`"),
-            }));
+            });
+        }
         for service in &group.services {
-            let after = Vec::from_iter(start_order(service, group, &names, import));
+            let after = start_order(service, group, (services, &names), import);
+            let storage = &storage[&service.name];
+            let ready = service
+                .health_check
+                .as_deref()
+                .filter(|_| !group.is_one_shot);
+            let only_tests = import.has_test_commands && holds_only_tests(service, &groups);
+            let port = port(service).or(has_clients.then_some(0));
             let placement = [
                 ("count", Some(service.count.into())),
                 ("group", group.name.clone().map(Value::from)),
-                (
-                    "port",
-                    port(service)
-                        .or(has_clients.then_some(0))
-                        .map(|it| u32::from(it).into()),
-                ),
+                ("port", port.map(|it| u32::from(it).into())),
                 ("serves_clients", (!serves).then_some(false.into())),
                 ("one_shot", group.is_one_shot.then_some(true.into())),
                 ("after", templates(&after)),
+                ("ready", ready.and_then(templates)),
+                (
+                    "unsupported_faults",
+                    unsupported_faults(service, storage, only_tests),
+                ),
             ];
-            text += &role(
-                &names[&*service.name],
-                service,
-                placement,
-                &storage[&service.name],
-            );
+            text += &role(&names[&*service.name], service, placement, storage);
         }
     }
     text
+}
+
+/// Returns whether `service` has test commands and no port, while some server has none.
+fn holds_only_tests(service: &Service, groups: &[Group<'_>]) -> bool {
+    let servers = groups.iter().filter(|it| !it.is_one_shot);
+    service.has_test_commands
+        && service.ports.is_empty()
+        && servers
+            .flat_map(|it| &it.services)
+            .any(|it| !it.has_test_commands)
+}
+
+/// Returns the classes of faults that generated schedules should not aim at `service`.
+fn unsupported_faults(service: &Service, storage: &Storage, only_tests: bool) -> Option<Value> {
+    let is_diskless = service.lacks_image_volumes && storage.volumes.is_empty();
+    let (classes, reason) = match (only_tests, is_diskless) {
+        // A killed command rules out the `finally_` commands.
+        (true, _) => (
+            "kill stop crash-loop kill-starting memory power-loss disk damage",
+            "it only runs tests",
+        ),
+        // Power losses remain, because they reveal data outside the volumes.
+        (false, true) => ("disk damage", "it has no volume"),
+        (false, false) => return None,
+    };
+    let entries = classes
+        .split(' ')
+        .map(|class| (class.to_owned(), reason.into()));
+    Some(Value::Table(entries.collect()))
 }
 
 /// Returns the roles that must be ready before `service` starts.
 fn start_order(
     service: &Service,
     group: &Group<'_>,
-    names: &BTreeMap<&str, String>,
+    (services, names): (&[Service], &BTreeMap<&str, String>),
     import: &mut Import,
 ) -> Vec<String> {
     let mut after = Vec::new();
     for (name, condition) in &service.dependencies {
-        // A replica may not become ready until its peers have started.
+        // A replica may not become ready until its peers have started, and a health check may not
+        // pass until a job has formed the cluster.
         let is_peer = group.services.iter().any(|it| it.name == *name);
+        let has_check = |it: &Service| it.health_check.as_ref().is_some_and(|it| !it.is_empty());
+        let may_wait_for_us = is_peer
+            || group.is_one_shot && services.iter().any(|it| it.name == *name && has_check(it));
         match names
             .get(&**name)
-            .filter(|_| !is_peer || *condition != Condition::Started)
+            .filter(|_| !may_wait_for_us || *condition != Condition::Started)
         {
             Some(role) => after.push(role.clone()),
             None => import
@@ -205,7 +254,7 @@ fn templates(words: &[String]) -> Option<Value> {
 fn role(
     name: &str,
     service: &Service,
-    placement: [(&str, Option<Value>); 6],
+    placement: [(&str, Option<Value>); 8],
     storage: &Storage,
 ) -> String {
     let paths = |paths: &[String]| (!paths.is_empty()).then(|| paths.to_vec().into());
@@ -214,10 +263,6 @@ fn role(
         hostnames.insert(0, format!("{}-{{index}}", literal(&service.name)));
     }
     let entrypoint = service.entrypoint.as_deref();
-    // Power losses remain, because they reveal data outside the volumes.
-    let diskless = ["disk", "damage"].map(|class| (class.to_owned(), "it has no volume".into()));
-    let diskless = (service.lacks_image_volumes && storage.volumes.is_empty())
-        .then(|| Value::Table(diskless.into_iter().collect()));
     let own = [
         ("hostnames", paths(&hostnames)),
         ("user", service.user.clone().map(Value::from)),
@@ -227,10 +272,8 @@ fn role(
             entrypoint.map(|it| templates(it).unwrap_or(Value::Array(Vec::new()))),
         ),
         ("command", templates(&service.command)),
-        ("ready", service.health_check.as_deref().and_then(templates)),
         ("stop_signal", service.stop_signal.clone().map(Value::from)),
         ("volumes", paths(&storage.volumes)),
-        ("unsupported_faults", diskless),
     ];
     let mut text = format!(
         "\n[roles.{name}]\nimage = {}\n",

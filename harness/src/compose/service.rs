@@ -47,6 +47,9 @@ pub(super) struct Service {
     pub(super) image_port: Option<u16>,
     /// Whether the image is known to declare no volume.
     pub(super) lacks_image_volumes: bool,
+    pub(super) has_test_commands: bool,
+    /// Whether the service has `restart: "no"`, has no ports, and depends on another.
+    pub(super) looks_like_job: bool,
     pub(super) attachments: Vec<Attachment>,
 }
 
@@ -85,7 +88,7 @@ impl Service {
             return Err(format!("{}: there is no `image`; add one", keys.prefix));
         };
         let published = keys.ports("ports")?;
-        let service = Service {
+        let mut service = Service {
             image: image::locate(&image, keys.project.directory),
             count,
             entrypoint: keys.command("entrypoint")?,
@@ -103,6 +106,12 @@ impl Service {
             name,
             ..Service::default()
         };
+        service.looks_like_job = keys.rest.get("restart").is_some_and(|it| it == "no")
+            && service.ports.is_empty()
+            && !service.dependencies.is_empty();
+        if service.looks_like_job {
+            keys.rest.remove("restart");
+        }
         keys.project.import.ignore_rest(&keys.prefix, &keys.rest);
         Ok(Some(service))
     }

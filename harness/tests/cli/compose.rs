@@ -5,6 +5,7 @@ use crate::image::{SETUP_COMPLETE, User};
 use crate::{cluster_slot, cluster_slots, finding, skip_without, transcript};
 use serde_json::{Value, json};
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 const NEW: &str = "target new new --from compose.yaml";
 
@@ -44,6 +45,13 @@ services:
     build: .
     deploy: {replicas: 1, resources: {}}
     depends_on: {leader: {condition: service_completed_successfully}}
+  init:
+    image: ./init.tar
+    command: form-cluster
+    restart: "no"
+    depends_on: [db_1, web]
+    healthcheck: {test: never}
+    volumes: [./conf:/state, ./key:/key:ro, ./absent.conf:/absent.conf:ro, ./p:/p, ./p/:/q]
   debug: {image: ./absent.tar, profiles: [debug]}
 volumes: {one: , backups: {driver: local}}
 "#;
@@ -51,7 +59,11 @@ volumes: {one: , backups: {driver: local}}
 #[test]
 fn services_become_roles_and_ignored_keys_are_listed() {
     let user = User::current();
-    Image::new(&json!({"ExposedPorts": {"80/tcp": {}}}), &[]).save(&user.path("app.tar"));
+    let config = json!({"ExposedPorts": {"80/tcp": {}}});
+    Image::new(&config, &[]).save(&user.path("app.tar"));
+    Image::new(&json!({"Volumes": {"/state": {}}}), &[]).save(&user.path("init.tar"));
+    user.write("key", "secret");
+    fs::set_permissions(user.path("key"), fs::Permissions::from_mode(0o400)).unwrap();
     user.write("compose.yaml", VARIED);
     user.write(".env", "FROM_DOT_ENV=dot\nFROM_SHELL=loses");
     user.write("db.env", "FROM_FILE=file\nQUOTED='$a b'");
@@ -81,6 +93,7 @@ fn invalid_compose_files_name_the_key() {
         service("command: \"sh -c 'open\""),
         service("user: '${WHO:?name a user}'"),
         service("ports: [http]"),
+        service("depends_on: [typo]"),
         service("env_file: absent.env"),
         service("volumes: ['data:relative']"),
         service("healthcheck: {test: [true]}"),
@@ -144,6 +157,12 @@ fn test_commands_run_in_order_under_faults() {
         ("unknown_a", "exit 1"),
     ];
     convert_set_up(&user, SETUP_COMPLETE, &commands);
+    let description = fs::read_to_string(user.path("new/target.toml")).unwrap();
+    let (sparing, others): (Vec<_>, Vec<_>) = description
+        .lines()
+        .partition(|it| it.contains("it only runs tests"));
+    assert_eq!(sparing.len(), 1, "{description}");
+    user.write("new/target.toml", &others.join("\n"));
     let faults = [(300, 200, "kill job"), (1000, 200, "kill tester")];
     user.write_plan(
         "time = '2500ms'\nwarm_up = '500ms'\nconcurrency = 3",
@@ -216,7 +235,9 @@ fn commands_wait_for_setup_complete_and_must_end() {
         (SETUP_COMPLETE, "command = '1s'", 2),
     ] {
         let user = User::current();
-        convert_set_up(&user, setup, &[("serial_driver_a", "exec sleep 99")]);
+        // The command that ends would suffice for a pass.
+        let commands = [("parallel_driver_a", ""), ("anytime_a", "exec sleep 99")];
+        convert_set_up(&user, setup, &commands);
         let text = fs::read_to_string(user.path("new/target.toml")).unwrap();
         let key = &timeout[..7];
         let lines = text.lines().map(|it| {
@@ -233,7 +254,7 @@ fn commands_wait_for_setup_complete_and_must_end() {
         );
         assert_eq!(
             user.results().latest("commands.log").exists()
-                && user.read("commands.log").contains("serial_driver_a"),
+                && user.read("commands.log").contains("anytime_a"),
             code == 2
         );
     }

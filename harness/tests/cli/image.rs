@@ -206,6 +206,38 @@ fn image_runs_as_declared_without_root() {
 }
 
 #[test]
+fn container_user_can_use_its_mounts() {
+    let (_guard, user) = (cluster_slot(), User::current());
+    let parent = user.results().path().strip_prefix("/").unwrap();
+    let script = "cat /seeded/file /key";
+    let closed = (parent.to_str().unwrap(), "");
+    let layer = Layer::default().entry(tar::EntryType::Directory, closed, (0o700, 0), b"");
+    let layer = layer.script(
+        "node",
+        &format!("{script}\n{SETUP_COMPLETE}\nexec sleep 99"),
+    );
+    let layer = layer.script("opt/antithesis/test/v1/t/serial_driver_idle", "");
+    let layers = [Layer::base(), layer.file("seeded/file", "seed ")];
+    Image::new(&json!({"Cmd": ["/node"], "User": "app"}), &layers).save(&user.path("image.tar"));
+    let key = user.path("key");
+    user.write("key", "secret\n");
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o400)).unwrap();
+    // Without root, the container's user owns every file.
+    let _ = std::os::unix::fs::chown(&key, Some(999), None);
+    let keys = format!(
+        "name = 't'\nimage = 'image.tar'\ntest_commands = true\n\
+         mounts = {{ '/seeded' = '{{shared}}/seeded', '/key' = {key:?} }}"
+    );
+    user.write("target.toml", &keys);
+    user.expect(
+        0,
+        "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s",
+    );
+    let log = user.read("nodes/n1/log.txt");
+    assert!(log.contains("seed secret"), "{log}");
+}
+
+#[test]
 fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
     let (_guard, user) = (cluster_slot(), User::current());
     let script = "mkdir -p /db; echo same >/generated.conf; echo id >/data/id\n\

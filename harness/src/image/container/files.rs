@@ -88,12 +88,30 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
     }
     for (target, source) in container.mounts.iter().filter(|(_, it)| !it.is_dir()) {
         directory(&root, target.parent().unwrap_or(target))?;
-        let copy = root::resolve(&root, target)?;
-        let copied = fs::copy(source, &copy).and_then(|_| File::open(copy)?.set_modified(PROVIDED));
+        let copied = provide(source, &root::resolve(&root, target)?);
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
+    }
+    // The run's directories keep their paths, which may lead through one like the image's `/root`.
+    let mounts = container.mounts.iter().chain(&container.writable);
+    let unmoved = mounts.filter_map(|(target, source)| (target == source).then_some(target));
+    for ancestor in unmoved.flat_map(|path| path.ancestors().skip(1)) {
+        let ancestor = root::resolve(&root, ancestor)?;
+        if let Ok(metadata) = ancestor.metadata() {
+            fs::set_permissions(ancestor, Permissions::from_mode(metadata.mode() | 0o111))?;
+        }
     }
     File::create(marker)?;
     Ok(root)
+}
+
+/// Copies a mounted file with its mode and owner, which servers check for keys.
+fn provide(source: &Path, copy: &Path) -> io::Result<()> {
+    fs::copy(source, copy)?;
+    File::open(copy)?.set_modified(PROVIDED)?;
+    let metadata = source.metadata()?;
+    // This fails only for an id that the sandbox does not have.
+    let _ = lchown(copy, Some(metadata.uid()), Some(metadata.gid()));
+    Ok(())
 }
 
 /// Completes the file system at `root` and makes it this process's root. The process must be in new
@@ -183,6 +201,9 @@ fn mount_directory(
     if let Some(source) = container.writable.get(path) {
         fs::create_dir_all(source)?;
         fs::set_permissions(source, Permissions::from_mode(0o777))?;
+        if source != path {
+            fill_if_empty(source, &target)?;
+        }
         return bind(source, &target);
     }
     if container.tmpfs.contains(path) {
@@ -203,6 +224,20 @@ fn mount_directory(
             File::open(&data)?.sync_all()?;
         }
         bind(&volume, &target)?;
+    }
+    Ok(())
+}
+
+/// Copies the contents of `initial` into the directory `shared`, unless that has an entry.
+fn fill_if_empty(shared: &Path, initial: &Path) -> io::Result<()> {
+    // Several containers start at once.
+    let lock = File::open(shared)?;
+    lock.lock()?;
+    if fs::read_dir(shared)?.next().is_none() {
+        for entry in fs::read_dir(initial)? {
+            let entry = entry?;
+            copy_durably(&entry.path(), &shared.join(entry.file_name()))?;
+        }
     }
     Ok(())
 }

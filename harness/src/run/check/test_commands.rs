@@ -32,8 +32,8 @@ pub(super) fn revise(verdict: &mut Verdict, evidence: &Evidence) {
 }
 
 /// Counts the commands. The result is unknown if no driver succeeded after the first fault began,
-/// or if a command that runs without faults did not end by itself. `anytime_` commands stand in for
-/// the drivers of a template that has none.
+/// or if a command did not end by itself although no fault killed it. `anytime_` commands stand in
+/// for the drivers of a template that has none.
 fn coverage(evidence: &Evidence) -> Finding {
     let faults = evidence.record.faults.iter();
     let faults =
@@ -69,7 +69,9 @@ fn coverage(evidence: &Evidence) -> Finding {
             CommandOutcome::Failed { .. } => counts.failed += 1,
             CommandOutcome::Interrupted | CommandOutcome::TimedOut => {
                 counts.killed += 1;
-                unfinished = unfinished.or((!kind.runs_under_faults()).then(|| name.clone()));
+                let is_excused =
+                    kind.runs_under_faults() && matches!(outcome, CommandOutcome::Interrupted);
+                unfinished = unfinished.or((!is_excused).then(|| name.clone()));
             }
         }
     }

@@ -31,7 +31,10 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     Some(Container {
         image,
         joins,
-        hostname: hostnames(values).swap_remove(0),
+        hostname: role
+            .hostnames
+            .first()
+            .map_or_else(|| values.node.to_string(), |it| values.fill(it)),
         hosts: hosts(values),
         user: role.user.clone(),
         workdir: role.workdir.clone(),
@@ -45,29 +48,35 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     })
 }
 
-/// Returns the names of a node. The first is its host name.
-fn hostnames(values: &Placeholders<'_>) -> Vec<String> {
-    let mut names = values.fill_all(&values.site.role(values.node).hostnames);
-    names.push(values.node.to_string());
-    names
+/// Returns each node with the names that refer to it. A declared name, such as that of a service
+/// `n1`, takes precedence over the name that ordeal gives another node.
+fn resolvable_names(values: &Placeholders<'_>) -> Vec<(Node, Vec<String>)> {
+    let declared =
+        |node| Placeholders { node, ..*values }.fill_all(&values.site.role(node).hostnames);
+    let taken = Vec::from_iter(values.site.nodes().flat_map(declared));
+    let of_node = |node: Node| {
+        let mut names = declared(node);
+        names.extend(Some(node.to_string()).filter(|name| !taken.contains(name)));
+        (node, names)
+    };
+    values.site.nodes().map(of_node).collect()
 }
 
 /// Returns the node that each name refers to.
 pub(super) fn nodes_by_name(values: &Placeholders<'_>) -> BTreeMap<String, Node> {
-    let of_node = |node| {
-        let names = hostnames(&Placeholders { node, ..*values });
-        names.into_iter().map(move |name| (name, node))
-    };
-    values.site.nodes().flat_map(of_node).collect()
+    let each = |(node, names): (Node, Vec<String>)| names.into_iter().map(move |it| (it, node));
+    resolvable_names(values)
+        .into_iter()
+        .flat_map(each)
+        .collect()
 }
 
 /// Returns the lines of `/etc/hosts` for all nodes.
 fn hosts(values: &Placeholders<'_>) -> String {
-    let line = |node: Node| {
-        let names = hostnames(&Placeholders { node, ..*values }).join(" ");
-        format!("{} {names}\n", values.site.ip(node))
+    let line = |(node, names): (Node, Vec<String>)| {
+        format!("{} {}\n", values.site.ip(node), names.join(" "))
     };
-    values.site.nodes().map(line).collect()
+    resolvable_names(values).into_iter().map(line).collect()
 }
 
 impl System {

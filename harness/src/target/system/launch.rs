@@ -309,7 +309,13 @@ impl Launch {
                 };
                 let (_, name) = running.remove(index);
                 if !is_stopping {
-                    println!("ordeal launch: {name} exited unexpectedly: {status:?}");
+                    let is_job = self.inside.is_some() && status == WaitStatus::Exited(pid, 0);
+                    let hint = if is_job {
+                        "; if it is a job, set `one_shot = true`"
+                    } else {
+                        ""
+                    };
+                    println!("ordeal launch: {name} exited unexpectedly: {status:?}{hint}");
                     is_stopping = true;
                     code = Some(self.code(status, stop_signal).max(1));
                     signal_all(&running, Signal::SIGTERM);
