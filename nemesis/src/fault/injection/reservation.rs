@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{fault::ScheduledFault, node::Node, sync::lock};
+use crate::{fault::ScheduledFault, node::Node, sync::lock, trigger::Trigger};
 
 /// The longest time for which the next fault waits after a node has recovered. It waits for the gap
 /// that the schedule has between the two faults, capped at this value.
@@ -47,9 +47,13 @@ pub(crate) struct ReservationGuard<'a> {
 }
 
 impl Reservation {
-    /// Returns true if this reservation blocks a fault that is planned for `at_ms`.
-    fn blocks(&self, at_ms: u64) -> bool {
-        let gap = at_ms.saturating_sub(self.heal_ms).min(REST_MS);
+    /// Returns true if this reservation blocks the fault `next`.
+    fn blocks(&self, next: &ScheduledFault) -> bool {
+        let gap = match next.fault.trigger {
+            // Its event has just happened, and a rest would miss that moment.
+            Some(Trigger::Event(..)) => 0,
+            _ => next.at_ms.saturating_sub(self.heal_ms).min(REST_MS),
+        };
         let gap = Duration::from_millis(gap);
         self.released
             .is_none_or(|released| released.elapsed() < gap)
@@ -121,7 +125,7 @@ fn first_reserved(
     is_candidate: impl Fn(Node) -> bool,
 ) -> Option<ReservedNode> {
     let mut reservations = reservations.iter().filter(|(node, _)| is_candidate(**node));
-    let reserved = reservations.find(|(_, reservation)| reservation.blocks(planned.at_ms));
+    let reserved = reservations.find(|(_, reservation)| reservation.blocks(planned));
     reserved.map(|(node, reservation)| ReservedNode {
         node: *node,
         fault: reservation.fault,
@@ -188,6 +192,17 @@ mod tests {
         assert!(reservations.reserve(&nodes(&[1, 2]), &next).is_ok());
         drop(second);
         assert_eq!(reservations.any_reserved(&next), None);
+    }
+
+    #[test]
+    fn fault_at_an_event_does_not_wait_for_the_gap() {
+        let (reservations, mut next) = (NodeReservations::default(), planned(2, 3000));
+        let held = reservations.reserve(&nodes(&[1]), &planned(1, 0)).ok();
+        next.fault = "pause n1 on log saved".parse().unwrap();
+        assert!(reservations.any_reserved(&next).is_some());
+        drop(held);
+        assert_eq!(reservations.any_reserved(&next), None);
+        assert!(reservations.any_reserved(&planned(2, 3000)).is_some());
     }
 
     #[test]
