@@ -8,14 +8,16 @@ use crate::evidence::resolve_run;
 use crate::external::{Commands, UndoLog};
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::store::{RunDirectory, TemporaryDirectory, lock_directory};
+use crate::store::{RunDirectory, TemporaryDirectory, confined, lock_directory};
 use crate::target::Targets;
-use crate::target::system::System;
+use crate::target::system::{COMMANDS_LOCK, Description, System};
 use crate::verdict::Exit;
 use ordeal_nemesis::Node;
+use std::fs::TryLockError;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 /// Executes `ordeal heal`.
@@ -38,10 +40,15 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
             &"the plan's `nodes` differs from its list of nodes",
         ));
     }
-    let pending = UndoLog::pending(&run, plan.nodes).map_err(|error| invalid(&error))?;
+    let pending = UndoLog::read(&run, plan.nodes).map_err(|error| invalid(&error))?;
     if pending.is_empty() {
         let printed = print("nothing to heal\n");
         return Ok(exit_after_printing(printed, Exit::Valid));
+    }
+    for number in &pending.invalid_lines {
+        print_error_line(format_args!(
+            "ordeal: line {number} of undo.jsonl is invalid; heal its fault by hand, and delete it"
+        ));
     }
     if let Some(system) = &mut plan.system {
         system.resolve_programs(&run)?;
@@ -53,12 +60,13 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
     let scratch = TemporaryDirectory::create()?;
     let runtime = Runtime::new().map_err(runtime_failure)?;
     let addresses = addresses(&plan);
-    // A command that got a substitute may have missed its fault, so the entry must stay.
-    let is_certain = addresses.iter().all(|ip| ip.octets()[0] != 0);
+    // A command that got a substitute may have missed its fault, and one that still runs may inject
+    // it later. The entry must stay in both cases.
+    let is_certain = await_commands(&run, &plan) && addresses.iter().all(|ip| ip.octets()[0] != 0);
     let commands = commands(plan, addresses, targets, scratch.path(), &runtime)?;
     let log = UndoLog::open(&run).and_then(|log| log.end_line().map(|()| log));
     let mut exit = Exit::Valid;
-    for undo in pending {
+    for undo in pending.faults {
         match commands.heal(&undo) {
             Ok(_) => {
                 // A read-only log must not keep the cluster from being healed.
@@ -72,7 +80,27 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
             }
         }
     }
-    Ok(if is_certain { exit } else { Exit::Harness })
+    let is_complete = is_certain && pending.invalid_lines.is_empty();
+    Ok(if is_complete { exit } else { Exit::Harness })
+}
+
+/// Waits for the commands that have outlived the run. Returns false if one exceeds its timeout.
+fn await_commands(run: &Path, plan: &Plan) -> bool {
+    let Ok(lock) = confined::open(&run.join(COMMANDS_LOCK)) else {
+        return true;
+    };
+    let timeout = plan.system.as_ref().map(Description::command_timeout);
+    let deadline = Instant::now() + timeout.unwrap_or_default();
+    while matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
+        if Instant::now() >= deadline {
+            print_error_line(
+                "ordeal: a command of the run still runs; repeat this once it has ended",
+            );
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    true
 }
 
 /// Returns the address of each node. A node that is down may have no name, and gets a substitute.

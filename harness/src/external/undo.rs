@@ -87,6 +87,20 @@ enum Line {
     Done(String),
 }
 
+/// What an undo log does not show as healed.
+pub(crate) struct Pending {
+    /// The faults, latest first.
+    pub(crate) faults: Vec<Undo>,
+    /// The numbers of the lines that the run cannot have written.
+    pub(crate) invalid_lines: Vec<u32>,
+}
+
+impl Pending {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.faults.is_empty() && self.invalid_lines.is_empty()
+    }
+}
+
 /// A run's undo log, open for appending.
 pub(crate) struct UndoLog(File);
 
@@ -99,36 +113,33 @@ impl UndoLog {
         Ok(UndoLog(file))
     }
 
-    /// Returns the faults that the log in `run` does not show as healed, latest first. The run has
-    /// `count` nodes.
-    ///
-    /// # Errors
-    /// If the log is unreadable, or has a line that no such run can have written.
-    pub(crate) fn pending(run: &Path, count: u16) -> io::Result<Vec<Undo>> {
+    /// Reads the log in `run`, a run with `count` nodes.
+    pub(crate) fn read(run: &Path, count: u16) -> io::Result<Pending> {
         let bytes = match confined::read(&run.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };
-        let mut pending = Vec::new();
+        let (mut faults, mut invalid_lines) = (Vec::new(), Vec::new());
         for (number, line) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
+            // A crash of the machine can leave zeros in place of lines that were not synced.
+            let line = line.split(|byte| *byte == 0).next().unwrap_or_default();
             match serde_json::from_slice(line) {
-                Ok(Line::Undo(undo)) if undo.is_valid(count) => pending.insert(0, undo),
-                Ok(Line::Done(name)) => pending.retain(|undo| undo.name != name),
+                Ok(Line::Undo(undo)) if undo.is_valid(count) => faults.insert(0, undo),
+                Ok(Line::Done(name)) => faults.retain(|undo| undo.name != name),
                 // If the write of an entry did not finish, its fault was never injected.
                 Err(error) if error.is_eof() => {}
-                _ => {
-                    return Err(io::Error::other(format!(
-                        "line {number} of {FILE} is invalid"
-                    )));
-                }
+                _ => invalid_lines.push(number),
             }
         }
-        Ok(pending)
+        Ok(Pending {
+            faults,
+            invalid_lines,
+        })
     }
 
     /// Returns true if the run in `run` may have left a fault that only its log can heal.
     pub(crate) fn is_needed(run: &Path) -> bool {
-        UndoLog::pending(run, u16::MAX).is_ok_and(|pending| !pending.is_empty())
+        UndoLog::read(run, u16::MAX).is_ok_and(|pending| !pending.is_empty())
     }
 
     /// Durably records that `undo` is needed from now on.

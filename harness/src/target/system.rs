@@ -31,6 +31,7 @@ pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
 pub(crate) use program::describe_stderr;
 pub(super) use response::ForeignValues;
+pub(crate) use task::COMMANDS_LOCK;
 
 use super::parts::{NodePrograms, Start};
 use super::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target, Times};

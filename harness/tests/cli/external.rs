@@ -176,9 +176,16 @@ fn heal_replays_the_undo_log_of_a_killed_run() {
     let log = files.read("runs/latest/undo.jsonl");
     for (from, to) in [("\"n1\"", "\"n4\""), ("\"ordeal_", "\"ordeal_;")] {
         fs::write(files.0.latest("undo.jsonl"), log.replace(from, to)).unwrap();
-        assert_exit(&files.output("heal ."), 64, "of undo.jsonl is invalid");
+        assert_exit(&files.output("heal ."), 70, "of undo.jsonl is invalid");
+        assert_exit(
+            &files.output("clean --results . --runs --keep 0"),
+            0,
+            "1 kept",
+        );
+        // The valid lines are still replayed.
+        assert!(down.exists() && !marked.exists());
     }
-    fs::write(files.0.latest("undo.jsonl"), log + "{\"undo\":{\"na").unwrap();
+    fs::write(files.0.latest("undo.jsonl"), log + "{\"undo\":{\"na\0\0").unwrap();
     fs::write(files.at("state/a.stuck"), "").unwrap();
     assert_exit(&files.output("heal ."), 70, "cannot heal the kill of n1");
     assert!(down.exists() && !marked.exists());
@@ -186,6 +193,20 @@ fn heal_replays_the_undo_log_of_a_killed_run() {
     assert_eq!(stdout(&files.output("heal .")), "healed the kill of n1\n");
     assert!(!down.exists());
     assert_exit(&files.output("heal ."), 0, "nothing to heal");
+}
+
+#[test]
+fn heal_waits_for_an_injection_that_outlives_the_run() {
+    let (_guard, files) = (cluster_slot(), Files::new(9));
+    let slow = r#"inject = ["sh", "-c", "touch $0.begun; sleep 1; touch $0 $0.ended", "#;
+    files.edit("inject = [\"touch\", ", slow);
+    let mut run = files.run(&plan("90s", &[(0, 60_000, "kill n1")]));
+    let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+    wait_until("the injection", || files.at("state/a.down.begun").exists());
+    run.kill().unwrap();
+    run.wait().unwrap();
+    assert_exit(&files.output("heal ."), 0, "healed the kill of n1");
+    assert!(files.at("state/a.down.ended").exists() && !files.at("state/a.down").exists());
 }
 
 #[test]

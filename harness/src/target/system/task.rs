@@ -19,6 +19,10 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+/// An empty file in the run directory of an external cluster. It is the stdin of every command,
+/// with a shared lock, so it stays locked while a command outlives the run.
+pub(crate) const COMMANDS_LOCK: &str = "commands.lock";
+
 /// The exit code with which a command says that it is not possible at the moment (`EX_TEMPFAIL`).
 const NOT_NOW: i32 = 75;
 /// The number of trailing bytes of each output stream that are kept.
@@ -95,7 +99,9 @@ impl Performance<'_> {
         let shown = printable::line(&args.join(" ")).to_string();
         // The node is down during the recovery step.
         let launch = Launch::of_task(&self.values, args, *self.task != Task::Recover);
-        let (status, [stdout, stderr]) = execute(&launch, self.timeout)
+        let (status, [stdout, stderr]) = self
+            .stdin()
+            .and_then(|stdin| execute(&launch, stdin, self.timeout))
             .map_err(|error| TaskError::Broken(format!("cannot run `{shown}`: {error}")))?;
         let ending = match status {
             Some(status) => format!("ended with {status}"),
@@ -114,6 +120,20 @@ impl Performance<'_> {
             Some(1) if is_confirm => Err(TaskError::Refused(message)),
             _ => Err(TaskError::Broken(message)),
         }
+    }
+
+    fn stdin(&self) -> io::Result<Stdio> {
+        if self.values.description.external.is_none() {
+            return Ok(Stdio::null());
+        }
+        let path = self.values.site.run_dir.join(COMMANDS_LOCK);
+        let file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(path)?;
+        file.lock_shared()?;
+        Ok(file.into())
     }
 
     /// Sends the task to `client` as a request.
@@ -176,13 +196,17 @@ fn last_line(output: &str) -> Option<String> {
 }
 
 /// Runs `launch`. Returns its exit status, or `None` if it timed out, and its stdout and stderr.
-fn execute(launch: &Launch, timeout: Duration) -> io::Result<(Option<ExitStatus>, [String; 2])> {
+fn execute(
+    launch: &Launch,
+    stdin: Stdio,
+    timeout: Duration,
+) -> io::Result<(Option<ExitStatus>, [String; 2])> {
     // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
     let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
     let (stdout, stderr) = (create()?, create()?);
     let mut child = Command::new("/proc/self/exe")
         .args(["launch", &launch.to_json()])
-        .stdin(Stdio::null())
+        .stdin(stdin)
         .stdout(stdout.try_clone()?)
         .stderr(stderr.try_clone()?)
         .process_group(0)

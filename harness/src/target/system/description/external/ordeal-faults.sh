@@ -70,12 +70,16 @@ find_pid() {
     1 | *[!0-9]*) fail "\`$pid_command\` must print one process id above 1, but printed:" "$(echo "$pid" | xargs)" ;;
     esac
     [ -n "$pid" ] && has_thread "$pid" ZX || pid=
+    # `pgrep -f` also finds this script, whose arguments include the command.
+    if [ -n "$pid" ] && grep -qsF -e "$pid_command" "/proc/$pid/cmdline"; then
+        pid='' hint="; \`$pid_command\` finds its own command line, so anchor its pattern with ^"
+    fi
 }
 
 require_running() {
     find_pid
     [ -z "$pid" ] || return 0
-    echo "the node is not running" >&2
+    echo "the node is not running${hint-}" >&2
     exit 75
 }
 
@@ -140,7 +144,7 @@ kill_heal() {
     fi
     polls=0
     while find_pid && [ -z "$pid" ]; do
-        [ $((polls += 1)) -le 100 ] || fail "the node has no process 10 s after its start"
+        [ $((polls += 1)) -le 100 ] || fail "the node has no process 10 s after its start${hint-}"
         sleep 0.1
     done
     if [ -e "$lease/has-address" ] && ! has_listed_address; then
