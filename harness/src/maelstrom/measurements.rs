@@ -13,14 +13,14 @@ use ordeal_workloads::pairing::Operation;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The number of requests of one type from which at least one must succeed. Fewer may all have met
-/// a fault.
+/// The number of requests of one type from which at least one must succeed in a run with faults.
+/// Fewer may all have met one.
 const INVOKED_MIN: u64 = 20;
 
 /// The state of the measurements during one pass over a history.
 pub(crate) struct Measurements<'a> {
     settings: &'a Settings,
-    /// The number of operations in all phases.
+    /// The number of operations, without the probes for startup and recovery.
     operations: u64,
     /// The requests of the main phase, by type.
     types: BTreeMap<String, Outcomes>,
@@ -57,7 +57,7 @@ impl<'a> Measurements<'a> {
     /// Records `operation`. Operations must arrive in the order of their completions.
     pub(crate) fn record(&mut self, operation: &Operation) {
         let (invocation, workload) = (&operation.invocation, self.settings.workload);
-        self.operations += 1;
+        self.operations += u64::from(invocation.phase.is_none() || operation.is_final());
         if invocation.phase.is_none() {
             let request = message_type(workload, &invocation.f).to_owned();
             let outcomes = self.types.entry(request.clone()).or_default();
@@ -103,8 +103,9 @@ impl<'a> Measurements<'a> {
     /// Returns a progress finding if a share of successes is required, or if some type of request
     /// never succeeded.
     #[allow(clippy::cast_precision_loss, reason = "the counts are far below 2^53")]
-    pub(crate) fn availability(&self) -> Option<Finding> {
-        let is_never_ok = |one: &Outcomes| one.ok == 0 && one.invoked >= INVOKED_MIN;
+    pub(crate) fn availability(&self, has_faults: bool) -> Option<Finding> {
+        let is_never_ok =
+            |one: &Outcomes| one.ok == 0 && (one.invoked >= INVOKED_MIN || !has_faults);
         let never_ok = self.types.iter().filter(|(_, one)| is_never_ok(one));
         let facts = Availability {
             invoked: self.types.values().map(|one| one.invoked).sum(),
@@ -201,7 +202,7 @@ mod tests {
 
     #[test]
     fn availability_needs_its_share_and_every_type_of_request() {
-        let validity = |flags: &str, failures: u64| {
+        let outcome = |flags: &str, failures: u64, has_faults| {
             let (settings, none) = (settings(flags), Value::Null);
             let mut measurements = Measurements::new(&settings);
             for count in 0..100 {
@@ -212,8 +213,11 @@ mod tests {
                 };
                 measurements.record(&operation(count, f, &none, result));
             }
-            measurements.availability().map(|finding| finding.validity)
+            let finding = measurements.availability(has_faults);
+            finding.map(|finding| finding.validity)
         };
+        assert_eq!(outcome("", 1, false), Some(Validity::Invalid));
+        let validity = |flags, failures| outcome(flags, failures, true);
         assert_eq!(validity("", 19), None);
         assert_eq!(validity("", 20), Some(Validity::Invalid));
         assert_eq!(validity("--availability total", 0), Some(Validity::Valid));

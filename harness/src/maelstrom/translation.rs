@@ -1,6 +1,8 @@
 //! Translates ordeal's requests into message bodies, and the bodies of replies into outcomes.
 
-use super::settings::MaelstromWorkload::{self, Broadcast, GSet, LinKv, TxnListAppend};
+use super::settings::MaelstromWorkload::{
+    self, Broadcast, GCounter, GSet, LinKv, PnCounter, TxnListAppend,
+};
 use crate::target::Reply;
 use ordeal_workloads::Request;
 use serde::de::IgnoredAny;
@@ -76,6 +78,8 @@ pub(super) fn outcome(
     let is_vague = workload.is_eventual() && workload != Broadcast;
     Ok(match (workload, request.f, code) {
         (LinKv, "read", KEY_DOES_NOT_EXIST) => Reply::ok(Value::Null),
+        // A counter may exist only after the first add, but the startup probe reads it before.
+        (GCounter | PnCounter, "read", KEY_DOES_NOT_EXIST) => Reply::ok(0),
         (LinKv, "cas", KEY_DOES_NOT_EXIST | PRECONDITION_FAILED) => Reply::ok(false),
         _ if DEFINITE.contains(&code) && !is_vague => Reply::fail(&name, text),
         _ => Reply::info(&name, text),
@@ -203,6 +207,7 @@ mod tests {
             (Kafka, "send", "22", json!("fail")),
             (Broadcast, "add", "11", json!("fail")),
             (GCounter, "add", "11", json!("info")),
+            (GCounter, "read", "20", json!(0)),
         ] {
             let reply = format!(r#"{{"type":"error","code":{code}}}"#);
             assert_eq!(

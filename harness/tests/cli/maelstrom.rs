@@ -122,9 +122,15 @@ fn service_messages_are_counted_and_delayed() {
     );
     let operations = history.len() / 2;
     // Each operation is one request to the service. Each node also answers `init`.
-    let expected = json!([2 * operations, 0, 2 * operations + 4, 2.0]);
-    let counts = ["service", "node", "client", "per_operation"].map(|name| &messages[name]);
+    let expected = json!([2 * operations, 0, 2 * operations + 4]);
+    let counts = ["service", "node", "client"].map(|name| &messages[name]);
     assert_eq!(json!(counts), expected);
+    let is_probe = |event: &&Value| event["phase"] == "warm-up" || event["phase"] == "recovery";
+    let counted = operations - history.iter().filter(is_probe).count() / 2;
+    assert!(
+        counted < operations && messages["operations"] == counted,
+        "{messages}"
+    );
     let times = history.iter().map(|event| event["time"].as_u64().unwrap());
     let first = Vec::from_iter(times.take(2));
     assert!(first[1] - first[0] >= 40_000_000);

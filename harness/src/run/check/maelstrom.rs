@@ -23,7 +23,7 @@ pub(super) fn add_findings(verdict: &mut Verdict, evidence: &Evidence) -> Result
         }
     }
     let mut progress = std::mem::take(&mut verdict.progress.findings);
-    progress.extend(measurements.availability());
+    progress.extend(measurements.availability(!evidence.record.faults.is_empty()));
     verdict.progress = AxisVerdict::of(progress);
     let counts = |node: Node| -> Option<MessageCounts> {
         let name = format!("nodes/{node}/{MESSAGES_FILE}");
