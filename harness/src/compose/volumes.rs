@@ -51,8 +51,8 @@ impl Attachment {
         }
     }
 
-    /// Ignores the contents of a writable directory that is mounted at one of the image's `volumes`,
-    /// because they are the data of an earlier `docker compose up`.
+    /// Ignores the contents of a writable directory that is mounted at one of the image's
+    /// `volumes`, because they are the data of an earlier `docker compose up`.
     pub(super) fn discard_old_data<'a>(&mut self, mut volumes: impl Iterator<Item = &'a String>) {
         if let Source::Directory(path) = &self.source
             && !self.is_read_only

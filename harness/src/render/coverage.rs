@@ -44,7 +44,8 @@ impl Display for ShortTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "`--time` was too short for this system, so {} did not start (try `--time {}s`)",
+            "`--time` was too short for this system, so {} did not start (repeat this plan with \
+             `--time {}s`)",
             counted(self.unstarted, "fault"),
             self.suggested_s
         )

@@ -67,7 +67,7 @@ pub(crate) enum RunError {
     /// The cluster acknowledged no write within the startup timeout.
     #[error(
         "the cluster acknowledged no write within {within:?} of startup, before any fault was \
-         injected: {last}; see {logs}"
+         injected: {last}; check the client and the nodes' configuration, and see {logs}"
     )]
     NeverServed {
         /// The startup timeout.

@@ -56,7 +56,7 @@ pub(super) fn convert(
     client: &Client,
     files: &mut Vec<(&str, String)>,
 ) -> Result<(String, bool), Failure> {
-    let import = compose::import(from, client.port).map_err(|problem| {
+    let mut import = compose::import(from, client.port).map_err(|problem| {
         Failure::usage(format!("cannot convert {}: {problem}", from.display()))
     })?;
     for (name, source) in &import.files {
@@ -65,6 +65,11 @@ pub(super) fn convert(
         copied.map_err(|error| {
             Failure::usage(format!("cannot copy {}: {error}", source.display()))
         })?;
+    }
+    if client.port.is_none() && !import.has_test_commands {
+        let note = "the client reports HTTP 503 as a definite failure; remove that unless your \
+                    system promises it";
+        import.notes.push(note.to_owned());
     }
     let (keys, timeouts) = if import.has_test_commands {
         ("test_commands = true\n".to_owned(), "command = \"2m\"\n")
