@@ -135,7 +135,8 @@ fn oversized_forwarded_response_fails_without_breaking_link() {
     let cluster = Cluster::start(3, &["--profile", "etcd-default"]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let (leader, follower) = (cluster.node(leader), cluster.node(follower));
-    let append = json!({"key": "l", "element": "x".repeat(1_000_000)});
+    // JSON needs six bytes for this character, which shortens the stall.
+    let append = json!({"key": "l", "element": "\u{1}".repeat(170_000)});
     for _ in 0..12 {
         leader.post("/v1/kv/append", &append).ok();
     }
