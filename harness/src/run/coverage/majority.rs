@@ -7,7 +7,7 @@
 //!   a majority   ├──────┤ none  ├───────┤
 //! ```
 
-use ordeal_nemesis::internal::{FaultKind, FaultReport, Topology};
+use ordeal_nemesis::internal::{FaultAction, FaultKind, FaultReport, Topology};
 use ordeal_nemesis::{Edge, Node, Proof};
 use std::collections::BTreeSet;
 
@@ -60,6 +60,12 @@ pub(super) fn confirmed(
 
 /// Returns true if the cluster should serve clients while the faults `active` are.
 fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
+    // A chase leaves a majority connected, but deposes each leader before it can serve.
+    let is_chase =
+        |record: &&FaultReport| matches!(record.planned.fault.action, FaultAction::Chase(_));
+    if active.iter().any(is_chase) {
+        return false;
+    }
     let down = active.iter().flat_map(|record| stopped_nodes(record));
     let cut = active.iter().flat_map(|record| blocked_edges(record));
     cluster.is_available(&down.copied().collect(), &cut.collect())
@@ -118,6 +124,13 @@ mod tests {
             [(10, 20), (30, 40)]
         );
         assert_eq!(windows(&[disk], &Topology::uniform(5)), []);
+    }
+
+    #[test]
+    fn chase_is_an_outage() {
+        let mut chase = record("isolate n1", (1, 2));
+        chase.planned.fault = "chase 4".parse().unwrap();
+        assert_eq!(windows(&[chase], &Topology::uniform(5)), []);
     }
 
     #[test]
