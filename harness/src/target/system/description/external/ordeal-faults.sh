@@ -298,5 +298,9 @@ main() {
     esac
 }
 
-# The shell may be reading this script from its input.
-main "$@" </dev/null
+# The shell may be reading this script from its input, or that may hold the lock for which
+# `ordeal heal` waits. Unlike a redirection of `main`, `exec` leaves the watchdog no copy of it.
+(
+    exec </dev/null
+    main "$@"
+)
