@@ -10,7 +10,9 @@ role=$1 directory=$2 ip=$3 port=$4 primary=${5%%,*}
   printf '%s\n' "bind $ip" "port $port" "protected-mode no" "dir \"$directory\""
   if [ "$role" = sentinel ]; then
     echo "sentinel monitor ordeal $primary 6379 $(($6 / 2 + 1))"
-    echo "sentinel down-after-milliseconds ordeal 1000"
+    # Sentinel needs 20 s to notice a primary that restarted as a replica, and promotes only replicas
+    # that lost their link within ten times this period. A shorter one would leave no candidate.
+    echo "sentinel down-after-milliseconds ordeal 3000"
     echo "sentinel failover-timeout ordeal 4000"
   else
     printf '%s\n' "appendonly yes" "appendfsync always" "repl-diskless-sync-delay 0" \
