@@ -24,6 +24,11 @@ die() {
 # require KNOWN SYSTEM…: exits unless each SYSTEM is one of the words of KNOWN, and is installed.
 require() {
     local system
+    if [[ " ${*:2} " =~ \ (-h|--help)\  ]]; then
+        # The comment at the top of the script is its manual.
+        sed -n '2,/^[^#]/s/^# \?//p' "$0"
+        exit 0
+    fi
     [[ ${JOBS:-1} =~ ^[1-9][0-9]{0,2}$ ]] || die "JOBS must be an integer from 1 to 999, got '$JOBS'"
     command -v ordeal >/dev/null || die "ordeal is not in PATH; run cargo install --locked --path harness"
     for system in "${@:2}"; do
@@ -35,8 +40,8 @@ require() {
 }
 
 # campaign DIRECTORY SYSTEM FLAG…: runs or resumes a campaign, and appends its user and system CPU
-# seconds to DIRECTORY/cpu-seconds. Fails unless every run has a verdict. $JOBS overrides the
-# adaptive number of concurrent runs.
+# seconds to DIRECTORY/cpu-seconds. Returns ordeal's exit code. $JOBS overrides the adaptive
+# number of concurrent runs.
 campaign() {
     local flags status=0 TIMEFORMAT='%U %S' path=$systems/drivers/bin
     read -ra flags <<<"${options[$2]:-} ${JOBS:+--jobs $JOBS}"
@@ -46,8 +51,7 @@ campaign() {
         time PATH=$path:$PATH ZOOKEEPER_JARS=$systems/${versions[zookeeper]}/usr/share/java \
             ordeal run --results "$1" --target "${@:2}" "${flags[@]}" 2>&3 || status=$?
     } 3>&2 2>>"$1/cpu-seconds"
-    # Exit codes up to 3 are verdicts.
-    ((status <= 3)) || return "$status"
+    return "$status"
 }
 
 # cpu_seconds DIRECTORY: prints the CPU time of the campaigns in DIRECTORY.

@@ -7,6 +7,7 @@ Run `install` first. After an interruption, repeat the command to resume. No run
 from __future__ import annotations
 
 import argparse
+import hashlib
 import json
 import os
 import re
@@ -66,8 +67,10 @@ class Run:
 
     @property
     def key(self) -> str:
-        """Identifies the run in the journal, so that an edited command is run again."""
-        return shlex.join([self.uses, *self.command])
+        """Identifies the run in the journal, so that an edited command or plan is run again."""
+        plans = [REPOSITORY / word for word in self.command if word.endswith(".toml")]
+        digests = [hashlib.sha256(plan.read_bytes()).hexdigest()[:12] for plan in plans]
+        return shlex.join([self.uses, *self.command, *digests])
 
 
 def reject(message: str) -> NoReturn:
@@ -110,7 +113,13 @@ class Journal:
         complete = [line for line in lines if line.endswith("\n")]
         if complete != lines:
             os.truncate(path, len("".join(complete).encode()))
-        self.outcomes: dict[str, Any] = {it["key"]: it for it in map(json.loads, complete)}
+        self.outcomes: dict[str, Any] = {}
+        for number, line in enumerate(complete, 1):
+            match json.loads(line):
+                case {"key": str(key), "exit": int(), "seconds": float(), "found": list()} as it:
+                    self.outcomes[key] = it
+                case _:
+                    raise ValueError(f"line {number} of {path.name} is not the outcome of a run")
 
     def add(self, outcome: dict[str, Any]) -> None:
         with self.path.open("a") as file:
@@ -223,10 +232,11 @@ def table(findings: list[Finding], seeds: range, journal: Journal) -> str:
 
 def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    cores = len(os.sched_getaffinity(0))
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="run only these findings")
     parser.add_argument("--seeds", type=int, default=10, help="seeds per finding and control")
-    parser.add_argument("--cores", type=float, default=len(os.sched_getaffinity(0)))
+    parser.add_argument("--cores", type=float, default=cores, help="CPU cores to fill with runs")
     parser.add_argument("--only", choices=["findings", "controls", "table"])
     parser.add_argument("--results", type=Path, default=HERE.parent / "campaigns/published")
     arguments = parser.parse_args()
@@ -240,6 +250,8 @@ def main() -> int:
         reject("ordeal is not in PATH; run `cargo install --locked --path harness`")
     if arguments.seeds < 1:
         reject(f"--seeds must be at least 1, got {arguments.seeds}")
+    if not arguments.cores > 0:
+        reject(f"--cores must be a positive number, got {arguments.cores}")
 
     seeds = range(1, arguments.seeds + 1)
     kinds = {None: [False, True], "findings": [False], "controls": [True], "table": []}

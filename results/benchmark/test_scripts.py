@@ -27,9 +27,10 @@ exit "${code:-0}"
 
 class Scripts(unittest.TestCase):
     def setUp(self):
-        self.root = Path(tempfile.mkdtemp())
-        self.addCleanup(shutil.rmtree, self.root)
+        self.root = Path(tempfile.mkdtemp()) / "results"
+        self.addCleanup(shutil.rmtree, self.root.parent)
         shutil.copytree(HERE, self.root / "benchmark")
+        shutil.copytree(HERE.parent / "plans", self.root / "plans")
         (self.root / "ordeal").write_text(MOCK)
         (self.root / "ordeal").chmod(0o755)
         for name in re.findall(r"^version (\S+)", (HERE / "install").read_text(), re.MULTILINE):
@@ -58,6 +59,17 @@ class Scripts(unittest.TestCase):
         result, calls = self.call("defaults etcd nats", [130])
         self.assertEqual((result.returncode, len(calls)), (130, 1))
 
+    def test_defaults_reports_each_verdict(self):
+        result, _ = self.call("defaults etcd raft", [1, 0])
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(result.stdout, "etcd: exit 1; .*\nraft: exit 0; ")
+
+    def test_help_runs_nothing(self):
+        for script in ["defaults", "hunt"]:
+            result, calls = self.call(f"{script} --help")
+            self.assertEqual((result.returncode, calls), (0, []))
+            self.assertIn(f"{script} [SYSTEM…]", result.stdout)
+
     def test_hunt_repeats_an_interrupted_round_and_stops_at_its_budget(self):
         result, first = self.call("hunt etcd", [1, 130])
         self.assertEqual((result.returncode, len(first)), (130, 2))
@@ -78,7 +90,7 @@ class Scripts(unittest.TestCase):
         self.assertEqual((result.returncode, len(calls)), (70, 3))
 
     def test_reproduce_resumes_and_keeps_the_table_of_a_partial_journal(self):
-        command = "reproduce.py galera-crash --only findings --cores 0 --seeds 3"
+        command = "reproduce.py galera-crash --only findings --cores 0.1 --seeds 3"
         result, calls = self.call(command, [1, 70, 1])
         self.assertEqual((result.returncode, len(calls)), (70, 3))
         result, again = self.call(command, [1])
@@ -88,9 +100,25 @@ class Scripts(unittest.TestCase):
         readme = (self.root / "benchmark/README.md").read_text()
         self.assertEqual(readme, (HERE / "README.md").read_text())
 
+    def test_reproduce_repeats_an_edited_plan(self):
+        command = "reproduce.py zookeeper-rejoin --seeds 1"
+        self.assertEqual([len(self.call(command)[1]) for _ in range(2)], [1, 0])
+        with (self.root / "plans/zookeeper-rejoin.toml").open("a") as plan:
+            plan.write("# edited\n")
+        self.assertEqual(len(self.call(command)[1]), 1)
+
+    def test_reproduce_rejects_a_damaged_journal(self):
+        journal = self.root / "campaigns/published/journal.jsonl"
+        journal.parent.mkdir(parents=True)
+        for line in ["{}", "[]", '{"key": "a"}', "text"]:
+            journal.write_text(f"{line}\n")
+            result, calls = self.call("reproduce.py")
+            self.assertEqual((result.returncode, calls), (64, []), line)
+
     def test_bad_arguments_write_nothing(self):
         shutil.rmtree(self.root / "systems/nats-2.15")
-        for command in ["hunt typo", "hunt nats", "defaults raft typo", "reproduce.py typo"]:
+        arguments = [f"reproduce.py {it}" for it in ["typo", "--cores nan", "--cores -1"]]
+        for command in ["hunt typo", "hunt nats", "defaults raft typo", *arguments]:
             result, calls = self.call(command)
             self.assertEqual((result.returncode, calls), (64, []), command)
             self.assertIn(command.split()[-1], result.stderr)
