@@ -59,6 +59,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         Box::new(TransactionWorkload {
             keys: windows.with_lifetimes(steps::WRITES_MAX),
             write: "append",
+            reads_before_writes: false,
             probe_key: Key(RESERVED_KEYS + 10),
             shows: |list, element| match list {
                 Value::Null => Some(false),

@@ -1,5 +1,5 @@
-//! The shared implementation of the transactional workloads. A transaction has a few steps on
-//! distinct keys, and about half of the steps are writes.
+//! The shared implementation of the transactional workloads. A transaction accesses a few distinct
+//! keys, and writes about half of them.
 
 use crate::check::HistoryCheck;
 use crate::form::RequestForm;
@@ -15,8 +15,8 @@ use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The maximum number of steps in a transaction.
-const STEPS_MAX: usize = 4;
+/// The maximum number of keys in a transaction.
+const KEYS_MAX: usize = 4;
 /// The number of keys that one final transaction reads.
 const KEYS_PER_FINAL_READ: usize = 10;
 /// The maximum number of writes to a key with a random lifetime. The mean is 13, which gives one
@@ -28,6 +28,9 @@ pub(crate) struct TransactionWorkload {
     pub(crate) keys: Keys,
     /// The name of the write step: `append` or `w`.
     pub(crate) write: &'static str,
+    /// Whether half of the writes follow a read of their key. Only such a read reveals which value
+    /// of a register a write replaced, and thus a lost update. A list reveals that by itself.
+    pub(crate) reads_before_writes: bool,
     /// The key that probes use.
     pub(crate) probe_key: Key,
     /// Returns whether the result of a read step shows a written value, or `None` if it is
@@ -48,18 +51,22 @@ impl Workload for TransactionWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let (write, mut values) = (self.write, unique_values(worker));
         let mut window = self.keys.begin(seed, write, worker);
+        // Fixed key lifetimes keep the request streams of the first releases.
+        let reads_before_writes = self.reads_before_writes && window.is_pooled();
         Box::new(move || {
-            let count = window.advance().rng.random_range(1..=STEPS_MAX);
-            let keys = distinct_keys(&mut window, count, KeyWindow::key);
-            let step = |key| {
-                if window.rng.random_ratio(1, 2) {
-                    read(key)
-                } else {
-                    window.count_write(key);
-                    json!([write, key, values()])
+            let count = window.advance().rng.random_range(1..=KEYS_MAX);
+            let mut steps = Vec::new();
+            for key in distinct_keys(&mut window, count, KeyWindow::key) {
+                let is_write = !window.rng.random_ratio(1, 2);
+                if !is_write || (reads_before_writes && window.rng.random_ratio(1, 2)) {
+                    steps.push(read(key));
                 }
-            };
-            transaction(keys.into_iter().map(step))
+                if is_write {
+                    window.count_write(key);
+                    steps.push(json!([write, key, values()]));
+                }
+            }
+            transaction(steps)
         })
     }
 
@@ -67,7 +74,7 @@ impl Workload for TransactionWorkload {
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.keys.begin(seed, "transactions that read", worker);
         Some(Box::new(move || {
-            let count = window.advance().rng.random_range(1..STEPS_MAX);
+            let count = window.advance().rng.random_range(1..KEYS_MAX);
             let keys = distinct_keys(&mut window, count, KeyWindow::any_key);
             transaction(keys.into_iter().map(read))
         }))

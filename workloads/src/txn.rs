@@ -23,9 +23,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     manual: Manual {
         clients: "write and read registers, in transactions",
         guarantee: "strict serializability",
-        text: "Each transaction has one to four steps. `w` writes a unique integer to a register, \
-             and `r` reads a register. Transactions must be strictly serializable, and the final \
-             reads must reflect the last acknowledged write to each register.",
+        text: "Each transaction accesses one to four registers. `w` writes a unique integer to a \
+             register, and `r` reads one. Unless key lifetimes are fixed, half of the writes \
+             follow a read of the same register, which exposes lost updates. Transactions must \
+             be strictly serializable, and the final reads must reflect the last acknowledged \
+             write to each register.",
         valid: || {
             vec![
                 line(1, json!([["w", 1, 5], ["w", 2, 6]]), ""),
@@ -50,6 +52,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         Box::new(TransactionWorkload {
             keys: windows.with_lifetimes(steps::WRITES_MAX),
             write: "w",
+            reads_before_writes: true,
             probe_key: Key(RESERVED_KEYS + 20),
             shows: |current, value| Some(*current == value),
             examples,

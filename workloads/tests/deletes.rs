@@ -80,6 +80,24 @@ fn correct_system_is_never_flagged() {
     }
 }
 
+#[test]
+fn txn_reads_a_register_before_some_of_its_writes() {
+    let name: WorkloadName = "txn".parse().unwrap();
+    let events = Run::new((name, &*build(name)), 1, None).events;
+    let (mut blind, mut informed) = (0, 0);
+    for steps in events.iter().filter_map(|event| event.value.as_array()) {
+        for (index, write) in steps.iter().enumerate().filter(|(_, it)| it[0] == "w") {
+            let is_its_read = |step: &Value| step[0] == "r" && step[1] == write[1];
+            if steps[..index].iter().any(is_its_read) {
+                informed += 1;
+            } else {
+                blind += 1;
+            }
+        }
+    }
+    assert!(blind > 0 && informed > 0, "{blind} and {informed}");
+}
+
 fn operations(events: &[Event]) -> Vec<Operation> {
     let mut pairing = Pairing::default();
     let all = events.iter().filter_map(|it| pairing.observe(it.clone()));
