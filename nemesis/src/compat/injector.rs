@@ -72,9 +72,7 @@ impl Injector<'_> {
 }
 
 impl FaultRecord {
-    /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
-    /// own. For a memory limit, its output must also mention memory exhaustion. The time of the
-    /// exit is not considered.
+    /// Returns true if this fault explains `exit`. See [`FaultReport::explains`].
     pub fn explains(&self, exit: &UnexpectedExit) -> bool {
         FaultReport::from(self.clone()).explains(exit)
     }

@@ -99,7 +99,9 @@ fn starts_crash(line: &str) -> bool {
     let line = line.trim_start_matches(' ');
     let rust = line.starts_with("thread '")
         && (line.contains(" panicked at ") || line.ends_with(" has overflowed its stack"));
-    let go = line.starts_with("panic: ") || line.starts_with("fatal error: ");
+    let go = ["panic: ", "fatal error: ", "SIGSEGV: "]
+        .iter()
+        .any(|start| line.starts_with(start));
     let runtime = line.starts_with("terminate called ") || line.starts_with("Exception in thread ");
     let memory = line.starts_with("memory allocation of ") && line.ends_with(" failed");
     let assert = line.contains("Assertion `") && line.ends_with("failed.");

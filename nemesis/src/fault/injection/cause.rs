@@ -11,10 +11,14 @@ use crate::{
     process::UnexpectedExit,
 };
 
+/// The largest headroom, in MiB, at which a memory limit explains a segmentation fault. Go's heap
+/// grows in steps of this size.
+const TIGHT_HEADROOM_MB: u32 = 4;
+
 impl FaultReport {
     /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
-    /// own. For a memory limit, its output must also mention memory exhaustion. The time of the
-    /// exit is not considered.
+    /// own. For a memory limit, its output must also mention memory exhaustion, unless the limit
+    /// is tight and the exit is a segmentation fault. The time of the exit is not considered.
     pub fn explains(&self, exit: &UnexpectedExit) -> bool {
         self.met_by.contains(&(exit.node, exit.pid)) && can_cause(&self.planned.fault, exit)
     }
@@ -40,6 +44,8 @@ fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
         return matches!(&fault.action, FaultAction::Custom(custom) if custom.may_stop);
     };
     match fault {
+        // Some runtimes, including Go's, do not check every allocation.
+        Fault::Memory(limit) if exit.is_segmentation_fault() => limit.room_mb <= TIGHT_HEADROOM_MB,
         Fault::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
         Fault::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
         Fault::Damage(_) => exit.is_self_terminated(),
@@ -50,7 +56,7 @@ fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fault::ScheduledFault, proof::FaultEffect};
+    use crate::{fault::ScheduledFault, process::internal::last_panic, proof::FaultEffect};
 
     fn record(fault: &str, met_by: &[(Node, u32)]) -> FaultReport {
         FaultReport {
@@ -112,9 +118,29 @@ mod tests {
         }
         assert!(record("memory n1: 0mb", &hits).explains(&abort));
         assert!(!record("memory n1: 0mb", &hits).explains(&eio));
-        assert!(!record("memory n1: 0mb", &hits).explains(&crash));
         assert!(!record("memory n1: 0mb", &hits).explains(&killed));
         assert!(!record("disk n1: slow-fsync 50ms", &hits).explains(&eio));
         assert!(!record("pause n1", &hits).explains(&eio));
+    }
+
+    #[test]
+    fn only_a_tight_memory_limit_explains_a_segmentation_fault() {
+        let explains = |fault, exit| record(fault, &[(Node(1), 7)]).explains(exit);
+        let with_log = |log: &str| UnexpectedExit {
+            panic: last_panic(log),
+            ..exit("exit status: 2", "")
+        };
+        let crashes = [
+            exit("signal: 11 (SIGSEGV)", "serving"),
+            exit("exit status: 139", "serving"),
+            with_log("SIGSEGV: segmentation violation\nPC=0x43a1f2 m=3 sigcode=1 addr=0x0\n"),
+        ];
+        for crash in &crashes {
+            assert!(explains("memory n1: 1mb", crash), "{crash:?}");
+            assert!(!explains("memory n1: 64mb", crash), "{crash:?}");
+        }
+        let nil =
+            with_log("panic: nil pointer dereference\n[signal SIGSEGV: segmentation violation]");
+        assert!(!explains("memory n1: 1mb", &nil));
     }
 }
