@@ -88,7 +88,7 @@ fn is_nats_issue_4320(results: &Results) -> bool {
     version.len() >= 3 && version < vec![2, 9, 21] && invalid.all(is_known)
 }
 
-/// Runs all workloads of `system` together, with two workers per node and no faults. Asserts that
+/// Runs all workloads of `system` together, with six workers and no faults. Asserts that
 /// each workload has a successful operation, and that there is no violation other than a known bug.
 /// `system` is also the name for `ORDEAL_REQUIRE`.
 fn assert_served(system: &str) {
@@ -108,9 +108,11 @@ fn assert_served(system: &str) {
     let path = results.path().join("mix.toml");
     fs::write(&path, &mix).unwrap();
     let target = directory.to_str().unwrap();
-    // Valkey's Sentinels are three more nodes.
-    let nodes = if system == "valkey" { "6" } else { "3" };
-    let plan = ["--target", target, "--nodes", nodes, "--nemesis", "none"];
+    let mut plan = vec!["--target", target, "--nemesis", "none"];
+    // A system with several roles needs its default number of nodes.
+    if !["valkey", "patroni", "mongodb-sharded"].contains(&system) {
+        plan.extend(["--nodes", "3"]);
+    }
     let work = ["--time", "4s", "--concurrency", "6", "--rate", "60"];
     let mixed = ["--workload", path.to_str().unwrap()];
     let slot = cluster_slot();
@@ -173,6 +175,21 @@ fn zookeeper_serves_all_its_workloads_together() {
 #[test]
 fn mongodb_serves_all_its_workloads_together() {
     assert_served("mongodb");
+}
+
+#[test]
+fn sharded_mongodb_serves_all_its_workloads_together() {
+    assert_served("mongodb-sharded");
+}
+
+#[test]
+fn galera_serves_all_its_workloads_together() {
+    assert_served("galera");
+}
+
+#[test]
+fn patroni_serves_all_its_workloads_together() {
+    assert_served("patroni");
 }
 
 #[test]
