@@ -11,9 +11,9 @@ use crate::{
     process::UnexpectedExit,
 };
 
-/// The largest headroom, in MiB, at which a memory limit explains a segmentation fault. Go's heap
-/// grows in steps of this size.
-const TIGHT_HEADROOM_MB: u32 = 4;
+/// The largest headroom, in MiB, at which a memory limit explains a segmentation fault. It covers
+/// the limits of random schedules, under which nearly any new allocation fails.
+const TIGHT_HEADROOM_MB: u32 = 1;
 
 impl FaultReport {
     /// Returns true if this fault explains `exit`: the process hit the fault and exited on its
