@@ -47,6 +47,10 @@ class Finding:
     scripted: bool = False
     control: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def plans(self) -> list[Path]:
+        return [REPOSITORY / word for word in shlex.split(self.command) if word.endswith(".toml")]
+
 
 @dataclass(frozen=True)
 class Run:
@@ -68,8 +72,7 @@ class Run:
     @property
     def key(self) -> str:
         """Identifies the run in the journal, so that an edited command or plan is run again."""
-        plans = [REPOSITORY / word for word in self.command if word.endswith(".toml")]
-        digests = [hashlib.sha256(plan.read_bytes()).hexdigest()[:12] for plan in plans]
+        digests = [hashlib.sha256(it.read_bytes()).hexdigest()[:12] for it in self.finding.plans]
         return shlex.join([self.uses, *self.command, *digests])
 
 
@@ -77,6 +80,12 @@ def reject(message: str) -> NoReturn:
     """Exits with ordeal's code for invalid arguments."""
     print(f"reproduce.py: {message}", file=sys.stderr)
     sys.exit(64)
+
+
+class Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        """Replaces argparse's exit code 2, which means "undecided" in ordeal."""
+        reject(f"{message}; see --help")
 
 
 def environment(uses: str) -> dict[str, str]:
@@ -233,7 +242,7 @@ def table(findings: list[Finding], seeds: range, journal: Journal) -> str:
 def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     cores = len(os.sched_getaffinity(0))
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = Parser(description=__doc__)
     parser.add_argument("names", nargs="*", help="run only these findings")
     parser.add_argument("--seeds", type=int, default=10, help="seeds per finding and control")
     parser.add_argument("--cores", type=float, default=cores, help="CPU cores to fill with runs")
@@ -242,6 +251,8 @@ def main() -> int:
     arguments = parser.parse_args()
     entries = tomllib.loads((HERE / "published.toml").read_text())["finding"]
     findings = [Finding(**entry) for entry in entries]
+    if missing := [plan for finding in findings for plan in finding.plans if not plan.is_file()]:
+        reject(f"the plan {missing[0]} does not exist; restore it, or correct published.toml")
     known = [finding.name for finding in findings]
     if unknown := set(arguments.names) - set(known):
         reject(f"unknown finding {min(unknown)}; expected one of: {', '.join(known)}")

@@ -117,7 +117,8 @@ class Scripts(unittest.TestCase):
 
     def test_bad_arguments_write_nothing(self):
         shutil.rmtree(self.root / "systems/nats-2.15")
-        arguments = [f"reproduce.py {it}" for it in ["typo", "--cores nan", "--cores -1"]]
+        invalid = ["typo", "--cores nan", "--cores -1", "--seeds x"]
+        arguments = [f"reproduce.py {it}" for it in invalid]
         for command in ["hunt typo", "hunt nats", "defaults raft typo", *arguments]:
             result, calls = self.call(command)
             self.assertEqual((result.returncode, calls), (64, []), command)
@@ -125,4 +126,8 @@ class Scripts(unittest.TestCase):
         for command in ["hunt etcd", "defaults raft"]:
             result, calls = self.call(command, [130], JOBS="0")
             self.assertEqual((result.returncode, calls), (64, []), command)
+        (self.root / "plans/zookeeper-rejoin.toml").unlink()
+        result, calls = self.call("reproduce.py")
+        self.assertEqual((result.returncode, calls), (64, []))
+        self.assertIn("zookeeper-rejoin.toml does not exist", result.stderr)
         self.assertFalse((self.root / "campaigns").exists())
