@@ -44,9 +44,11 @@ fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
         return matches!(&fault.action, FaultAction::Custom(custom) if custom.may_stop);
     };
     match fault {
-        // Some runtimes, including Go's, do not check every allocation.
-        Fault::Memory(limit) if exit.is_segmentation_fault() => limit.room_mb <= TIGHT_HEADROOM_MB,
-        Fault::Memory(_) => exit.is_self_terminated() && exit.mentions_out_of_memory(),
+        Fault::Memory(limit) => {
+            // Some runtimes, including Go's, do not check every allocation.
+            (limit.room_mb <= TIGHT_HEADROOM_MB && exit.is_segmentation_fault())
+                || (exit.is_self_terminated() && exit.mentions_out_of_memory())
+        }
         Fault::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
         Fault::Damage(_) => exit.is_self_terminated(),
         _ => false,
@@ -142,5 +144,10 @@ mod tests {
         let nil =
             with_log("panic: nil pointer dereference\n[signal SIGSEGV: segmentation violation]");
         assert!(!explains("memory n1: 1mb", &nil));
+        let reported = UnexpectedExit {
+            log_tail: vec!["runtime: out of memory".into()],
+            ..crashes[2].clone()
+        };
+        assert!(explains("memory n1: 64mb", &reported));
     }
 }
