@@ -180,7 +180,9 @@ fn only_losses_older_than_the_window_are_violations() {
     let table = "\n[guarantees]\nloss_window = '1m'\nloss_faults = ['power-loss']\n";
     let target = starter(&results, &edits, table);
     let plan = results.path().join("plan.toml");
-    let text = "nodes = 1\ntime = '4s'\nconcurrency = 3\nrate = 60\n\
+    // Fixed lifetimes retire keys before the fault. A key that stays in use is overwritten after
+    // it, which hides its loss from the final reads.
+    let text = "nodes = 1\ntime = '4s'\nconcurrency = 3\nrate = 120\nkey_lifetimes = 'fixed'\n\
                 fault = [{ id = 1, at_ms = 2000, for_ms = 100, fault = 'power-loss n1' }]";
     fs::write(&plan, text).unwrap();
     let output = results.run(&[plan.to_str().unwrap(), "--target", &target]);
