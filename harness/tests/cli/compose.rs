@@ -167,10 +167,7 @@ fn test_commands_run_in_order_under_faults() {
     assert_eq!(sparing.len(), 1, "{description}");
     user.write("new/target.toml", &others.join("\n"));
     let faults = [(300, 200, "kill job"), (1500, 200, "kill tester")];
-    user.write_plan(
-        "seed = 1\ntime = '4s'\nwarm_up = '500ms'\nconcurrency = 3",
-        &faults,
-    );
+    user.write_plan("time = '4s'\nwarm_up = '500ms'\nconcurrency = 3", &faults);
     let printed = user.expect(0, "run plan.toml --results . --target ./new");
     assert!(printed.contains("no history was checked") && printed.contains("t/unknown_a"));
     let order = fs::read_dir(user.results().latest("shared"))
@@ -213,7 +210,10 @@ fn failed_commands_and_assertions_are_violations() {
         ("finally_a", "echo off by 1; exit 3"),
     ];
     convert_set_up(&user, SETUP_COMPLETE, &commands);
-    let printed = user.expect(1, "run --results . --target ./new --nemesis none --time 1s");
+    let printed = user.expect(
+        1,
+        "run --results . --target ./new --nemesis none --time 1s --seed 1",
+    );
     let verdict = user.results().verdict();
     let anomalies = verdict["assertions"]["findings"][0]["anomalies"]
         .as_array()
@@ -253,7 +253,7 @@ fn commands_wait_for_setup_complete_and_must_end() {
         user.write("new/target.toml", &Vec::from_iter(lines).join("\n"));
         user.expect(
             code,
-            "run --results . --target ./new --nemesis none --time 1s --warm-up 0s",
+            "run --results . --target ./new --nemesis none --time 1s --warm-up 0s --seed 1",
         );
         assert_eq!(
             user.results().latest("commands.log").exists()

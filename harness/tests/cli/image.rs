@@ -78,7 +78,8 @@ impl User {
         let each = (1..).zip(faults).map(|(id, (at, length, fault))| {
             format!("[[fault]]\nid = {id}\nat_ms = {at}\nfor_ms = {length}\nfault = '{fault}'\n")
         });
-        self.write("plan.toml", &format!("{keys}\n{}", String::from_iter(each)));
+        let faults = String::from_iter(each);
+        self.write("plan.toml", &format!("seed = 1\n{keys}\n{faults}"));
     }
 
     /// Returns the classes of the latest run's confirmed faults.
@@ -231,7 +232,7 @@ fn container_user_can_use_its_mounts() {
     user.write("target.toml", &keys);
     user.expect(
         0,
-        "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s",
+        "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s --seed 1",
     );
     let log = user.read("nodes/n1/log.txt");
     assert!(log.contains("seed secret"), "{log}");

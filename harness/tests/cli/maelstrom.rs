@@ -207,7 +207,7 @@ fn large_messages_and_large_ids_arrive_intact() {
     for workload in ["broadcast", "unique-ids"] {
         let line = format!(
             "maelstrom test -w {workload} --node-count 2 --time-limit 1 --rate 30 --settle-time 1 \
-             --bin /usr/bin/env python3 {}",
+             --seed 1 --bin /usr/bin/env python3 {}",
             script.display()
         );
         exits(&results, &line, 0);

@@ -176,6 +176,7 @@ impl Results {
 
     /// Returns an `ordeal run` command with `flags` and this results directory. Unless a plan file
     /// or `--rate` is given, it uses a low rate, so that other clusters can run concurrently.
+    /// Unless the flags or the plan file have a seed, it uses seed 1 instead of a random one.
     fn command(&self, flags: &[&str]) -> Command {
         let mut command = ordeal(&["run", "--results"]);
         command.arg(self.path()).args(flags);
@@ -183,12 +184,21 @@ impl Results {
         if has_no_plan && !flags.contains(&"--rate") {
             command.args(["--rate", "100"]);
         }
+        if !flags.contains(&"--seed") && (has_no_plan || lacks_seed(Path::new(flags[0]))) {
+            command.args(["--seed", "1"]);
+        }
         command
     }
 
     fn run(&self, flags: &[&str]) -> Output {
         self.command(flags).output().unwrap()
     }
+}
+
+/// Returns true if `plan` is a file without a seed.
+fn lacks_seed(plan: &Path) -> bool {
+    let has_seed = |text: String| text.lines().any(|line| line.trim().starts_with("seed"));
+    plan.is_file() && !std::fs::read_to_string(plan).is_ok_and(has_seed)
 }
 
 /// Reports that the current test is skipped because the machine lacks the capability `capability`.

@@ -101,7 +101,13 @@ impl Recorder {
     /// Runs the target once, and returns the run directory.
     fn run(&self, names: Names) -> String {
         let (plan, target) = (self.write("plan.toml", PLAN), self.target.path());
-        let args = ["run", &plan, "--target", target.to_str().unwrap()];
+        let args = [
+            "run",
+            &plan,
+            "--seed=1",
+            "--target",
+            target.to_str().unwrap(),
+        ];
         self.expect(&args, 1, names);
         let run = self.results.latest("").canonicalize().unwrap();
         run.display().to_string()

@@ -9,7 +9,8 @@ use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::process::Command;
 use tar::EntryType::{Char, Link, Regular, Symlink};
 
-const RUN: &str = "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s";
+const RUN: &str =
+    "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s --seed 1";
 
 fn cached(user: &User) -> Vec<std::path::PathBuf> {
     let entries = fs::read_dir(user.path("cache/images")).unwrap();
