@@ -346,16 +346,22 @@ class JetStream:
         state = self.state()
         if state is None:
             return []
-        wanted, elements = range(max(state["first_seq"], 1), state["last_seq"] + 1), []
+        # A deposed leader still answers, but lacks a message that a majority has just stored.
+        marker = self.put(f"{SUBJECT}.marker", "") if self.is_confirmed else None
+        wanted, elements = range(max(state["first_seq"], 1), (marker or state["last_seq"]) + 1), []
+        is_current = marker is None
         for start in range(0, len(wanted), AT_ONCE):
             part = [json.dumps({"seq": seq}) for seq in wanted[start : start + AT_ONCE]]
             for answer in self.nats.ask(f"$JS.API.STREAM.MSG.GET.{STREAM}", *part):
                 if "message" in answer:
                     message = answer["message"]
+                    is_current |= message["seq"] == marker
                     if message["subject"].startswith(f"{SUBJECT}.s."):
                         elements.append(number(base64.b64decode(message.get("data", ""))))
                 elif code(answer) != NO_MESSAGE:
                     raise ValueError(answer)
+        if not is_current:
+            raise ValueError(f"the server that answered lacks the acknowledged message {marker}")
         return elements
 
     def do_send(self, key: int, message: int) -> int:
@@ -469,4 +475,5 @@ def main():
         print(json.dumps({"id": asked["id"], **stream.do(asked)}), flush=True)
 
 
-main()
+if __name__ == "__main__":
+    main()
