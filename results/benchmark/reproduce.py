@@ -200,18 +200,18 @@ def row(finding: Finding, runs: list[Any], controls: list[Any]) -> tuple[str, bo
     if finding.control:
         control = f"{finding.control['title']}: {flagged} of {len(controls)} flagged"
         control += f", {undecided} undecided" if undecided else ""
+    is_frequent = len(runs) >= 10 and len(hits) >= 0.7 * len(runs)
+    is_controlled = not finding.control or (len(controls) == len(runs) and not flagged)
+    is_reproduced = is_frequent and median is not None and median < 120 and is_controlled
     cells = [
         finding.system,
         f"[{finding.title}]({finding.source})",
         finding.kind,
         f"`ordeal {finding.command}`" + " (scripted)" * finding.scripted,
-        f"{len(hits)} of {len(runs)}",
+        f"{len(hits)} of {len(runs)}" + ("" if is_reproduced else ", not counted"),
         "–" if median is None else f"{median:.0f} s",
         control,
     ]
-    is_frequent = len(runs) >= 10 and len(hits) >= 0.7 * len(runs)
-    is_controlled = not finding.control or (len(controls) == len(runs) and not flagged)
-    is_reproduced = is_frequent and median is not None and median < 120 and is_controlled
     return f"| {' | '.join(cells)} |", is_reproduced
 
 

@@ -95,13 +95,13 @@ class Scripts(unittest.TestCase):
         self.assertEqual((result.returncode, len(calls)), (70, 3))
         result, again = self.call(command, [1])
         self.assertEqual((result.returncode, again), (0, calls[1:2]))
-        self.assertIn("| 3 of 3 |", result.stdout)
+        self.assertIn("| 3 of 3, not counted |", result.stdout)
         self.assertIn("**0 published findings", result.stdout)
         readme = (self.root / "benchmark/README.md").read_text()
         self.assertEqual(readme, (HERE / "README.md").read_text())
 
     def test_reproduce_repeats_an_edited_plan(self):
-        command = "reproduce.py zookeeper-rejoin --seeds 1"
+        command = "reproduce.py zookeeper-rejoin --only findings --seeds 1"
         self.assertEqual([len(self.call(command)[1]) for _ in range(2)], [1, 0])
         with (self.root / "plans/zookeeper-rejoin.toml").open("a") as plan:
             plan.write("# edited\n")
