@@ -105,6 +105,7 @@ impl Supervisor {
         };
         let lifted = limits.lift(&process.tree);
         lifted.map_err(|source| self.call("prlimit", source))?;
+        process.earlier_refusal = self.allocation_failure(limits);
         process.limits = None;
         Ok(())
     }

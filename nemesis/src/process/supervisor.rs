@@ -82,6 +82,9 @@ pub(super) struct LiveProcess {
     pub(super) slowed: bool,
     /// The active memory limits, if any.
     pub(super) limits: Option<MemoryLimits>,
+    /// The last allocation failure logged under limits that have since been lifted. The process
+    /// may still be printing its crash report at that time.
+    pub(super) earlier_refusal: Option<String>,
     /// The exit that was requested, if any. A matching exit is not reported as unexpected.
     pub(super) exit_request: Option<ExitRequest>,
     /// The byte offset in the log at which the output of this incarnation starts.
@@ -154,6 +157,7 @@ impl Supervisor {
             paused: false,
             slowed: false,
             limits: None,
+            earlier_refusal: None,
             exit_request: None,
             log_from,
         });

@@ -45,6 +45,7 @@ impl Supervisor {
             exit_request,
             log_from,
             limits,
+            earlier_refusal,
             ..
         }) = &*state
         else {
@@ -64,7 +65,8 @@ impl Supervisor {
             pid,
             status,
             panic: log::panic(&self.command.log, *log_from)
-                .or_else(|| self.allocation_failure(limits.as_ref()?)),
+                .or_else(|| self.allocation_failure(limits.as_ref()?))
+                .or_else(|| earlier_refusal.clone()),
             log_tail: log::tail(&self.command.log, *log_from),
         });
         // Report before changing the state, so that a thread that sees `Died` can rely on the

@@ -292,18 +292,29 @@ pub(crate) fn memory_limit_reaches_a_wrapped_server(sandbox: &Sandbox) {
 }
 
 pub(crate) fn allocation_failure_before_a_long_dump_explains_the_exit(sandbox: &Sandbox) {
-    let text = "echo ready; until [ -e go ]; do sleep 0.01; done
-        echo mprotect: Cannot allocate memory; seq 5000; exit 1";
-    let mut trigger = None;
-    let fixture = Fixture::with(sandbox, |directory| {
-        trigger = Some(directory.join("go"));
-        script(directory, text)
-    });
-    fixture.start();
-    let _ = fixture.processes.limit_memory(N1, 64 << 20).unwrap();
-    fs::write(trigger.unwrap(), "").unwrap();
-    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
-    assert!(exit.mentions_out_of_memory(), "{exit:?}");
+    let text = "echo ready; until [ -e fail ]; do sleep 0.01; done
+        echo mprotect: Cannot allocate memory; seq 5000
+        until [ -e exit ]; do sleep 0.01; done; exit 1";
+    for is_lifted_before_the_exit in [false, true] {
+        let mut triggers = None;
+        let fixture = Fixture::with(sandbox, |directory| {
+            triggers = Some(["fail", "exit"].map(|name| directory.join(name)));
+            script(directory, text)
+        });
+        let [fail, exit] = triggers.unwrap();
+        fixture.start();
+        let _ = fixture.processes.limit_memory(N1, 64 << 20).unwrap();
+        fs::write(fail, "").unwrap();
+        if is_lifted_before_the_exit {
+            support::eventually("the failure is logged", || {
+                fixture.processes.refused_memory(N1).is_some()
+            });
+            fixture.processes.allow_memory(N1).unwrap();
+        }
+        fs::write(exit, "").unwrap();
+        let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+        assert!(exit.mentions_out_of_memory(), "{exit:?}");
+    }
 }
 
 pub(crate) fn allocation_failure_of_a_respawned_server_is_reported(sandbox: &Sandbox) {
