@@ -163,6 +163,10 @@ impl Launch {
                 .current_dir(&image.workdir),
             None => command.env("PATH", search_path()).current_dir(&self.home),
         };
+        if self.host.is_some() {
+            // The nodes would share this directory instead of using their own `/tmp`.
+            command.env_remove("TMPDIR");
+        }
         command
             .args(&args[1..])
             .env("ANTITHESIS_SDK_LOCAL_OUTPUT", assertions.join(file))
@@ -469,6 +473,25 @@ mod tests {
         let site = Site::new(description, directories, &addresses, count.into());
         let values = Placeholders::new(description, &options, &site, Node(count.into()));
         Launch::of_node(&Placeholders { flags, ..values }, &Start::default())
+    }
+
+    #[test]
+    fn node_with_its_own_host_does_not_inherit_tmpdir() {
+        for (keys, expected) in [
+            ("", None),
+            ("own_host = true", Some(None)),
+            ("own_host = true\nenv = { TMPDIR = '/a' }", Some(Some("/a"))),
+        ] {
+            let text = format!(
+                "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']\n{keys}\n\
+                 [client]\ncommand = ['c']"
+            );
+            let launch = last_node(&Description::parse(&text).unwrap(), &[]);
+            let command = launch.command(&["kv".to_owned()]);
+            let change = command.get_envs().find(|(name, _)| *name == "TMPDIR");
+            let value = change.map(|(_, value)| value.and_then(|it| it.to_str()));
+            assert_eq!(value, expected, "{keys}");
+        }
     }
 
     #[test]
