@@ -477,20 +477,17 @@ mod tests {
 
     #[test]
     fn node_with_its_own_host_does_not_inherit_tmpdir() {
+        let base = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']";
         for (keys, expected) in [
             ("", None),
             ("own_host = true", Some(None)),
             ("own_host = true\nenv = { TMPDIR = '/a' }", Some(Some("/a"))),
         ] {
-            let text = format!(
-                "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']\n{keys}\n\
-                 [client]\ncommand = ['c']"
-            );
+            let text = format!("{base}\nclient.command = ['c']\n{keys}");
             let launch = last_node(&Description::parse(&text).unwrap(), &[]);
             let command = launch.command(&["kv".to_owned()]);
             let change = command.get_envs().find(|(name, _)| *name == "TMPDIR");
-            let value = change.map(|(_, value)| value.and_then(|it| it.to_str()));
-            assert_eq!(value, expected, "{keys}");
+            assert_eq!(change.map(|it| it.1?.to_str()), expected, "{keys}");
         }
     }
 
