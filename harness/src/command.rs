@@ -17,27 +17,73 @@ mod report;
 mod run;
 mod run_report;
 mod serve;
+mod set_up;
 mod source;
 mod target;
 
-use crate::args::Command;
+use crate::args::{Cli, Command, hide_old_flag};
 use crate::failure::Failure;
+use crate::run::Provider;
 use crate::target::Targets;
 use crate::target::system::launch;
+use crate::verdict::Exit;
+use crate::{console, printable};
+use clap::Parser;
+use clap::error::ErrorKind;
+use std::ffi::OsString;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-/// Executes `command` and returns the exit code of the process.
-pub(crate) fn execute(command: Command, targets: &Targets) -> ExitCode {
+/// Executes the command line `args` and returns the exit code of the process. Runs use this machine
+/// unless there is a `provider`.
+pub(crate) fn main(
+    args: &[OsString],
+    targets: &Targets,
+    provider: Option<&Arc<dyn Provider>>,
+) -> ExitCode {
+    let mut command = match Cli::try_parse_from(args) {
+        Ok(cli) => cli.command,
+        Err(error) => return report_clap_error(&hide_old_flag(error), args).code().into(),
+    };
+    if let Err(failure) = command.complete(targets) {
+        return failure.report().code().into();
+    }
+    execute(command, targets, provider)
+}
+
+/// Prints clap's output, which is either requested help or a usage error, and returns the exit
+/// code.
+fn report_clap_error(error: &clap::Error, args: &[OsString]) -> Exit {
+    let is_requested = matches!(
+        error.kind(),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
+    );
+    // clap echoes the arguments, which may contain control characters from a file name.
+    let is_printable = |arg: &OsString| printable::is_printable(&arg.to_string_lossy());
+    if args.iter().all(is_printable) {
+        // This uses color if the terminal supports it. A failure to print cannot be reported.
+        drop(error.print());
+    } else {
+        console::print_error_line(error.render().to_string().trim_end());
+    }
+    if is_requested {
+        Exit::Valid
+    } else {
+        Exit::Usage
+    }
+}
+
+fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provider>>) -> ExitCode {
     let exit = match command {
         Command::Run(args) => match args.runs {
-            None => Ok(run::run(&args, targets)),
+            None => Ok(run::run(&args, targets, provider)),
             Some(runs) => campaign::many(&args, runs, targets),
         },
         Command::Campaign(args) => campaign::campaign(&args, targets),
         Command::Replay(args) => replay::replay(&args),
         Command::Shrink(args) => replay::shrink(&args, targets),
         Command::Merge(args) => merge::merge(&args),
-        Command::Scenario(args) => Ok(run::scenario(&args, targets)),
+        Command::Scenario(args) => Ok(run::scenario(&args, targets, provider)),
         Command::Mutants(args) => mutants::mutants(&args, targets),
         Command::Doctor => Ok(doctor::doctor()),
         Command::Target(command) => Ok(target::target(&command, targets)),

@@ -3,11 +3,44 @@
 
 use crate::printable;
 use crate::verdict::Exit;
-use std::io::{self, ErrorKind, Write};
+use parking_lot::Mutex;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+
+/// The output of a command.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Printed {
+    /// The text for stdout.
+    pub stdout: String,
+    /// The text for stderr.
+    pub stderr: String,
+}
+
+/// The output so far, while [`capture`] is running.
+static CAPTURED: Mutex<Option<Printed>> = Mutex::new(None);
+
+/// Calls `work`, and returns what any thread printed meanwhile instead of writing it. Concurrent
+/// calls run one after another.
+pub fn capture<T>(work: impl FnOnce() -> T) -> (T, Printed) {
+    static TURN: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    let _turn = TURN.lock();
+    *CAPTURED.lock() = Some(Printed::default());
+    let result = work();
+    (result, CAPTURED.lock().take().unwrap_or_default())
+}
+
+/// Returns true if the lines of [`print_error_line`] go to a terminal.
+pub(crate) fn is_terminal() -> bool {
+    CAPTURED.lock().is_none() && io::stderr().is_terminal()
+}
 
 /// Writes a line to stderr, ignoring errors.
 pub(crate) fn print_error_line(line: impl std::fmt::Display) {
     let line = printable::log(&line.to_string());
+    if let Some(printed) = &mut *CAPTURED.lock() {
+        printed.stderr.extend([&line, "\n"]);
+        return;
+    }
     drop(writeln!(io::stderr().lock(), "{line}"));
 }
 
@@ -22,8 +55,12 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 /// Like [`print()`], but escapes only control characters. This is for output that is saved and read
 /// back, such as a plan, whose scripts may contain `##[`.
 pub(crate) fn print_document(text: &str) -> io::Result<()> {
-    let mut out = io::stdout().lock();
     let text = printable::block(text);
+    if let Some(printed) = &mut *CAPTURED.lock() {
+        printed.stdout += &text;
+        return Ok(());
+    }
+    let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
         printed => printed,

@@ -19,11 +19,13 @@ mod error;
 mod guard;
 mod interrupt;
 mod runner;
+mod setting;
 
 // The cluster and its monitors.
 mod audit;
 mod backoff;
 mod cluster_view;
+mod deployed_cluster;
 mod deployment;
 mod disks;
 mod events;
@@ -31,6 +33,7 @@ mod load_monitor;
 mod mortality;
 mod namespace;
 mod observer;
+mod site;
 mod tasks;
 
 // Clients.
@@ -60,48 +63,21 @@ mod recovery;
 mod steps;
 
 pub(crate) use check::{attach_operations, check_run, restore_values, unplanned_deaths};
+pub use deployment::{Backends, Deployment, ExitHandler, Fact, StepResult, UndoRecorder};
 pub(crate) use disks::DiskKind;
 pub(crate) use error::{DeclarationError, RunError};
 pub(crate) use finished::open_with_verdict;
 pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
 pub(crate) use interrupt::{Interrupt, on_signals};
+pub(crate) use setting::{RunSetting, Site};
+pub use site::{DeploymentRequest, Provider};
+pub(crate) use site::{ExternalSite, ProvidedSite, SandboxSite};
 pub(crate) use watch::FirstViolation;
 
-use crate::clock::RunClock;
-use crate::evidence::{Evidence, Rerun};
+use crate::evidence::Evidence;
 use crate::plan::{Plan, ResolvedPlan};
-use crate::store::RunDirectory;
-use crate::target::parts::Parts;
-use ordeal_nemesis::network::Backend;
-use ordeal_nemesis::sandbox::Sandbox;
-use ordeal_workloads::workload::Workload;
 use recording::Recordings;
 use runner::Runner;
-use std::sync::Arc;
-
-/// The resources that a run needs in addition to its plan.
-pub(crate) struct RunSetting {
-    /// The system under test.
-    pub(crate) parts: Parts,
-    /// The first error in the target's own commands or reports.
-    pub(crate) declaration_error: DeclarationError,
-    /// The workload that generates and checks the clients' operations.
-    pub(crate) workload: Arc<dyn Workload>,
-    /// The run directory.
-    pub(crate) directory: RunDirectory,
-    pub(crate) clock: RunClock,
-    /// The namespaces that contain the run's processes and their network backend, unless the
-    /// cluster is external.
-    pub(crate) sandbox: Option<(Sandbox, Backend)>,
-    /// The disk backend, if the plan has disk faults or asks for a real file system.
-    pub(crate) disks: Option<DiskKind>,
-    /// The request to stop early, made by Ctrl-C or another signal.
-    pub(crate) interrupt: Interrupt,
-    /// The first definite violation, if the plan stops on one.
-    pub(crate) violation: FirstViolation,
-    /// The command line that repeats the run.
-    pub(crate) rerun: Rerun,
-}
 
 /// Runs `plan`. On return, all evidence except `course.json` is on disk.
 ///

@@ -28,5 +28,5 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
              flag but an argument of the node"
         ));
     }
-    run::run(&run_args, targets).code().into()
+    run::run(&run_args, targets, None).code().into()
 }

@@ -1,35 +1,32 @@
 //! `ordeal run` and `ordeal scenario`: builds a plan, runs it, and reports the verdict.
 
 use super::approval::{self, Origin};
-use super::doctor::row_text;
 use super::run_report::{publish, rerun};
+use super::set_up::set_up;
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::RunClock;
 use crate::console::{exit_after_printing, print_document, print_error_line};
 use crate::custom::{self, CustomError};
-use crate::evidence::{Evidence, RECORD_FILE, Rerun};
+use crate::evidence::{Evidence, RECORD_FILE};
 use crate::failure::Failure;
-use crate::plan::{self, BackendChoices, DiskSetting, Plan, PlanError, ResolvedPlan};
-use crate::run::{
-    self, DeclarationError, DiskKind, FirstViolation, Interrupt, RunError, RunSetting, on_signals,
-};
-use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
+use crate::plan::{self, Plan, PlanError, ResolvedPlan};
+use crate::run::{self, Interrupt, Provider, RunError, RunSetting, on_signals};
+use crate::store::StoreError;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
 use ordeal_checker::render::counted;
-use ordeal_nemesis::doctor::{Row, choose, choose_disk};
-use ordeal_nemesis::network::{Backend, BackendPreference};
-use ordeal_nemesis::sandbox::{self, Sandbox, SandboxError};
+use ordeal_nemesis::sandbox;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
 use rand::TryRng;
 use rand::rngs::SysRng;
 use std::fmt::{Display, Write as _};
 use std::io;
-use std::path::Path;
+use std::sync::Arc;
+use tokio::runtime::{Builder, Runtime};
 
 impl From<RunError> for Failure {
     fn from(error: RunError) -> Self {
@@ -61,19 +58,23 @@ pub(super) fn runtime_failure(error: impl Display) -> Failure {
 }
 
 /// Executes `ordeal run` and returns its exit status.
-pub(crate) fn run(args: &RunArgs, targets: &Targets) -> Exit {
+pub(crate) fn run(args: &RunArgs, targets: &Targets, provider: Option<&Arc<dyn Provider>>) -> Exit {
     if args
         .with_parent
         .is_some_and(|parent| !bind_to_parent(parent))
     {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
-    run_reporting(args, targets, make_plan)
+    run_reporting(args, targets, provider, make_plan)
 }
 
 /// Executes `ordeal scenario` and returns its exit status. Prints a note if the scenario expects a
 /// different one.
-pub(crate) fn scenario(args: &ScenarioArgs, targets: &Targets) -> Exit {
+pub(crate) fn scenario(
+    args: &ScenarioArgs,
+    targets: &Targets,
+    provider: Option<&Arc<dyn Provider>>,
+) -> Exit {
     if args.run.runs.is_some() {
         print_error_line(
             "ordeal: `ordeal scenario` does not support --runs; pass the scenario file to \
@@ -81,7 +82,7 @@ pub(crate) fn scenario(args: &ScenarioArgs, targets: &Targets) -> Exit {
         );
         return Exit::Usage;
     }
-    run_reporting(&args.run, targets, make_scripted_plan)
+    run_reporting(&args.run, targets, provider, make_scripted_plan)
 }
 
 /// Makes the kernel kill this process when `parent` exits. Returns false if it already has.
@@ -94,9 +95,14 @@ fn bind_to_parent(parent: u32) -> bool {
 /// again, and the origin of its commands.
 type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool, Origin), PlanError>;
 
-fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
+fn run_reporting(
+    args: &RunArgs,
+    targets: &Targets,
+    provider: Option<&Arc<dyn Provider>>,
+    make: PlanBuilder,
+) -> Exit {
     let clock = RunClock::start();
-    attempt(args, targets, clock, make).unwrap_or_else(|failure| {
+    attempt(args, targets, provider, clock, make).unwrap_or_else(|failure| {
         let (meaning, exit) = (failure.meaning, failure.report());
         if let Some(reason) = meaning {
             print_error_line(format_args!("ordeal: no verdict: {reason}"));
@@ -112,6 +118,7 @@ fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
 fn attempt(
     args: &RunArgs,
     targets: &Targets,
+    provider: Option<&Arc<dyn Provider>>,
     clock: RunClock,
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
@@ -138,7 +145,7 @@ fn attempt(
         &args.results,
         clock,
         targets,
-        sandbox::enter,
+        (provider, sandbox::enter),
     )?;
     if is_approved {
         approval::approve_stored(setting.directory.path());
@@ -150,11 +157,12 @@ fn attempt(
         "ordeal {}\n{plan}  results   {path}\n",
         setting.directory.name()
     ));
-    let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
-    let mut evidence = runtime.block_on(async {
-        handle_signals(&setting.interrupt).map_err(runtime_failure)?;
-        run_plan(plan, &setting, args.keep_data).await
-    })?;
+    let runtime = match provider {
+        None => runtime_with_signals(&setting.interrupt),
+        Some(_) => Builder::new_current_thread().enable_time().build(),
+    };
+    let runtime = runtime.map_err(runtime_failure)?;
+    let mut evidence = runtime.block_on(run_plan(plan, &setting, args.keep_data))?;
     let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
     if let Some(scenario) = &evidence.plan.scenario
         && verdict.signal.is_none()
@@ -252,144 +260,11 @@ fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations:
     text
 }
 
-/// Enters the sandbox, selects the fault backends and creates the run directory. Starts no node.
-pub(super) fn set_up(
-    mut plan: Plan,
-    is_generated: bool,
-    results: &Path,
-    clock: RunClock,
-    targets: &Targets,
-    enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
-) -> Result<(ResolvedPlan, RunSetting), Failure> {
-    if let Some(system) = &mut plan.system {
-        // The sandbox has no network.
-        system.fetch_images().map_err(Failure::usage)?;
-    }
-    let parts = plan.resolve_target(targets);
-    if let Some(reason) = parts.target.unavailable() {
-        let reason = format!(
-            "target {} is not available on this machine: {reason}",
-            plan.target
-        );
-        return Err(Failure::usage(reason));
-    }
-    // Processes outside the sandbox are not visible from inside it.
-    let outer = ProcessIdentity::of(std::process::id());
-    let outer = outer.filter(|_| plan.external().is_none());
-    let (sandbox, disks, backends) = if plan.external().is_some() {
-        // Clients and commands need the user's own network and identity.
-        (None, None, BackendChoices::default())
-    } else {
-        let sandbox = enter().map_err(Failure::harness)?;
-        let (backend, disks, backends) = select_backends(&mut plan, is_generated, &sandbox)?;
-        (Some((sandbox, backend)), disks, backends)
-    };
-    let name = format!("{}-{}-{}", plan.target, plan.workload_name(), plan.seed);
-    let directory = RunDirectory::create(results, &name)?;
-    outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
-    if let Some(system) = &mut plan.system {
-        let copied = system.copy_programs(directory.path());
-        copied.map_err(
-            directory.error_context("copy the target's executables to", directory.path()),
-        )?;
-    }
-    let resolved = ResolvedPlan { plan, backends };
-    directory.write("plan.toml", resolved.to_toml().as_bytes())?;
-    let setting = RunSetting {
-        parts,
-        declaration_error: DeclarationError::default(),
-        workload: resolved.plan.load().into(),
-        directory,
-        clock,
-        sandbox,
-        disks,
-        interrupt: Interrupt::default(),
-        violation: FirstViolation::default(),
-        rerun: Rerun::default(),
-    };
-    Ok((resolved, setting))
-}
-
-/// Records the run's processes in its directory, so that `ordeal clean` can find them if the run is
-/// killed.
-fn record_processes(directory: &RunDirectory, outer: ProcessIdentity) -> Result<(), StoreError> {
-    let processes = serde_json::to_vec(&RunProcesses::inside(outer)?)
-        .expect("process ids can be represented as JSON");
-    directory.write(PROCESSES_FILE, &processes)
-}
-
-/// Probes the fault backends that `plan` needs, and returns the selected network and disk backends.
-/// If a generated schedule uses an unavailable fault class, generates a new schedule without
-/// that class.
-fn select_backends(
-    plan: &mut Plan,
-    is_generated: bool,
-    sandbox: &Sandbox,
-) -> Result<(Backend, Option<DiskKind>, BackendChoices), Failure> {
-    loop {
-        let needs_switch = plan
-            .faults()
-            .faults
-            .iter()
-            .any(|it| it.fault.needs_switch());
-        let preference = if needs_switch {
-            BackendPreference::Switch
-        } else {
-            plan.network
-        };
-        let (mut network, mut rows) = choose(sandbox, preference, &plan.faults().needs());
-        if preference != plan.network {
-            "iptables cannot hold or wait for packets".clone_into(&mut network.why);
-        }
-        let (disk, disk_rows) = select_disks(plan, sandbox)?;
-        rows.extend(disk_rows);
-        let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
-        if missing.is_empty() {
-            let (kind, disk) = disk.unzip();
-            let choices = BackendChoices {
-                network: Some(network.to_string()),
-                disk,
-            };
-            return Ok((network.backend, kind, choices));
-        }
-        if !is_generated || !plan.exclude_unavailable(&missing)? {
-            let missing: Vec<String> = missing.into_iter().map(row_text).collect();
-            return Err(Failure::usage(format!(
-                "this machine does not support all faults in the plan (see `ordeal doctor`):\n{}",
-                missing.join("\n")
-            )));
-        }
-    }
-}
-
-/// A disk backend, and the reason for choosing it.
-type DiskChoice = (DiskKind, String);
-
-/// Selects the disk backend. Also returns the results of its probes.
-fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
-    match plan.disk {
-        DiskSetting::Backend(preference) => {
-            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().needs());
-            Ok((
-                choice.map(|choice| (choice.backend.into(), choice.to_string())),
-                rows,
-            ))
-        }
-        DiskSetting::Real(real) => {
-            let unavailable = |error| Failure::usage(format!("cannot use --disk {real}: {error}"));
-            real.check(sandbox).map_err(unavailable)?;
-            Ok((
-                Some((DiskKind::Real(real), format!("{real}: as requested"))),
-                Vec::new(),
-            ))
-        }
-    }
-}
-
-/// Installs the signal handlers. The first signal stops the run gracefully, and the second exits
+/// Creates a runtime that handles signals. The first stops the run gracefully, and the second exits
 /// immediately.
-fn handle_signals(interrupt: &Interrupt) -> io::Result<()> {
-    let interrupt = interrupt.clone();
+fn runtime_with_signals(interrupt: &Interrupt) -> io::Result<Runtime> {
+    let (runtime, interrupt) = (Runtime::new()?, interrupt.clone());
+    let inside = runtime.enter();
     on_signals(move |signal| {
         let number = signal as u8;
         if !interrupt.request(number) {
@@ -400,7 +275,9 @@ fn handle_signals(interrupt: &Interrupt) -> io::Result<()> {
             "ordeal: interrupted; healing faults and checking the history (interrupt again to \
              exit)",
         );
-    })
+    })?;
+    drop(inside);
+    Ok(runtime)
 }
 
 /// Runs the plan. If it is interrupted during startup, removes the node data unless `keep_data` is

@@ -3,8 +3,9 @@
 
 mod conversion;
 
-use super::run::{runtime_failure, set_up};
+use super::run::runtime_failure;
 use super::run_report::shell_quote;
+use super::set_up::set_up;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::clock::RunClock;
 use crate::console::{exit_after_printing, print, print_error_line};
@@ -190,7 +191,14 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || drop(temporary_path.map(fs::remove_dir_all));
     let enter = || sandbox::enter_with_cleanup(remove);
-    let (plan, setting) = set_up(plan, false, results, RunClock::start(), targets, enter)?;
+    let (plan, setting) = set_up(
+        plan,
+        false,
+        results,
+        RunClock::start(),
+        targets,
+        (None, enter),
+    )?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
     let mut failures = 0;
     let mut print_result = |inspection: InspectionResult| {

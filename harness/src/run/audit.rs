@@ -1,7 +1,7 @@
 //! Runs the target's auditor on the nodes' traces while the nodes write them.
 
-use super::RunSetting;
 use super::events::EventStream;
+use super::setting::RunSetting;
 use crate::facts::NodeEventKind;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;

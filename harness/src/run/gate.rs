@@ -2,33 +2,38 @@
 //! workload.
 
 use std::sync::Arc;
-use tokio::sync::watch;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use tokio::sync::Notify;
 
 /// A gate that is initially open. Clones share their state.
-#[derive(Clone, Debug)]
-pub(super) struct Gate(Arc<watch::Sender<bool>>);
-
-impl Default for Gate {
-    fn default() -> Self {
-        Gate(Arc::new(watch::Sender::new(true)))
-    }
+#[derive(Clone, Debug, Default)]
+pub(super) struct Gate {
+    is_closed: Arc<AtomicBool>,
+    /// Wakes the workers in a fixed order, unlike a `watch` channel.
+    opened: Arc<Notify>,
 }
 
 impl Gate {
     /// Blocks new operations. Operations in flight continue.
     pub(super) fn close(&self) {
-        self.0.send_replace(false);
+        self.is_closed.store(true, SeqCst);
     }
 
     /// Allows new operations.
     pub(super) fn open(&self) {
-        self.0.send_replace(true);
+        self.is_closed.store(false, SeqCst);
+        self.opened.notify_waiters();
     }
 
     /// Waits until the gate is open.
     pub(super) async fn pass(&self) {
-        // This cannot fail, because `self` holds the sender.
-        let _ = self.0.subscribe().wait_for(|is_open| *is_open).await;
+        loop {
+            let opened = self.opened.notified();
+            if !self.is_closed.load(SeqCst) {
+                return;
+            }
+            opened.await;
+        }
     }
 }
 

@@ -1,9 +1,9 @@
 //! Aborts a run as soon as its evidence cannot be written. Further operations would not be
 //! recorded, and nodes that run out of disk space would be blamed for it.
 
-use super::RunSetting;
 use super::disks::DiskKind;
 use super::error::RunError;
+use super::setting::RunSetting;
 use crate::store::{RunDirectory, StoreError};
 use ordeal_nemesis::process::UnexpectedExit;
 use std::io;

@@ -1,7 +1,7 @@
 //! The state that schedules and scenarios need to inject faults.
 
 use super::cluster_view::ClusterView;
-use super::deployment::Nodes;
+use super::deployed_cluster::Nodes;
 use super::gate::Gate;
 use super::live::Live;
 use super::recorder::{Counters, Recorder};

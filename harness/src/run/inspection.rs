@@ -8,10 +8,10 @@ mod relay;
 
 pub(crate) use declared::schedule_declared;
 
-use super::RunSetting;
 use super::error::RunError;
 use super::recording::Recordings;
 use super::runner::Runner;
+use super::setting::RunSetting;
 use crate::plan::ResolvedPlan;
 use crate::target::parts::Status;
 use crate::target::{Client, ClientError, Reply, RequestContext, Target};
@@ -61,17 +61,17 @@ pub(crate) async fn inspect(
     }
     let ms = setting.clock.now().0.saturating_sub(start.0) / 1_000_000;
     let (node, network) = (
-        runner.deployment().client_addresses[0],
-        runner.deployment().network.clone(),
+        runner.deployed().client_addresses[0],
+        runner.deployed().network.clone(),
     );
     report(InspectionResult {
         name: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
     run_examples(&*setting.parts.target, node, requests, report).await?;
-    let status = runner.deployment().nodes.tasks.cluster.status(Node(1));
+    let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
     report(status_result(&*setting.parts.target, status.as_ref()));
-    if setting.sandbox.is_some() {
+    if setting.site.has_private_network() {
         let target = setting.parts.target.clone();
         broken::inspect(target, node, requests, &*network, report).await?;
     } else {

@@ -7,7 +7,7 @@
 use super::cluster_view::ClusterView;
 use super::recorder::Counters;
 use crate::clock::RunClock;
-use crate::console::print_error_line;
+use crate::console::{self, print_error_line};
 use crate::facts::NodeOutput;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -18,7 +18,6 @@ use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-use std::io::{IsTerminal, stderr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -66,7 +65,7 @@ impl Live {
             counters,
             cluster,
             bar,
-            terminal: stderr().is_terminal(),
+            terminal: console::is_terminal(),
             state: Mutex::new(state),
         }
     }

@@ -22,6 +22,21 @@ const TICK: Duration = Duration::from_millis(50);
 /// The number of timer ticks between two samples of the scheduler statistics.
 const TICKS_PER_SAMPLE: u32 = 20;
 
+/// A function that returns the CPU times that were accumulated since its previous call.
+pub(crate) type CpuMeter = Box<dyn FnMut() -> CpuTime + Send>;
+
+/// Returns a meter of every visible process. In the sandbox, these are the run's own.
+pub(super) fn meter_of_all_processes() -> CpuMeter {
+    ThreadCpuTimes::default().into_meter()
+}
+
+/// Returns a meter of this process alone.
+pub(super) fn meter_of_this_process() -> CpuMeter {
+    let only = Some(std::process::id().to_string());
+    let known = BTreeMap::new();
+    ThreadCpuTimes { known, only }.into_meter()
+}
+
 /// A background task that measures the load until it is stopped.
 pub(super) struct LoadMonitor {
     stop: CancellationToken,
@@ -31,15 +46,10 @@ pub(super) struct LoadMonitor {
 
 impl LoadMonitor {
     /// Starts measuring. The task shares a runtime with the workers, so it sees the same delays.
-    /// Unless `is_sandboxed`, only this process is measured, since most others are unrelated.
-    pub(super) fn start(clock: RunClock, is_sandboxed: bool) -> Self {
+    pub(super) fn start(clock: RunClock, meter: CpuMeter) -> Self {
         let stop = CancellationToken::new();
-        let threads = ThreadCpuTimes {
-            only: (!is_sandboxed).then(|| std::process::id().to_string()),
-            known: BTreeMap::new(),
-        };
         let load = Arc::<Mutex<MachineLoad>>::default();
-        let task = tokio::spawn(measure(clock, threads, stop.clone(), load.clone()));
+        let task = tokio::spawn(measure(clock, meter, stop.clone(), load.clone()));
         LoadMonitor { stop, task, load }
     }
 
@@ -61,7 +71,7 @@ impl LoadMonitor {
 
 async fn measure(
     clock: RunClock,
-    mut threads: ThreadCpuTimes,
+    mut meter: CpuMeter,
     stop: CancellationToken,
     load: Arc<Mutex<MachineLoad>>,
 ) {
@@ -74,14 +84,14 @@ async fn measure(
         ticks += 1;
         if ticks % TICKS_PER_SAMPLE == 0 {
             let sampling = spawn_blocking(move || {
-                let sample = threads.sample(Path::new("/proc"));
-                (threads, sample)
+                let sample = meter();
+                (meter, sample)
             });
             // The task fails only by panicking, and then there is no sample to record.
-            let Ok((known, sample)) = sampling.await else {
+            let Ok((returned, sample)) = sampling.await else {
                 break;
             };
-            threads = known;
+            meter = returned;
             load.lock().record_cpu_time(clock.now(), sample);
         }
     }
@@ -96,9 +106,12 @@ struct ThreadCpuTimes {
 }
 
 impl ThreadCpuTimes {
+    fn into_meter(mut self) -> CpuMeter {
+        Box::new(move || self.sample(Path::new("/proc")))
+    }
+
     /// Returns the CPU times that all processes under `proc` accumulated since the previous call.
-    /// In the sandbox, these are the run's own processes. Returns zero if the kernel keeps no
-    /// scheduler statistics.
+    /// Returns zero if the kernel keeps no scheduler statistics.
     fn sample(&mut self, proc: &Path) -> CpuTime {
         let mut all = CpuTime::default();
         let mut known = BTreeMap::new();
@@ -172,7 +185,7 @@ mod tests {
     #[tokio::test]
     async fn blocked_runtime_is_detected_as_overload() {
         let clock = RunClock::start();
-        let load_monitor = LoadMonitor::start(clock, true);
+        let load_monitor = LoadMonitor::start(clock, Box::new(CpuTime::default));
         sleep(TICK / 2).await;
         // Block the runtime's only thread.
         std::thread::sleep(Duration::from_millis(400));

@@ -6,14 +6,14 @@
 //! observers also perform failovers for targets that do not elect leaders; see
 //! [`ClusterView::is_successor`].
 
-use super::RunSetting;
 use super::cluster_view::ClusterView;
-use super::deployment::{Deployment, Nodes};
+use super::deployed_cluster::{DeployedCluster, Nodes};
 use super::error::RunError;
 use super::events::{Digests, EventStream};
 use super::namespace::spawn_inside;
 use super::recorder::{Recorder, Recording};
 use super::recording::Recordings;
+use super::setting::RunSetting;
 use crate::clock::RunClock;
 use crate::evidence::ClockReading;
 use crate::facts::NodeEventKind;
@@ -23,7 +23,7 @@ use crate::target::parts::{Status, StatusProbe, Task};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::ClockReport;
-use ordeal_nemesis::clock::{Clocks, VdsoClocks};
+use ordeal_nemesis::clock::Clocks;
 use ordeal_nemesis::internal::Occurrence;
 use ordeal_nemesis::network::Namespace;
 use ordeal_nemesis::process::{Lifecycle as _, State};
@@ -55,7 +55,7 @@ impl ClusterObservers {
     /// # Errors
     /// If a thread or a status client cannot be created.
     pub(super) fn start(
-        deployment: &Deployment,
+        deployed: &DeployedCluster,
         setting: &RunSetting,
         plan: &Plan,
         cluster: &Arc<ClusterView>,
@@ -65,13 +65,13 @@ impl ClusterObservers {
         let (stop, times) = (CancellationToken::new(), setting.parts.target.times());
         let (mut threads, topology) = (Vec::new(), plan.topology());
         let digests = Arc::<Mutex<Digests>>::default();
-        for node in Node::first(deployment.network.nodes()) {
+        for node in Node::first(deployed.network.nodes()) {
             let index = usize::from(node.0) - 1;
             let probe = setting
                 .parts
                 .driver
-                .status(deployment.client_addresses[index], times.look)?;
-            let inside = deployment.network.namespace(node);
+                .status(deployed.client_addresses[index], times.look)?;
+            let inside = deployed.network.namespace(node);
             let readings = recordings.clocks.as_ref().map(Recording::recorder);
             let observer = NodeObserver {
                 node,
@@ -82,12 +82,12 @@ impl ClusterObservers {
                 cluster: cluster.clone(),
                 clock: setting.clock,
                 stream: stream.clone(),
-                nodes: deployment.nodes.clone(),
+                nodes: deployed.nodes.clone(),
                 ready_pid: None,
                 group: topology.role_of(node).group.clone(),
                 digests: digests.clone(),
                 last_digest: None,
-                clocks: deployment.clocks.clone().zip(readings),
+                clocks: deployed.clocks.clone().zip(readings),
             };
             let (name, stop) = (format!("observer {node}"), stop.clone());
             let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
@@ -133,7 +133,7 @@ struct NodeObserver {
     /// The index and the digest of the previous status.
     last_digest: Option<(u64, String)>,
     /// The clock backend and the recorder of its readings, if the plan has clock faults.
-    clocks: Option<(Arc<VdsoClocks>, Recorder<ClockReading>)>,
+    clocks: Option<(Arc<dyn Clocks>, Recorder<ClockReading>)>,
 }
 
 impl NodeObserver {

@@ -12,11 +12,10 @@ mod main_phase;
 mod roles;
 mod test_commands;
 
-use super::RunSetting;
 use super::audit::Audit;
 use super::check::may_excuse;
 use super::cluster_view::ClusterView;
-use super::deployment::Deployment;
+use super::deployed_cluster::DeployedCluster;
 use super::error::RunError;
 use super::events::{EventStream, OutputMonitor, Subscriber};
 use super::live::Live;
@@ -24,6 +23,7 @@ use super::load_monitor::LoadMonitor;
 use super::observer::ClusterObservers;
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
+use super::setting::RunSetting;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::evidence::{FaultLine, RunRecord};
@@ -42,7 +42,7 @@ use tokio::task::JoinSet;
 pub(super) struct Runner<'a> {
     plan: Plan,
     setting: &'a RunSetting,
-    deployment: Deployment,
+    deployed: DeployedCluster,
     observers: ClusterObservers,
     /// The latest node statuses from `observers`.
     cluster: Arc<ClusterView>,
@@ -79,12 +79,12 @@ impl<'a> Runner<'a> {
         setting: &'a RunSetting,
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
-        let load_monitor = LoadMonitor::start(setting.clock, setting.sandbox.is_some());
+        let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
         let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         let live = Arc::new(live);
-        let deployment = Deployment::start(&plan, setting, &cluster, live.clone())?;
+        let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
         let (is_set_up, setup) = setup_watcher();
         let subscribers = vec![recordings.subscriber(), stopper(&plan, setting), setup];
         let stream = EventStream::new(setting.clock, subscribers);
@@ -96,21 +96,21 @@ impl<'a> Runner<'a> {
             .transpose()
             .map_err(|source| RunError::Thread { name, source })?;
         let record = RunRecord {
-            facts: deployment.facts(&plan, setting),
+            facts: deployed.facts(&plan, setting),
             rerun: setting.rerun.clone(),
             declared_workloads: setting.parts.target.serves_with(&plan.node_flags),
             has_sessions: plan.guarantees.needs_sessions(),
             ..RunRecord::new()
         };
         let observers =
-            ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings, &stream)?;
+            ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
         if plan.stop_on_violation
             && let Some(watched) = plan.monitor(&*setting.workload)
         {
             let events = watch(watched, live.clone(), setting.violation.clone());
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
-        let context = context(&plan, setting, &deployment, history);
+        let context = context(&plan, setting, &deployed, history);
         let first = u64::from(plan.workers());
         let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
         Ok(Runner {
@@ -119,7 +119,7 @@ impl<'a> Runner<'a> {
                 .collect(),
             plan,
             setting,
-            deployment,
+            deployed,
             observers,
             cluster,
             audit,
@@ -140,8 +140,8 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns the cluster under test.
-    pub(super) fn deployment(&self) -> &Deployment {
-        &self.deployment
+    pub(super) fn deployed(&self) -> &DeployedCluster {
+        &self.deployed
     }
 
     /// Stops every process and returns the plan and the run record. Waits for outstanding responses
@@ -151,7 +151,7 @@ impl<'a> Runner<'a> {
     /// If a process cannot be stopped, or a client violated the protocol.
     pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
-        self.deployment.nodes.tasks.conclude();
+        self.deployed.nodes.tasks.conclude();
         let responders_known = Some(self.context.knows_responders());
         let (plan, mut record, audit) = self.end_processes().await?;
         record.responders_known = responders_known;
@@ -182,16 +182,16 @@ impl<'a> Runner<'a> {
     /// Stops the nodes and all clients.
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         self.live.end();
-        let (mut record, deployment, observers) = (self.record, self.deployment, self.observers);
+        let (mut record, deployed, observers) = (self.record, self.deployed, self.observers);
         record.machine_load = self.load_monitor.stop().await?;
-        record.facts.extend(deployment.irregularity());
-        let points = deployment.disks.as_ref().and_then(|it| it.crash_points());
+        record.facts.extend(deployed.irregularity());
+        let points = deployed.disks.as_ref().and_then(|it| it.crash_points());
         record.crash_points = points.map(|points| points.seen()).unwrap_or_default();
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
-            let stopped = deployment.stop();
+            let stopped = deployed.stop();
             self.output.into_iter().for_each(OutputMonitor::stop);
-            stopped.map(|()| (deployment.deaths(), digests))
+            stopped.map(|()| (deployed.deaths(), digests))
         });
         // This includes nodes that crashed during shutdown.
         (record.deaths, record.digests_compared) = deaths.await??;
@@ -224,7 +224,7 @@ fn setup_watcher() -> (Arc<AtomicBool>, Subscriber) {
 fn context(
     plan: &Plan,
     setting: &RunSetting,
-    deployment: &Deployment,
+    deployed: &DeployedCluster,
     recorder: HistoryRecorder,
 ) -> WorkerContext {
     WorkerContext {
@@ -232,7 +232,7 @@ fn context(
         driver: setting.parts.driver.clone(),
         workload: (setting.workload.clone(), plan.workload.is_mix()),
         kinds: plan.kinds(),
-        nodes: deployment.client_addresses.clone(),
+        nodes: deployed.client_addresses.clone(),
         clock: setting.clock,
         recorder,
         deadlines: Deadlines {

@@ -44,7 +44,7 @@ impl Runner<'_> {
             let start = self.extend_probe(start).await?;
             self.record.stalled_groups = self.stalled_groups(start).await;
             let nodes = Node::first(self.plan.nodes);
-            let tasks = &self.deployment.nodes.tasks;
+            let tasks = &self.deployed.nodes.tasks;
             for failure in Node::first(self.plan.nodes).filter_map(|node| tasks.unready(node)) {
                 self.live.log("warning", failure);
             }
@@ -54,7 +54,7 @@ impl Runner<'_> {
         self.record.has_died_out = self.cluster.is_dead();
         if self.record.served.contains(&None)
             && !self.record.has_died_out
-            && let Some(admin) = self.deployment.fault_backends().admin
+            && let Some(admin) = self.deployed.fault_backends().admin
         {
             let (faults, topology) = (self.record.faults.clone(), self.plan.topology());
             let nodes = topology.members(Some(topology.admin_group()));
@@ -75,7 +75,7 @@ impl Runner<'_> {
         let first_end = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
         for _ in 0..PROBE_EXTENSIONS_MAX {
             let (load, now) = (self.load_monitor.current(), self.setting.clock.now());
-            let has_died = |node| self.deployment.nodes.has_died(node);
+            let has_died = |node| self.deployed.nodes.has_died(node);
             if self.record.served.iter().any(Option::is_some)
                 || Node::first(self.plan.nodes).any(has_died)
                 || self.setting.interrupt.is_requested()
@@ -101,7 +101,7 @@ impl Runner<'_> {
         let view = self.cluster.view(node);
         let view = view.as_ref();
         let log = self.setting.directory.node_log(node);
-        let panic = match self.deployment.nodes.state(node) {
+        let panic = match self.deployed.nodes.state(node) {
             State::Died(death) => death.panic,
             _ => None,
         };
@@ -197,7 +197,7 @@ impl Runner<'_> {
         F: Future<Output = (ClientSession, Result<T, ClientError>)> + Send + 'static,
         W: Fn(ClientSession, Box<dyn Fn() -> bool + Send + Sync>) -> F,
     {
-        let processes = &self.deployment.nodes;
+        let processes = &self.deployed.nodes;
         let nodes = Node::first(self.plan.nodes);
         let tasks: Vec<_> = nodes
             .zip(self.probers.drain(..))

@@ -53,7 +53,7 @@ impl Runner<'_> {
     /// the faults stay off it, unless they matter for the verdict.
     async fn recover_again(&mut self, reports: Vec<FaultReport>) -> Result<(), RunError> {
         let first = self.record.clone();
-        let active = self.deployment.active_faults();
+        let active = self.deployed.active_faults();
         if has_remaining_fault(&reports, &active) {
             let unhealed = Unhealed::new(&reports, active);
             self.record.probe_skip_reason = Some(unhealed.to_string());
@@ -85,7 +85,7 @@ impl Runner<'_> {
         let topology = self.plan.topology();
         let group = topology.admin_group();
         let members = topology.members(Some(group));
-        let admin = self.deployment.fault_backends().admin;
+        let admin = self.deployed.fault_backends().admin;
         let can_transfer = admin.is_some_and(|admin| admin.supports(AdminCommandKind::Transfer));
         let mut untried = members.clone();
         for round in 1..=members.len() {

@@ -128,7 +128,7 @@ impl Runner<'_> {
     }
 
     fn check_no_exit(&self) -> Result<(), RunError> {
-        let Some(NodeDeath { death, .. }) = self.deployment.deaths().into_iter().next() else {
+        let Some(NodeDeath { death, .. }) = self.deployed.deaths().into_iter().next() else {
             return Ok(());
         };
         let log = self.setting.directory.node_log(death.node);

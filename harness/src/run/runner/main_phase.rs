@@ -36,7 +36,7 @@ impl Runner<'_> {
             () = self.setting.interrupt.requested() => {}
         }
         // A real cluster's installation is durable long before its first crash.
-        let disks = self.deployment.disks.clone();
+        let disks = self.deployed.disks.clone();
         if let Some(disks) = disks.filter(|_| !self.plan.crash_first_start) {
             tokio::task::spawn_blocking(move || disks.flush()).await??;
         }
@@ -78,6 +78,7 @@ impl Runner<'_> {
         let lost_files = Arc::default();
         let injection = self.inject(Arc::clone(&lost_files))?;
         self.record.interrupted = tokio::select! {
+            biased;
             () = sleep_until(end) => None,
             // Before the stop signal, a worker exits only if it cannot create a client.
             Some(ended) = self.workers.join_next() => {
@@ -98,9 +99,9 @@ impl Runner<'_> {
         let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
         self.record.lost_files = std::mem::take(&mut *lost_files.lock());
-        let disks = self.deployment.disks.as_ref();
+        let disks = self.deployed.disks.as_ref();
         self.record.sync_ignored = disks.is_some_and(|disks| !disks.honors_sync());
-        let active = self.deployment.active_faults();
+        let active = self.deployed.active_faults();
         if has_remaining_fault(&records, &active) {
             let unhealed = Unhealed::new(&records, active);
             let warning = format!("{unhealed}; skipping the recovery check");
@@ -129,7 +130,7 @@ impl Runner<'_> {
     /// Restarts the nodes that a fault made exit only after it was healed, for example because
     /// they first wrote a stack trace. Returns true if there were any.
     fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
-        let (nodes, mut has_restarted) = (&self.deployment.nodes, false);
+        let (nodes, mut has_restarted) = (&self.deployed.nodes, false);
         for node in Node::first(self.plan.nodes) {
             if let State::Died(exit) = nodes.state(node)
                 && records.iter().any(|record| record.explains(&exit))
@@ -174,8 +175,8 @@ impl Runner<'_> {
     ) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
             plan,
-            backends: self.deployment.fault_backends(),
-            nodes: self.deployment.nodes.clone(),
+            backends: self.deployed.fault_backends(),
+            nodes: self.deployed.nodes.clone(),
             cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),

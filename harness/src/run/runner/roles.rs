@@ -24,7 +24,7 @@ impl Runner<'_> {
     /// Starts each role once those that it comes after are bootstrapped, and then bootstraps the
     /// cluster. `deadline` is the end of the startup timeout.
     pub(super) async fn start_roles(&self, deadline: Instant) -> Result<(), RunError> {
-        let (topology, nodes) = (self.plan.topology(), &self.deployment.nodes);
+        let (topology, nodes) = (self.plan.topology(), &self.deployed.nodes);
         let roles = topology.roles.iter().map(|role| {
             let members = topology.members(Some(&role.name));
             let members = members
@@ -94,7 +94,7 @@ impl Runner<'_> {
             let node = unready[0];
             self.check_startup()?;
             if Instant::now() >= deadline {
-                let tasks = &self.deployment.nodes.tasks;
+                let tasks = &self.deployed.nodes.tasks;
                 let silent = || {
                     format!(
                         "{node} did not respond on its port or to status requests (with \
@@ -117,7 +117,7 @@ impl Runner<'_> {
         let mut index = 0;
         loop {
             self.check_startup()?;
-            let tasks = self.deployment.nodes.tasks.clone();
+            let tasks = self.deployed.nodes.tasks.clone();
             match spawn_blocking(move || tasks.run(node, &task(index))).await? {
                 None => return Ok(()),
                 Some(Ok(_)) => index += 1,
@@ -161,7 +161,7 @@ impl Runner<'_> {
             let found: Vec<StalledGroup> =
                 groups.iter().filter_map(|group| stalled(group)).collect();
             groups.retain(|group| found.iter().any(|one| one.group == *group));
-            let has_died = |node: &Node| self.deployment.nodes.has_died(*node);
+            let has_died = |node: &Node| self.deployed.nodes.has_died(*node);
             let is_final = |one: &StalledGroup| one.silent.iter().any(has_died);
             if found.iter().all(is_final) || self.cluster.is_dead() || clock.now() >= until {
                 return found;

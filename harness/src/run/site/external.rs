@@ -6,13 +6,16 @@ use crate::external::{
 };
 use crate::plan::Plan;
 use crate::printable;
-use crate::run::RunSetting;
 use crate::run::cluster_view::ClusterView;
+use crate::run::deployment::{Backends, Deployment, Fact, UndoRecorder};
 use crate::run::error::RunError;
 use crate::run::live::Live;
+use crate::run::load_monitor::{CpuMeter, meter_of_this_process};
+use crate::run::setting::{RunSetting, Site, Watchers};
 use crate::target::ClientError;
 use crate::target::system::{External, key_prefix};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::disk::DiskError;
 use ordeal_nemesis::network::Namespace;
 use parking_lot::Mutex;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,16 +25,32 @@ use std::time::Duration;
 /// The interval between attempts to reserve the nodes.
 const RESERVE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The name of a report entry, and its value if it applies.
-type Fact = (&'static str, Option<String>);
+/// The hosts on which an external cluster already runs.
+pub(crate) struct ExternalSite;
+
+impl Site for ExternalSite {
+    fn deploy(
+        &self,
+        plan: &Plan,
+        setting: &RunSetting,
+        Watchers { cluster, live, .. }: Watchers,
+    ) -> Result<Box<dyn Deployment>, RunError> {
+        Ok(Box::new(Attachment::start(plan, setting, cluster, live)?))
+    }
+
+    fn cpu_meter(&self) -> CpuMeter {
+        // Without a pid namespace, most other processes are unrelated.
+        meter_of_this_process()
+    }
+}
 
 /// A run's use of an external cluster. Dropping it heals the remaining faults.
-pub(super) struct Attachment {
-    pub(super) network: Arc<ExternalNetwork>,
-    pub(super) processes: Arc<ExternalProcesses>,
-    pub(super) leases: Arc<Leases>,
+struct Attachment {
+    network: Arc<ExternalNetwork>,
+    processes: Arc<ExternalProcesses>,
+    leases: Arc<Leases>,
     /// The names and values that describe the cluster in reports.
-    pub(super) facts: Vec<Fact>,
+    facts: Vec<Fact>,
     /// The doubts about faults that their records cannot express.
     warnings: Arc<Mutex<Vec<String>>>,
     /// The command that heals what this process cannot.
@@ -41,14 +60,14 @@ pub(super) struct Attachment {
 
 impl Attachment {
     /// Waits until no other run uses the nodes, and checks that the plan's faults are possible.
-    pub(super) fn start(
+    fn start(
         plan: &Plan,
         setting: &RunSetting,
         cluster: Arc<ClusterView>,
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
         let described = plan.system.as_ref().zip(plan.external());
-        let (system, external) = described.expect("only an external cluster has no sandbox");
+        let (system, external) = described.expect("the plan describes an external cluster");
         let (parts, directory) = (&setting.parts, &setting.directory);
         let unfit = |message| RunError::Unfit(ClientError::new(message));
         let addresses = external.resolve().map_err(unfit)?;
@@ -99,9 +118,37 @@ impl Attachment {
             _reservation: reservation,
         })
     }
+}
 
-    /// Returns a report entry if there are doubts about some faults.
-    pub(super) fn warnings(&self) -> Option<(String, String)> {
+impl Deployment for Attachment {
+    fn backends(&self) -> Backends {
+        Backends {
+            processes: self.processes.clone(),
+            network: self.network.clone(),
+            disks: None,
+            clocks: None,
+        }
+    }
+
+    fn facts(&self) -> Vec<Fact> {
+        self.facts.clone()
+    }
+
+    fn controls_starts(&self) -> bool {
+        false
+    }
+
+    fn undo_recorder(&self) -> Option<UndoRecorder> {
+        let leases = self.leases.clone();
+        Some(Arc::new(move |step, run| leases.log_custom(step, run)))
+    }
+
+    /// Leaves the cluster running.
+    fn stop(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+
+    fn irregularity(&self) -> Option<(String, String)> {
         let warnings = self.warnings.lock();
         (!warnings.is_empty()).then(|| ("fault warnings".to_owned(), warnings.join(". ")))
     }

@@ -1,7 +1,7 @@
 //! Starts nodes with the command that their situation requires: as founders after an outage, as new
 //! members, or in another version.
 
-use crate::external::Leases;
+use crate::run::deployment::{Deployment, StepResult, UndoRecorder};
 use crate::run::tasks::Tasks;
 use crate::target::parts::{NodePrograms, RoleLifecycle, Start, Task};
 use ordeal_nemesis::Node;
@@ -17,8 +17,9 @@ use std::time::{Duration, Instant};
 /// The process backend of a cluster.
 pub(in crate::run) struct Nodes {
     processes: Arc<dyn Lifecycle>,
-    /// The record of the active faults, if the cluster is external.
-    leases: Option<Arc<Leases>>,
+    /// See [`Deployment::controls_starts`].
+    controls_starts: bool,
+    undo_recorder: Option<UndoRecorder>,
     pub(in crate::run) tasks: Arc<Tasks>,
     topology: Topology,
     programs: Arc<dyn NodePrograms>,
@@ -31,8 +32,7 @@ pub(in crate::run) struct Nodes {
 
 impl Nodes {
     pub(super) fn new(
-        processes: Arc<dyn Lifecycle>,
-        leases: Option<Arc<Leases>>,
+        deployment: &dyn Deployment,
         tasks: Arc<Tasks>,
         topology: Topology,
         programs: Arc<dyn NodePrograms>,
@@ -43,8 +43,9 @@ impl Nodes {
         });
         Nodes {
             founders: founders.collect(),
-            processes,
-            leases,
+            processes: deployment.backends().processes,
+            controls_starts: deployment.controls_starts(),
+            undo_recorder: deployment.undo_recorder(),
             tasks,
             topology,
             programs,
@@ -137,8 +138,7 @@ macro_rules! delegate {
 
 impl Lifecycle for Nodes {
     fn start(&self, node: Node) -> Result<u32, ProcessError> {
-        if self.leases.is_some() {
-            // An external node has only one way to start.
+        if !self.controls_starts {
             return self.processes.start(node);
         }
         let failed = |what: &str, source| ProcessError::Start {
@@ -193,7 +193,7 @@ impl Lifecycle for Nodes {
 }
 
 impl DeclaredFaults for Nodes {
-    fn run(&self, name: &str, step: CustomStep, node: Node) -> Option<Result<String, String>> {
+    fn run(&self, name: &str, step: CustomStep, node: Node) -> StepResult {
         let task = |step| Task::Custom(name.to_owned(), step);
         let run = || {
             Some(
@@ -202,9 +202,9 @@ impl DeclaredFaults for Nodes {
                     .map_err(|it| it.to_string()),
             )
         };
-        match &self.leases {
-            Some(leases) if self.tasks.has(node, &task(CustomStep::Heal)) => {
-                leases.log_custom((name, step, node), &run)
+        match &self.undo_recorder {
+            Some(record) if self.tasks.has(node, &task(CustomStep::Heal)) => {
+                record((name, step, node), &run)
             }
             _ => run(),
         }

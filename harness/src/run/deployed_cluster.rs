@@ -1,0 +1,223 @@
+//! The cluster under test: a deployment, with the rules by which its nodes start, join and exit.
+
+mod administration;
+mod nodes;
+mod roster;
+
+pub(super) use nodes::Nodes;
+
+use super::cluster_view::ClusterView;
+use super::deployment::{Backends, Deployment, ExitHandler, addresses};
+use super::error::RunError;
+use super::live::Live;
+use super::setting::{RunSetting, Watchers};
+use super::tasks::Tasks;
+use crate::evidence::NodeDeath;
+use crate::facts::ActiveFaults;
+use crate::plan::Plan;
+use administration::Administration;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::backend::{Admin, FaultBackends};
+use ordeal_nemesis::clock::Clocks;
+use ordeal_nemesis::disk::Disks;
+use ordeal_nemesis::network::Network;
+use ordeal_nemesis::process::{Lifecycle, State};
+use parking_lot::Mutex;
+use roster::{Roster, Standing};
+use std::fs;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The unexpected node exits so far, shared with the threads that wait for the processes.
+type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
+
+/// A running cluster and the fault backends that act on it.
+pub(super) struct DeployedCluster {
+    pub(super) network: Arc<dyn Network>,
+    pub(super) nodes: Arc<Nodes>,
+    roster: Arc<Roster>,
+    /// The backend for disk faults, if the plan has any.
+    pub(super) disks: Option<Arc<dyn Disks>>,
+    /// The backend for clock faults, if the plan has any.
+    pub(super) clocks: Option<Arc<dyn Clocks>>,
+    /// The backend for admin commands, if the target supports any.
+    admin: Option<Arc<dyn Admin>>,
+    deaths: Deaths,
+    /// The client address of each node, starting with n1.
+    pub(super) client_addresses: Vec<SocketAddr>,
+    deployment: Box<dyn Deployment>,
+}
+
+impl DeployedCluster {
+    /// Obtains a deployment from the site, and starts the spares that run from the
+    /// beginning. Unexpected exits are printed to `live` as they occur.
+    pub(super) fn start(
+        plan: &Plan,
+        setting: &RunSetting,
+        cluster: &Arc<ClusterView>,
+        live: Arc<Live>,
+    ) -> Result<Self, RunError> {
+        let parts = &setting.parts;
+        let (deaths, roster) = (Deaths::default(), Arc::new(Roster::new(cluster.clone())));
+        let records = (deaths.clone(), roster.clone());
+        let watchers = Watchers {
+            on_exit: exit_handler(plan, setting, live.clone(), records, cluster),
+            cluster: cluster.clone(),
+            live,
+        };
+        let deployment = setting.site.deploy(plan, setting, watchers)?;
+        let Backends {
+            network,
+            disks,
+            clocks,
+            ..
+        } = deployment.backends();
+        let tasks = Arc::new(Tasks {
+            driver: parts.driver.clone(),
+            network: network.clone(),
+            cluster: cluster.clone(),
+            error: setting.declaration_error.clone(),
+            state: Mutex::default(),
+            runtime: plan.system.is_some().then(tokio::runtime::Handle::current),
+        });
+        let nodes = Arc::new(Nodes::new(
+            &*deployment,
+            tasks,
+            plan.topology(),
+            parts.programs.clone(),
+        ));
+        start_spares(plan, &nodes, &roster)?;
+        let kinds = parts.target.orders(&plan.node_flags);
+        let admin = (!kinds.is_empty()).then(|| Administration {
+            nodes: nodes.clone(),
+            roster: roster.clone(),
+            kinds,
+            is_polled: plan.system.is_some(),
+            start_timeout: parts.target.times().serve,
+            leaders: Mutex::default(),
+        });
+        Ok(DeployedCluster {
+            client_addresses: addresses(&*network)
+                .iter()
+                .map(|ip| parts.driver.address(*ip))
+                .collect(),
+            admin: admin.map(|admin| Arc::new(admin) as Arc<dyn Admin>),
+            network,
+            nodes,
+            roster,
+            disks,
+            clocks,
+            deaths,
+            deployment,
+        })
+    }
+
+    /// Returns names and values that describe the machine, the target and the fault backends in
+    /// reports.
+    pub(super) fn facts(&self, plan: &Plan, setting: &RunSetting) -> Vec<(String, String)> {
+        let target = &setting.parts.target;
+        let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
+        let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
+        let flags = &plan.node_flags;
+        let mut all = vec![
+            ("ordeal", Some(env!("CARGO_PKG_VERSION").to_owned())),
+            ("kernel", Some(kernel)),
+            ("version", target.version()),
+            ("roles", plan.describe_roles()),
+            ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
+        ];
+        all.extend(self.deployment.facts());
+        let substitute = plan.describe_substitute_leader(target.tells_leader());
+        all.push(("leader", substitute));
+        let known = |(name, value): (&str, Option<String>)| Some((name.to_owned(), value?));
+        all.into_iter().filter_map(known).collect()
+    }
+
+    /// Returns the fault backends.
+    pub(super) fn fault_backends(&self) -> FaultBackends {
+        FaultBackends {
+            processes: Some(self.nodes.clone()),
+            network: Some(self.network.clone()),
+            disks: self.disks.clone(),
+            clocks: self.clocks.clone(),
+            admin: self.admin.clone(),
+        }
+    }
+
+    /// See [`Deployment::irregularity`].
+    pub(super) fn irregularity(&self) -> Option<(String, String)> {
+        self.deployment.irregularity()
+    }
+
+    /// Returns the unexpected node exits so far.
+    pub(super) fn deaths(&self) -> Vec<NodeDeath> {
+        self.deaths.lock().clone()
+    }
+
+    /// Returns the faults that the backends currently report as active.
+    pub(super) fn active_faults(&self) -> ActiveFaults {
+        let nodes_with = |predicate: fn(&State) -> bool| {
+            let nodes = Node::first(self.network.nodes());
+            nodes
+                .filter(|node| self.roster.get(*node).is_none())
+                .filter(|node| predicate(&self.nodes.state(*node)))
+                .collect()
+        };
+        ActiveFaults {
+            partitions: self.network.cuts().len(),
+            packet_faults: self.network.shapings().len(),
+            disk_faults: self
+                .disks
+                .as_ref()
+                .map_or(0, |disks| disks.ailments().len()),
+            skewed: self
+                .clocks
+                .as_ref()
+                .map_or(Vec::new(), |clocks| clocks.wrong()),
+            paused: nodes_with(|state| matches!(state, State::Paused { .. })),
+            down: nodes_with(|state| matches!(state, State::Absent | State::Ended { .. })),
+        }
+    }
+
+    /// See [`Deployment::stop`].
+    pub(super) fn stop(&self) -> Result<(), RunError> {
+        Ok(self.deployment.stop()?)
+    }
+}
+
+/// Starts the spares, except for those that start when they are added to the cluster.
+fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunError> {
+    for spare in Node::first(plan.processes()).skip(plan.nodes.into()) {
+        if nodes.lifecycle(spare).joins_empty {
+            roster.set(spare, Some(Standing::Outside));
+        } else {
+            nodes.start(spare)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the function that records a node's unexpected exit.
+fn exit_handler(
+    plan: &Plan,
+    setting: &RunSetting,
+    live: Arc<Live>,
+    (deaths, roster): (Deaths, Arc<Roster>),
+    cluster: &Arc<ClusterView>,
+) -> ExitHandler {
+    let clock = setting.clock;
+    let violation = plan.stop_on_violation.then(|| setting.violation.clone());
+    let (cluster, topology) = (cluster.clone(), plan.topology());
+    Box::new(move |death| {
+        if roster.get(death.node).is_none() {
+            live.print_death(&death);
+            let (time, node) = (clock.now(), death.node);
+            deaths.lock().push(NodeDeath { time, death });
+            if cluster.record_exit(node, &topology)
+                && let Some(violation) = &violation
+            {
+                drop(violation.set(format!("{node} crashed")));
+            }
+        }
+    })
+}

@@ -1,0 +1,66 @@
+//! Everything that a run receives from its caller.
+
+use super::cluster_view::ClusterView;
+use super::deployment::{Deployment, ExitHandler};
+use super::error::{DeclarationError, RunError};
+use super::interrupt::Interrupt;
+use super::live::Live;
+use super::load_monitor::CpuMeter;
+use super::watch::FirstViolation;
+use crate::clock::RunClock;
+use crate::evidence::Rerun;
+use crate::plan::Plan;
+use crate::store::RunDirectory;
+use crate::target::parts::Parts;
+use ordeal_workloads::workload::Workload;
+use std::sync::Arc;
+
+/// The resources that a run needs in addition to its plan.
+pub(crate) struct RunSetting {
+    /// The system under test.
+    pub(crate) parts: Parts,
+    /// The first error in the target's own commands or reports.
+    pub(crate) declaration_error: DeclarationError,
+    /// The workload that generates and checks the clients' operations.
+    pub(crate) workload: Arc<dyn Workload>,
+    /// The run directory.
+    pub(crate) directory: RunDirectory,
+    pub(crate) clock: RunClock,
+    /// The source of the run's deployment.
+    pub(crate) site: Box<dyn Site>,
+    /// The request to stop early, made by Ctrl-C or another signal.
+    pub(crate) interrupt: Interrupt,
+    /// The first definite violation, if the plan stops on one.
+    pub(crate) violation: FirstViolation,
+    /// The command line that repeats the run.
+    pub(crate) rerun: Rerun,
+}
+
+/// A place in which a cluster can run.
+pub(crate) trait Site {
+    /// Creates the machines for `plan`.
+    ///
+    /// # Errors
+    /// If a fault backend or the target's files cannot be set up.
+    fn deploy(
+        &self,
+        plan: &Plan,
+        setting: &RunSetting,
+        watchers: Watchers,
+    ) -> Result<Box<dyn Deployment>, RunError>;
+
+    /// Returns the source of the CPU times by which overload is detected.
+    fn cpu_meter(&self) -> CpuMeter;
+
+    /// Returns true if the nodes have network namespaces in which the run can act.
+    fn has_private_network(&self) -> bool {
+        false
+    }
+}
+
+/// The parts of a run that follow what happens on its machines.
+pub(crate) struct Watchers {
+    pub(super) cluster: Arc<ClusterView>,
+    pub(super) live: Arc<Live>,
+    pub(super) on_exit: ExitHandler,
+}
