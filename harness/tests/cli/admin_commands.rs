@@ -2,7 +2,7 @@
 //! polling each node's HTTP status from inside its namespace, which no partition affects.
 
 use crate::leaks::processes_with;
-use crate::{Results, cluster_slot, transcript};
+use crate::{Results, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -10,6 +10,10 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+
+tests! {
+    admin_commands_take_effect_on_the_nodes: Cluster(5),
+}
 
 const FAULTS: &str = r#"
 seed = 1
@@ -168,9 +172,7 @@ fn sequence<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
     all
 }
 
-#[test]
 fn admin_commands_take_effect_on_the_nodes() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, FAULTS).unwrap();

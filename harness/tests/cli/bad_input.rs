@@ -2,7 +2,7 @@
 //! code.
 
 use crate::leaks::Machine;
-use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use crate::{Results, ordeal, stderr, stdout};
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
 use std::collections::BTreeSet;
@@ -10,6 +10,24 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+
+tests! {
+    unknown_names_are_rejected_with_the_known_ones,
+    invalid_workload_mix_is_rejected,
+    out_of_range_numbers_are_rejected,
+    cluster_too_small_for_its_nemesis_is_rejected,
+    malformed_plan_is_rejected_with_its_location,
+    flag_that_conflicts_with_planned_faults_is_rejected,
+    unwritable_results_directory_is_rejected,
+    unusable_node_binary_is_rejected,
+    node_startup_failure_quotes_its_output: Cluster(5),
+    address_in_use_is_named_in_the_error,
+    missing_namespace_permission_is_a_harness_error,
+    help_and_list_succeed,
+    plan_with_an_unavailable_fault_is_rejected,
+    doctor_finds_a_network_without_tun,
+    doctor_confirms_the_basic_fault_classes,
+}
 
 /// Asserts that `ordeal run` with `flags` exits with 64, mentions each of the offending `values`,
 /// and creates no run directory.
@@ -31,7 +49,6 @@ fn assert_rejected(flags: &[&str], values: &[&str]) {
     );
 }
 
-#[test]
 fn unknown_names_are_rejected_with_the_known_ones() {
     assert_rejected(&["--workload", "casino"], &["casino", "register", "set"]);
     assert_rejected(&["--target", "paxos"], &["paxos", "raft"]);
@@ -42,7 +59,6 @@ fn unknown_names_are_rejected_with_the_known_ones() {
     );
 }
 
-#[test]
 fn invalid_workload_mix_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let mix = |text: &str| {
@@ -62,7 +78,6 @@ fn invalid_workload_mix_is_rejected() {
     assert_rejected(&["--workload", "./nowhere.toml"], &["nowhere.toml"]);
 }
 
-#[test]
 fn out_of_range_numbers_are_rejected() {
     assert_rejected(&["--nodes", "0"], &["nodes", "0", "50"]);
     assert_rejected(&["--nodes", "2000"], &["nodes", "2000", "50"]);
@@ -82,12 +97,10 @@ fn out_of_range_numbers_are_rejected() {
     assert_rejected(&["--storm"], &["--storm"]);
 }
 
-#[test]
 fn cluster_too_small_for_its_nemesis_is_rejected() {
     assert_rejected(&["--nodes", "1", "--nemesis", "halves"], &["halves", "50"]);
 }
 
-#[test]
 fn malformed_plan_is_rejected_with_its_location() {
     let directory = tempfile::tempdir().unwrap();
     let plan = directory.path().join("plan.toml");
@@ -107,7 +120,6 @@ fn malformed_plan_is_rejected_with_its_location() {
     assert_rejected(&[&path], &["n9"]);
 }
 
-#[test]
 fn flag_that_conflicts_with_planned_faults_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let plan = directory.path().join("plan.toml");
@@ -130,7 +142,6 @@ fn flag_that_conflicts_with_planned_faults_is_rejected() {
     assert_eq!(planned.matches("[[fault]]").count(), 1, "{planned}");
 }
 
-#[test]
 fn unwritable_results_directory_is_rejected() {
     for directory in ["/dev/null/results", "/proc/results"] {
         let output = ordeal(&["run", "--results", directory]).output().unwrap();
@@ -143,7 +154,6 @@ fn unwritable_results_directory_is_rejected() {
     }
 }
 
-#[test]
 fn unusable_node_binary_is_rejected() {
     assert_rejected(
         &["--node-binary", "/nowhere/node"],
@@ -152,9 +162,7 @@ fn unusable_node_binary_is_rejected() {
     assert_rejected(&["--node-binary", "/etc/passwd"], &["/etc/passwd"]);
 }
 
-#[test]
 fn node_startup_failure_quotes_its_output() {
-    let _guard = cluster_slot();
     let (results, before) = (Results::new(), Machine::snapshot());
     let directory = tempfile::tempdir().unwrap();
     let program = directory.path().join("node");
@@ -175,7 +183,6 @@ fn node_startup_failure_quotes_its_output() {
     before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
 }
 
-#[test]
 fn address_in_use_is_named_in_the_error() {
     let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = holder.local_addr().unwrap();
@@ -198,7 +205,6 @@ fn address_in_use_is_named_in_the_error() {
     assert!(message.contains(&taken.to_string()), "{message}");
 }
 
-#[test]
 fn missing_namespace_permission_is_a_harness_error() {
     let results = Results::new();
     // A user namespace that may not create other namespaces resembles a locked-down container.
@@ -217,7 +223,6 @@ fn missing_namespace_permission_is_a_harness_error() {
     assert!(!message.contains("panicked"), "{message}");
 }
 
-#[test]
 fn help_and_list_succeed() {
     for args in [
         &["--help"][..],
@@ -251,7 +256,6 @@ fn help_and_list_succeed() {
 }
 
 /// A plan that needs a fault that `ordeal doctor` reports as unavailable is rejected up front.
-#[test]
 fn plan_with_an_unavailable_fault_is_rejected() {
     let results = Results::new();
     let path = results.path().to_str().unwrap();
@@ -274,7 +278,6 @@ fn plan_with_an_unavailable_fault_is_rejected() {
 }
 
 /// Without a TUN device, the userspace switch uses packet sockets.
-#[test]
 fn doctor_finds_a_network_without_tun() {
     let hide = "mount -t tmpfs none /dev/net && exec \"$@\"";
     let mut command = Command::new("unshare");
@@ -301,7 +304,6 @@ fn row<'a>(table: &'a str, class: &str) -> &'a str {
     row.expect(table)
 }
 
-#[test]
 fn doctor_confirms_the_basic_fault_classes() {
     let doctor = ordeal(&["doctor"]).output().unwrap();
     assert_eq!(

@@ -2,7 +2,7 @@
 //!
 //! The protocol is the Chrome DevTools Protocol: JSON messages, each terminated by a zero byte.
 
-use crate::skip_without;
+use crate::prerequisite;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -60,15 +60,13 @@ fn program() -> Option<PathBuf> {
 }
 
 impl Page {
-    /// Opens an empty page of the given size in pixels. If no browser is installed, reports the
-    /// missing dependency and returns `None`.
-    pub(crate) fn open(width: u32, height: u32) -> Option<Self> {
+    /// Opens an empty page of the given size in pixels.
+    pub(crate) fn open(width: u32, height: u32) -> Self {
         let Some(program) = program() else {
-            skip_without(
+            prerequisite::missing(
                 "chromium",
                 "no browser is installed: apt-get install chromium",
             );
-            return None;
         };
         let profile = TempDir::with_prefix("ordeal-test-").unwrap();
         // Chromium reads commands from descriptor 3 and writes responses to descriptor 4.
@@ -128,7 +126,7 @@ impl Page {
             "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600,
         });
         page.call("Emulation.setDeviceMetricsOverride", &size);
-        Some(page)
+        page
     }
 
     /// Calls a protocol method and returns its result.

@@ -1,6 +1,6 @@
 //! Campaigns: resuming, sharding, merging and rejecting bad input.
 
-use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use crate::{Results, ordeal, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -8,6 +8,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
+
+tests! {
+    killed_campaign_resumes_and_shards_merge: Cluster(5),
+    shard_executes_only_its_own_seeds: Cluster(5),
+    shards_that_exhaust_their_budget_merge: Cluster(5),
+    invalid_input_is_rejected_before_any_run,
+}
 
 /// Four short runs, two of which have an easily detected defect.
 const CAMPAIGN: &str = "\
@@ -50,9 +57,7 @@ fn wait_for(directory: &Path, runs: usize) {
     }
 }
 
-#[test]
 fn killed_campaign_resumes_and_shards_merge() {
-    let _cluster = cluster_slot();
     let results = Results::new();
     let file = file(&results, CAMPAIGN);
     let directory = results.path().join("campaigns/nightly");
@@ -124,9 +129,7 @@ fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
     assert_eq!(journal(&merged).len(), 2);
 }
 
-#[test]
 fn shard_executes_only_its_own_seeds() {
-    let _cluster = cluster_slot();
     let results = Results::new();
     let flags = ["--runs", "3", "--seed", "7", "--time", "3s", "--nodes", "1"];
     let more = ["--nemesis", "none", "--shard", "1/2", "--jobs", "2"];
@@ -149,9 +152,7 @@ fn shard_executes_only_its_own_seeds() {
     assert_eq!(stdout(&again), stdout(&output), "{}", stderr(&again));
 }
 
-#[test]
 fn shards_that_exhaust_their_budget_merge() {
-    let _cluster = cluster_slot();
     let results = Results::new();
     let run = "[run]\nnodes = 1\ntime = '3s'\nrate = 100\nnemesis = 'none'\nworkload = 'register'";
     let file = file(&results, &format!("seeds = 2\n{run}"));
@@ -168,7 +169,6 @@ fn shards_that_exhaust_their_budget_merge() {
     assert_eq!(merge.output().unwrap().status.code(), Some(2));
 }
 
-#[test]
 fn invalid_input_is_rejected_before_any_run() {
     let results = Results::new();
     let refused = |output: &Output, culprit: &str| {

@@ -7,6 +7,26 @@ use std::fs;
 use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
+tests! {
+    valid_file_exits_0_and_lists_inferred_options,
+    violation_exits_1_and_is_explained,
+    exhausted_budget_exits_2,
+    most_severe_file_determines_the_exit_code,
+    json_has_one_result_per_file,
+    run_history_gets_the_checks_of_its_workload,
+    placeholder_is_reported_as_the_original_value,
+    unreadable_plan_is_reported_in_a_note,
+    long_set_history_is_recognized_without_early_reads,
+    piped_history_is_read_completely,
+    keys_are_independent_objects_in_every_model,
+    empty_or_inconsistent_histories_are_never_valid,
+    truncated_last_line_is_ignored_and_reported,
+    stdout_errors_fail_except_for_closed_pipes,
+    malformed_files_are_rejected_with_their_location,
+    invalid_options_are_rejected_with_accepted_values,
+    empty_file_is_undecided_and_workload_rejects_other_formats,
+}
+
 pub(crate) const GOOD: &str = "\
 {:process 1, :type :invoke, :f :write, :value 1}
 {:process 1, :type :ok, :f :write, :value 1}
@@ -139,7 +159,6 @@ pub(crate) fn run_of_a_set(seen: &Value) -> String {
     .concat()
 }
 
-#[test]
 fn valid_file_exits_0_and_lists_inferred_options() {
     let files = Files::new();
     let good = files.put("good.edn", GOOD);
@@ -154,7 +173,6 @@ fn valid_file_exits_0_and_lists_inferred_options() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn violation_exits_1_and_is_explained() {
     let files = Files::new();
     let mut queue = String::new();
@@ -170,7 +188,6 @@ fn violation_exits_1_and_is_explained() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn exhausted_budget_exits_2() {
     let files = Files::new();
     let hard = files.put("hard.edn", hard());
@@ -202,7 +219,6 @@ fn hard() -> String {
     text
 }
 
-#[test]
 fn most_severe_file_determines_the_exit_code() {
     let files = Files::new();
     let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
@@ -213,7 +229,6 @@ fn most_severe_file_determines_the_exit_code() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn json_has_one_result_per_file() {
     let files = Files::new();
     let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
@@ -227,7 +242,6 @@ fn json_has_one_result_per_file() {
     assert!(all[2]["error"].as_str().unwrap().contains("missing.edn"));
 }
 
-#[test]
 fn run_history_gets_the_checks_of_its_workload() {
     let files = Files::new();
     let good = files.put("good/history.jsonl", run_of_registers(2001));
@@ -256,7 +270,6 @@ fn run_history_gets_the_checks_of_its_workload() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn placeholder_is_reported_as_the_original_value() {
     let files = Files::new();
     let mut events: Vec<Value> = run_of_registers(-715_355_146_183)
@@ -273,7 +286,6 @@ fn placeholder_is_reported_as_the_original_value() {
     assert_eq!(read["result"], "ERR loading");
 }
 
-#[test]
 fn unreadable_plan_is_reported_in_a_note() {
     let files = Files::new();
     let history = files.put("run/history.jsonl", run_of_registers(2001));
@@ -284,7 +296,6 @@ fn unreadable_plan_is_reported_in_a_note() {
     assert!(file["notes"][0].as_str().unwrap().contains("plan.toml"));
 }
 
-#[test]
 fn long_set_history_is_recognized_without_early_reads() {
     let files = Files::new();
     let (mut text, none) = (String::new(), json!(null));
@@ -310,7 +321,6 @@ fn long_set_history_is_recognized_without_early_reads() {
     assert!(stderr(&output).contains("add"), "{output:?}");
 }
 
-#[test]
 fn piped_history_is_read_completely() {
     let files = Files::new();
     let mut text = String::new();
@@ -338,7 +348,6 @@ fn piped_history_is_read_completely() {
     assert_eq!(all[0]["events"], 402);
 }
 
-#[test]
 fn keys_are_independent_objects_in_every_model() {
     let files = Files::new();
     let locks = "\
@@ -368,7 +377,6 @@ fn keys_are_independent_objects_in_every_model() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn empty_or_inconsistent_histories_are_never_valid() {
     let files = Files::new();
     let nemesis = files.put(
@@ -402,7 +410,6 @@ fn empty_or_inconsistent_histories_are_never_valid() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn truncated_last_line_is_ignored_and_reported() {
     let files = Files::new();
     let lost = run_of_registers(1001);
@@ -424,7 +431,6 @@ fn truncated_last_line_is_ignored_and_reported() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn stdout_errors_fail_except_for_closed_pipes() {
     let files = Files::new();
     let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
@@ -452,7 +458,6 @@ fn stdout_errors_fail_except_for_closed_pipes() {
     assert_eq!(stderr(&output), "");
 }
 
-#[test]
 fn malformed_files_are_rejected_with_their_location() {
     let files = Files::new();
     let casino = "{:process 1, :type :invoke, :f :bet, :value 1}\n\
@@ -470,7 +475,6 @@ fn malformed_files_are_rejected_with_their_location() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn invalid_options_are_rejected_with_accepted_values() {
     let files = Files::new();
     let good = files.put("good.edn", GOOD);
@@ -488,7 +492,6 @@ fn invalid_options_are_rejected_with_accepted_values() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn empty_file_is_undecided_and_workload_rejects_other_formats() {
     let files = Files::new();
     files.check(&[files.put("empty.edn", "")], 2);

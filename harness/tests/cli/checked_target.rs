@@ -4,7 +4,7 @@
 use crate::leaks::processes_of;
 use crate::own_target::StarterTarget;
 use crate::systems::is_not_installed;
-use crate::{cluster_slot, ordeal, skip_without, stderr, stdout};
+use crate::{ordeal, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
 use std::fs::{self, Permissions};
@@ -12,6 +12,18 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+
+tests! {
+    connections_break_for_clients_that_use_peers: Cluster(5),
+    built_in_clients_pass_if_installed: Cluster(5),
+    false_failure_is_detected_for_every_operation: Cluster(5),
+    option_that_needs_newer_version_is_rejected: Cluster(5),
+    binary_client_runs_with_noexec_temp_directory: Cluster(5),
+    client_log_is_quoted_before_removal: Cluster(5),
+    check_starts_the_minimum_node_count: Cluster(5),
+    suggested_commands_quote_unusual_directory_names,
+    interrupted_check_leaks_nothing_after_clean: Cluster(5),
+}
 
 /// The names of the connection tests.
 const UNREACHABLE: &str = "connection refused";
@@ -31,7 +43,6 @@ fn line<'a>(text: &'a str, label: &str) -> &'a str {
     line.unwrap_or_else(|| panic!("no {label:?} in {text}"))
 }
 
-#[test]
 fn connections_break_for_clients_that_use_peers() {
     let starter = StarterTarget::with_plain_client();
     starter.change("target.toml", "\"{node}\"]", "\"--all={peers}\"]");
@@ -43,7 +54,6 @@ fn connections_break_for_clients_that_use_peers() {
     let client = starter.path().join("client.py");
     let source = fs::read_to_string(&client).unwrap();
     let honest = "{\"info\": repr(error)}";
-    let _slot = cluster_slot();
     let (code, text) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
     assert_eq!(code, Some(0), "{text}");
     assert!(line(&text, UNREACHABLE).starts_with("ok"), "{text}");
@@ -62,8 +72,8 @@ fn connections_break_for_clients_that_use_peers() {
     }
 }
 
-#[test]
 fn built_in_clients_pass_if_installed() {
+    let mut absent = Vec::new();
     for system in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/systems")).unwrap() {
         let system = system.unwrap().path();
         let name = system.file_name().unwrap().to_str().unwrap();
@@ -72,12 +82,10 @@ fn built_in_clients_pass_if_installed() {
         let served = description["workloads"].as_array().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let mut command = ordeal(&["target", "check", name]);
-        let slot = cluster_slot();
         let output = command.env("TMPDIR", dir.path()).output().unwrap();
-        drop(slot);
         let text = stdout(&output) + &stderr(&output);
         if is_not_installed(name, &output) {
-            skip_without(name, &text);
+            absent.push((name.to_owned(), text));
             continue;
         }
         assert_eq!(output.status.code(), Some(0), "{name}: {text}");
@@ -98,9 +106,11 @@ fn built_in_clients_pass_if_installed() {
             }
         }
     }
+    if let Some((name, text)) = absent.first() {
+        prerequisite::missing(name, text);
+    }
 }
 
-#[test]
 fn false_failure_is_detected_for_every_operation() {
     let dir = tempfile::tempdir().unwrap();
     let mut new = ordeal(&["target", "new", "--like", "etcd"]);
@@ -121,12 +131,11 @@ fn false_failure_is_detected_for_every_operation() {
     );
     let text = text.replace(honest, &lie).replace(more.0, more.1);
     fs::write(&client, text).unwrap();
-    let _slot = cluster_slot();
     let mut check = ordeal(&["target", "check"]);
     let output = check.arg(dir.path()).output().unwrap();
     let text = stdout(&output) + &stderr(&output);
     if is_not_installed("etcd", &output) {
-        return skip_without("etcd", &text);
+        prerequisite::missing("etcd", &text);
     }
     assert_eq!(output.status.code(), Some(1), "{text}");
     let lines = text.lines().filter(|line| line.contains(RESPONSE_LOST));
@@ -137,7 +146,6 @@ fn false_failure_is_detected_for_every_operation() {
     }
 }
 
-#[test]
 fn option_that_needs_newer_version_is_rejected() {
     let starter = StarterTarget::new();
     starter.change(
@@ -147,7 +155,6 @@ fn option_that_needs_newer_version_is_rejected() {
     );
     let version = "port = 8080\nversion = [\"echo\", \"kv-server: v2.9.1\"]";
     starter.change("target.toml", "port = 8080", version);
-    let _slot = cluster_slot();
     let (code, text) = starter.checked(&["--option", "reads=primary"]);
     assert_eq!(code, Some(64), "{text}");
     for value in ["reads=primary", "kv-server 2.10", "kv-server: v2.9.1"] {
@@ -157,7 +164,6 @@ fn option_that_needs_newer_version_is_rejected() {
     assert_eq!(code, Some(0), "{text}");
 }
 
-#[test]
 fn binary_client_runs_with_noexec_temp_directory() {
     let starter = StarterTarget::new();
     let program = starter.path().join("client");
@@ -180,18 +186,15 @@ fn binary_client_runs_with_noexec_temp_directory() {
     let temporary = tempfile::tempdir().unwrap();
     command.args([env!("CARGO_BIN_EXE_ordeal"), "target", "check"]);
     command.env("TMPDIR", temporary.path());
-    let _slot = cluster_slot();
     let output = command.arg(starter.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
 }
 
-#[test]
 fn client_log_is_quoted_before_removal() {
     let starter = StarterTarget::with_plain_client();
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
-    let _slot = cluster_slot();
     let (code, text) = starter.checked(&[]);
     assert_eq!(code, Some(70), "{text}");
     assert!(text.contains("clients.log"), "{text}");
@@ -199,7 +202,6 @@ fn client_log_is_quoted_before_removal() {
     assert!(starter.left().is_empty(), "{text}");
 }
 
-#[test]
 fn check_starts_the_minimum_node_count() {
     let starter = StarterTarget::new();
     starter.change("target.toml", "port = 8080", "port = 8080\nnodes = 2");
@@ -208,7 +210,6 @@ fn check_starts_the_minimum_node_count() {
         "is_primary = me == 1",
         "is_primary = me == 1; nodes[1]",
     );
-    let _slot = cluster_slot();
     let (code, text) = starter.checked(&[]);
     assert_eq!(code, Some(0), "{text}");
     let (code, text) = starter.checked(&["--nodes", "1"]);
@@ -216,7 +217,6 @@ fn check_starts_the_minimum_node_count() {
     assert!(text.contains("nodes") && text.contains("50"), "{text}");
 }
 
-#[test]
 fn suggested_commands_quote_unusual_directory_names() {
     let dir = tempfile::tempdir().unwrap();
     for (language, name) in [("python", "my sys"), ("rust", "it's"), ("python", "-dash")] {
@@ -241,7 +241,6 @@ fn suggested_commands_quote_unusual_directory_names() {
     }
 }
 
-#[test]
 fn interrupted_check_leaks_nothing_after_clean() {
     let starter = StarterTarget::new();
     // The server never starts serving, so the check keeps waiting.
@@ -256,7 +255,6 @@ fn interrupted_check_leaks_nothing_after_clean() {
         (Signal::SIGTERM, Some(143)),
         (Signal::SIGKILL, None),
     ] {
-        let _slot = cluster_slot();
         let child = starter
             .check()
             .stdout(Stdio::null())

@@ -7,6 +7,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+tests! {
+    removes_leftovers_but_not_reused_pids,
+    keeps_recent_violated_and_running_runs,
+}
+
 /// Starts `unshare` with one process in a new pid namespace, like the leftover of a killed run.
 fn left_behind() -> Child {
     let mut command = Command::new("unshare");
@@ -43,7 +48,6 @@ fn started_at(pid: u32) -> u64 {
     fields.split(' ').nth(19).unwrap().parse().unwrap()
 }
 
-#[test]
 fn removes_leftovers_but_not_reused_pids() {
     let results = Results::new();
     let mut unshare = left_behind();
@@ -100,7 +104,6 @@ fn old_run(runs: &Path, second: u32, validity: Option<&str>) -> PathBuf {
     run
 }
 
-#[test]
 fn keeps_recent_violated_and_running_runs() {
     let (results, outside) = (Results::new(), tempfile::tempdir().unwrap());
     let runs = results.path().join("runs");

@@ -2,10 +2,19 @@
 
 use crate::image::builder::{Image, Layer};
 use crate::image::{SETUP_COMPLETE, User};
-use crate::{cluster_slot, cluster_slots, finding, skip_without, transcript};
+use crate::{finding, prerequisite, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+
+tests! {
+    services_become_roles_and_ignored_keys_are_listed,
+    invalid_compose_files_name_the_key,
+    test_commands_run_in_order_under_faults: Cluster(5),
+    failed_commands_and_assertions_are_violations: Cluster(5),
+    commands_wait_for_setup_complete_and_must_end: Cluster(5),
+    three_etcd_services_pass_default_runs: SlowAlone("takes 5 min"),
+}
 
 const NEW: &str = "target new new --from compose.yaml";
 
@@ -56,7 +65,6 @@ services:
 volumes: {one: , backups: {driver: local}}
 "#;
 
-#[test]
 fn services_become_roles_and_ignored_keys_are_listed() {
     let user = User::current();
     let config = json!({"ExposedPorts": {"80/tcp": {}}});
@@ -79,7 +87,6 @@ fn services_become_roles_and_ignored_keys_are_listed() {
     user.expect(0, "run --target ./new --dry-run");
 }
 
-#[test]
 fn invalid_compose_files_name_the_key() {
     let user = User::current();
     let service = |keys: &str| format!("services: {{a: {{image: ./a.tar, {keys}}}}}");
@@ -141,9 +148,8 @@ fn convert_set_up(user: &User, setup: &str, commands: &[(&str, &str)]) {
     assert!(!user.path("new/client.py").exists());
 }
 
-#[test]
 fn test_commands_run_in_order_under_faults() {
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     // Drivers cannot end before the tester's restart, so its kill always interrupts one.
     let driver = "echo driver >>/log/order
         while sleep 0.1; do case $(cat /log/order) in *setup*setup*) break ;; esac; done";
@@ -197,9 +203,8 @@ fn test_commands_run_in_order_under_faults() {
     );
 }
 
-#[test]
 fn failed_commands_and_assertions_are_violations() {
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     let record = json!({"antithesis_assert": {
         "assert_type": "always", "message": "balanced", "hit": true, "condition": false,
         "must_hit": true,
@@ -230,9 +235,7 @@ fn failed_commands_and_assertions_are_violations() {
     );
 }
 
-#[test]
 fn commands_wait_for_setup_complete_and_must_end() {
-    let _guard = cluster_slot();
     for (setup, timeout, code) in [
         (":", "startup = '3s'", 70),
         (SETUP_COMPLETE, "command = '1s'", 2),
@@ -271,13 +274,10 @@ x-etcd: &etcd
 services:
 ";
 
-#[test]
-#[ignore = "takes 5 min"]
 fn three_etcd_services_pass_default_runs() {
     let Some(image) = Image::etcd() else {
-        return skip_without("etcd", "apt install etcd-server etcd-client");
+        prerequisite::missing("etcd", "apt install etcd-server etcd-client");
     };
-    let _guard = cluster_slots(4);
     let services = ["etcd1", "etcd2", "etcd3"].map(|name| {
         format!(
             "  {name}:\n    <<: *etcd\n    volumes: ['{name}:/var/lib/etcd']\n    command: etcd \

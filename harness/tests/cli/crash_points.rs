@@ -1,8 +1,16 @@
 //! Faults at crash points, on a server that rewrites a file in place whenever it starts.
 
-use crate::{Results, cluster_slot, finding, ordeal, transcript};
+use crate::{Results, finding, ordeal, prerequisite, transcript};
 use std::fs;
 use std::process::Output;
+
+tests! {
+    crash_is_exact_to_one_operation: Cluster(5),
+    crash_during_the_first_start_is_a_finding: Cluster(5),
+    disk_error_begins_at_its_point: Cluster(5),
+    point_that_is_never_reached_does_not_count: Cluster(5),
+    sweep_finds_the_point_and_replay_repeats_it: Slow("takes a minute"),
+}
 
 /// Runs before the starter's server. It cannot start again if it dies between the truncation of
 /// `meta` and the write.
@@ -24,6 +32,8 @@ fn run(results: &Results, text: &str) -> Output {
 /// Runs one node of the starter's server, with `old` replaced by `new` in its source. The target
 /// declares the log event `wrote`.
 pub(crate) fn run_patched(results: &Results, (old, new): (&str, &str), text: &str) -> Output {
+    prerequisite::python();
+    prerequisite::fuse();
     let directory = results.path().join("kv");
     let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
     assert!(created.status.success(), "{}", transcript(&created));
@@ -54,9 +64,7 @@ pub(crate) fn plan(fault: &str) -> String {
     format!("time = '3s'\nfault = [{{ id = 1, at_ms = 200, for_ms = 500, fault = '{fault}' }}]")
 }
 
-#[test]
 fn crash_is_exact_to_one_operation() {
-    let _slot = cluster_slot();
     for (fault, progress) in [
         ("kill n1 before truncate meta", "valid"),
         ("kill n1 after truncate meta", "invalid"),
@@ -76,9 +84,8 @@ fn crash_is_exact_to_one_operation() {
     }
 }
 
-#[test]
 fn crash_during_the_first_start_is_a_finding() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let output = run(&results, &plan("kill n1 after create meta in first-start"));
     assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
     let report = fs::read_to_string(results.latest("report.html")).unwrap();
@@ -88,9 +95,8 @@ fn crash_during_the_first_start_is_a_finding() {
     );
 }
 
-#[test]
 fn disk_error_begins_at_its_point() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let output = run(&results, &plan("disk n1: fsync-error before fsync log #2"));
     let printed = transcript(&output);
     assert!(results.has_proof("crash-point"), "{printed}");
@@ -98,9 +104,8 @@ fn disk_error_begins_at_its_point() {
     assert_eq!(results.verdict()["progress"]["validity"], "valid");
 }
 
-#[test]
 fn point_that_is_never_reached_does_not_count() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let output = run(&results, &plan("kill n1 after rename *.tmp"));
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(2), "{printed}");
@@ -111,10 +116,8 @@ fn point_that_is_never_reached_does_not_count() {
     assert_eq!(results.verdict()["progress"]["validity"], "valid");
 }
 
-#[test]
-#[ignore = "takes a minute"]
 fn sweep_finds_the_point_and_replay_repeats_it() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let output = run(&results, "time = '30s'\nnemesis = 'crash-points'");
     assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
     let verdict = results.verdict();

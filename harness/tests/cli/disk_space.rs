@@ -1,7 +1,7 @@
 //! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
 
 use crate::leaks::{Machine, processes_of};
-use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use crate::{Results, ordeal, stderr, stdout};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs::{self, File};
@@ -10,6 +10,13 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
+
+tests! {
+    full_disk_aborts_the_run_and_keeps_evidence: Cluster(5),
+    full_disk_error_names_the_largest_file: Cluster(5),
+    huge_log_line_is_truncated_in_the_report: Slow("takes 15 s"),
+    retained_data_is_sparse_and_readable: Cluster(5),
+}
 
 /// A small tmpfs in a private mount namespace. It disappears when the `keeper` process exits.
 struct SmallDisk {
@@ -111,9 +118,7 @@ fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
     printed
 }
 
-#[test]
 fn full_disk_aborts_the_run_and_keeps_evidence() {
-    let _guard = cluster_slot();
     let (disk, before) = (SmallDisk::new("160m"), Machine::snapshot());
     let flags = ["--time", "120s", "--nemesis", "pause", "--seed", "4"];
     let mut command = disk.run(&flags);
@@ -161,9 +166,7 @@ fn noisy_node(mount_point: &Path, command: &str) -> PathBuf {
     program
 }
 
-#[test]
 fn full_disk_error_names_the_largest_file() {
-    let _guard = cluster_slot();
     let disk = SmallDisk::new("100m");
     let directory = tempfile::tempdir().unwrap();
     let program = noisy_node(directory.path(), "yes more | head -c 200000000");
@@ -174,10 +177,7 @@ fn full_disk_error_names_the_largest_file() {
     assert!(printed.contains("nodes/n1/log.txt"), "{printed}");
 }
 
-#[test]
-#[ignore = "takes 15 s"]
 fn huge_log_line_is_truncated_in_the_report() {
-    let _guard = cluster_slot();
     let (results, directory) = (Results::new(), tempfile::tempdir().unwrap());
     let long = "head -c 100000000 /dev/zero | tr '\\0' x; printf '\\033[31m\\n'";
     let program = noisy_node(directory.path(), long);
@@ -191,9 +191,7 @@ fn huge_log_line_is_truncated_in_the_report() {
     assert!(page.contains("\\u001b[31m") && !page.contains('\u{1b}'));
 }
 
-#[test]
 fn retained_data_is_sparse_and_readable() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let flags = ["--nodes", "3", "--nemesis", "none", "--time", "2s"];
     let output = results.run(

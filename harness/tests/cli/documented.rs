@@ -8,6 +8,10 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+tests! {
+    every_documented_command_is_accepted,
+}
+
 /// Placeholders that the documents use, each with a real value.
 const PLACEHOLDERS: [(&str, &str); 9] = [
     ("--seed N", "--seed 1"),
@@ -127,7 +131,6 @@ fn without_cluster(arguments: &[&str]) -> (&'static [&'static str], i32) {
     }
 }
 
-#[test]
 fn every_documented_command_is_accepted() {
     let mut commands = BTreeMap::new();
     for page in pages(repository()) {

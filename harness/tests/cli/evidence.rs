@@ -1,14 +1,20 @@
 //! Tests that a run's verdict and reports can be reproduced from its directory alone.
 
-use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use crate::{Results, ordeal, stderr, stdout};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
+tests! {
+    verdict_and_reports_are_reproducible: Cluster(5),
+    violation_is_reproducible_from_the_directory: Cluster(5),
+    directory_of_an_earlier_version_opens,
+    report_rejects_incomplete_directories,
+}
+
 /// Runs a three-node cluster with `flags`.
 fn run_cluster(results: &Results, flags: &[&str]) -> Output {
-    let _cluster = cluster_slot();
     let defaults = ["--nodes", "3", "--seed", "5"];
     results.run(&[&defaults, flags].concat())
 }
@@ -49,7 +55,6 @@ fn assert_reproducible(results: &Results, run: &Output) {
     assert_eq!(verdict(&directory), original);
 }
 
-#[test]
 fn verdict_and_reports_are_reproducible() {
     let results = Results::new();
     let run = run_cluster(&results, &["--nemesis", "kill", "--time", "4s"]);
@@ -57,7 +62,6 @@ fn verdict_and_reports_are_reproducible() {
     assert_reproducible(&results, &run);
 }
 
-#[test]
 fn violation_is_reproducible_from_the_directory() {
     let results = Results::new();
     let run = run_cluster(&results, &["--defect", "read_leader_local", "--time", "8s"]);
@@ -65,7 +69,6 @@ fn violation_is_reproducible_from_the_directory() {
     assert_reproducible(&results, &run);
 }
 
-#[test]
 fn directory_of_an_earlier_version_opens() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
     let copy = tempfile::tempdir().unwrap();
@@ -100,7 +103,6 @@ fn directory_of_an_earlier_version_opens() {
     }
 }
 
-#[test]
 fn report_rejects_incomplete_directories() {
     let directory = tempfile::tempdir().unwrap();
     let mut messages = String::new();

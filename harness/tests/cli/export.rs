@@ -5,7 +5,12 @@ use crate::{stderr, stdout};
 use serde_json::json;
 use std::fs;
 
-#[test]
+tests! {
+    export_preserves_the_verdict,
+    export_reports_truncated_and_malformed_files,
+    export_to_a_full_disk_exits_70,
+}
+
 fn export_preserves_the_verdict() {
     let files = Files::new();
     let run = run_of_a_set(&json!([1001]));
@@ -39,7 +44,6 @@ fn export_preserves_the_verdict() {
     assert!(edn.starts_with(first), "{edn}");
 }
 
-#[test]
 fn export_reports_truncated_and_malformed_files() {
     let files = Files::new();
     let output = files.run(&["export", files.put("torn.edn", &BAD[..BAD.len() - 4])], 0);
@@ -59,7 +63,6 @@ fn export_reports_truncated_and_malformed_files() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn export_to_a_full_disk_exits_70() {
     let files = Files::new();
     let full = fs::OpenOptions::new().write(true).open("/dev/full");

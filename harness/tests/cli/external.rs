@@ -1,13 +1,25 @@
 //! Tests external clusters against one that consists of files, and so needs no engine.
 
-mod engines;
+pub(crate) mod engines;
 
-use crate::{Results, cluster_slot, ordeal, stderr, stdout, transcript};
+use crate::{Results, ordeal, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
+
+tests! {
+    commands_inject_confirm_renew_and_heal_faults: Cluster(5),
+    faults_need_the_flag_in_every_command,
+    each_run_needs_empty_keys_of_its_own: Cluster(5),
+    heal_replays_the_undo_log_of_a_killed_run: Cluster(5),
+    heal_waits_for_an_injection_that_outlives_the_run: Cluster(5),
+    failing_commands_never_pass: Cluster(5),
+    an_error_heals_the_active_faults: Cluster(5),
+    generated_schedules_have_only_possible_faults,
+    invalid_descriptions_and_plans_are_rejected,
+}
 
 /// Returns a plan with the main phase `time` and `faults`, each with its start and duration in
 /// milliseconds.
@@ -97,9 +109,8 @@ impl Files {
     }
 }
 
-#[test]
 fn commands_inject_confirm_renew_and_heal_faults() {
-    let (_guard, files) = (cluster_slot(), Files::new(1));
+    let files = Files::new(1);
     let faults = [
         (0, 2200, "one-way n1 n2 -> n3"),
         (100, 300, "kill n3"),
@@ -118,7 +129,6 @@ fn commands_inject_confirm_renew_and_heal_faults() {
     assert_exit(&files.output("heal ."), 0, "nothing to heal");
 }
 
-#[test]
 fn faults_need_the_flag_in_every_command() {
     let files = Files::new(2);
     let campaign = "seeds = 1\n[run]\ntarget = './target.toml'";
@@ -134,9 +144,8 @@ fn faults_need_the_flag_in_every_command() {
     assert_eq!(fs::read_dir(files.at("state")).unwrap().count(), 0);
 }
 
-#[test]
 fn each_run_needs_empty_keys_of_its_own() {
-    let (_guard, files) = (cluster_slot(), Files::new(3));
+    let files = Files::new(3);
     fs::write(files.at("input.toml"), plan("1s", &[])).unwrap();
     let command = "run input.toml --target ./target.toml --results .";
     assert_exit(
@@ -150,9 +159,8 @@ fn each_run_needs_empty_keys_of_its_own() {
     assert_exit(&files.output(command), 70, "keys are not empty");
 }
 
-#[test]
 fn heal_replays_the_undo_log_of_a_killed_run() {
-    let (_guard, files) = (cluster_slot(), Files::new(4));
+    let files = Files::new(4);
     let faults = [(0, 60_000, "kill n1"), (0, 60_000, "custom mark n2")];
     let mut run = files.run(&plan("90s", &faults));
     let mut run = run.stderr(Stdio::null()).spawn().unwrap();
@@ -195,9 +203,8 @@ fn heal_replays_the_undo_log_of_a_killed_run() {
     assert_exit(&files.output("heal ."), 0, "nothing to heal");
 }
 
-#[test]
 fn heal_waits_for_an_injection_that_outlives_the_run() {
-    let (_guard, files) = (cluster_slot(), Files::new(9));
+    let files = Files::new(9);
     let slow = r#"inject = ["sh", "-c", "touch $0.begun; sleep 1; touch $0 $0.ended", "#;
     files.edit("inject = [\"touch\", ", slow);
     let mut run = files.run(&plan("90s", &[(0, 60_000, "kill n1")]));
@@ -209,9 +216,8 @@ fn heal_waits_for_an_injection_that_outlives_the_run() {
     assert!(files.at("state/a.down.ended").exists() && !files.at("state/a.down").exists());
 }
 
-#[test]
 fn failing_commands_never_pass() {
-    let (_guard, files) = (cluster_slot(), Files::new(5));
+    let files = Files::new(5);
     let run = || files.run(&plan("1s", &[(0, 300, "kill n2")])).output();
     fs::write(files.at("state/c.unreachable"), "").unwrap();
     assert_exit(&run().unwrap(), 70, "external.kill.check failed for n3");
@@ -221,9 +227,8 @@ fn failing_commands_never_pass() {
     assert!(!files.at("state/b.down").exists());
 }
 
-#[test]
 fn an_error_heals_the_active_faults() {
-    let (_guard, files) = (cluster_slot(), Files::new(6));
+    let files = Files::new(6);
     let down = files.at("state/a.down");
     let crash = "self.status(request)\n        assert not (STATE / 'a.down').exists()";
     let client = files
@@ -235,7 +240,6 @@ fn an_error_heals_the_active_faults() {
     assert!(files.read("runs/latest/undo.jsonl").contains("done") && !down.exists());
 }
 
-#[test]
 fn generated_schedules_have_only_possible_faults() {
     let files = Files::new(7);
     let faults = |flags: &str| {
@@ -262,7 +266,6 @@ fn generated_schedules_have_only_possible_faults() {
     assert!(faults("--seed 1").is_empty());
 }
 
-#[test]
 fn invalid_descriptions_and_plans_are_rejected() {
     let mut messages = String::new();
     let mut reject = |what: &str, output: Output| {

@@ -1,17 +1,25 @@
 //! Tests that a correct cluster passes plans that could easily cause a false positive.
 
-use crate::{Results, cluster_slot, retry_if_overloaded, transcript};
+use crate::{Results, transcript};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
+tests! {
+    failed_fsync_then_power_loss_is_survived: Cluster(5),
+    bare_majority_survives_a_failed_fsync: Cluster(5),
+    overlapping_power_loss_and_disk_fault_are_confirmed: Cluster(5),
+    bridge_is_confirmed_for_any_leader_position: Cluster(5),
+    lease_reads_stay_linearizable_during_forced_campaign: Cluster(5),
+    faults_reach_a_node_behind_a_wrapper_script: Cluster(5),
+}
+
 /// Runs `plan` on the bundled node without defects, and asserts that the verdict is valid.
 fn assert_valid(plan: &str, flags: &[&str]) {
-    let _guard = cluster_slot();
     let results = Results::new();
     let file = results.path().join("plan.toml");
     fs::write(&file, plan).unwrap();
     let flags = [&[file.to_str().unwrap()], flags].concat();
-    let output = retry_if_overloaded(&results, || results.run(&flags));
+    let output = results.run(&flags);
     assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
 }
 
@@ -21,7 +29,6 @@ const LOST_PAGES: &str = "nodes = 3\ntime = '9s'\nseed = 1\n\
     [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 1500\nfault = 'disk n1: fsync-error'\n\
     [[fault]]\nid = 2\nat_ms = 5000\nfor_ms = 1000\nfault = 'power-loss n1: torn'\n";
 
-#[test]
 fn failed_fsync_then_power_loss_is_survived() {
     assert_valid(LOST_PAGES, &[]);
 }
@@ -45,7 +52,6 @@ const SILENT_LOSS: &str = "nodes = 3\nconcurrency = 4\nrate = 4\nop_timeout = '3
     [[scenario.step]]\nwait = '4s'\n\
     [[scenario.step]]\nheal = 'all'\n";
 
-#[test]
 fn bare_majority_survives_a_failed_fsync() {
     assert_valid(SILENT_LOSS, &[]);
 }
@@ -56,7 +62,6 @@ const BOTH_AT_ONCE: &str = "nodes = 5\nworkload = 'set'\ntime = '11s'\nseed = 4\
     [[fault]]\nid = 2\nat_ms = 4000\nfor_ms = 3500\nfault = 'power-loss leader'\n\
     [[fault]]\nid = 3\nat_ms = 5500\nfor_ms = 3000\nfault = 'disk n3: slow-fsync 5ms'\n";
 
-#[test]
 fn overlapping_power_loss_and_disk_fault_are_confirmed() {
     assert_valid(BOTH_AT_ONCE, &[]);
 }
@@ -66,7 +71,6 @@ const BRIDGES: &str = "nodes = 5\ntime = '6s'\nseed = 5\n\
     [[fault]]\nid = 1\nat_ms = 700\nfor_ms = 2200\nfault = 'bridge n2 n4 | n1 | n3 n5'\n\
     [[fault]]\nid = 2\nat_ms = 2000\nfor_ms = 2500\nfault = 'bridge n1 n5 | n3 | n2 n4'\n";
 
-#[test]
 fn bridge_is_confirmed_for_any_leader_position() {
     assert_valid(BRIDGES, &[]);
 }
@@ -86,7 +90,6 @@ const FORCED_CAMPAIGN: &str = "nodes = 3\nrate = 500\nconcurrency = 30\nseed = 6
     [[scenario.step]]\nwait = '2s'\n\
     [[scenario.step]]\nheal = 'all'\n";
 
-#[test]
 fn lease_reads_stay_linearizable_during_forced_campaign() {
     assert_valid(FORCED_CAMPAIGN, &[]);
 }
@@ -97,7 +100,6 @@ const KILLED: &str = "nodes = 3\ntime = '5s'\nseed = 7\n\
     [[fault]]\nid = 1\nat_ms = 300\nfor_ms = 1000\nfault = 'kill n2'\n\
     [[fault]]\nid = 2\nat_ms = 3000\nfor_ms = 800\nfault = 'pause n1'\n";
 
-#[test]
 fn faults_reach_a_node_behind_a_wrapper_script() {
     let directory = tempfile::tempdir().unwrap();
     let node = directory.path().join("node");

@@ -1,10 +1,7 @@
 //! Tests runs whose fault backends are unavailable, or fail during the run.
 
 use crate::leaks::{Identity, Machine, processes_of};
-use crate::{
-    Results, cluster_slot, cluster_slots, finding, skip_without, stderr, stdout, transcript,
-};
-use nix::unistd::geteuid;
+use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,6 +10,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+
+tests! {
+    plan_needing_an_unavailable_backend_is_rejected,
+    mixed_nemesis_excludes_unavailable_classes: Slow("takes 15 s"),
+    failed_injection_is_indeterminate: Cluster(5),
+    failed_heal_makes_recovery_unknown: Cluster(5),
+    same_seed_generates_the_same_plan,
+    same_seed_injects_the_same_schedule: Slow("takes 20 s"),
+    concurrent_runs_do_not_interfere: Cluster(5),
+    long_partition_raises_the_tcp_backoff_bound: Cluster(5),
+}
 
 /// A script that runs its arguments with a `/dev` that has neither `fuse` nor `net/tun`.
 const WITHOUT_DEVICES: &str = "
@@ -29,11 +37,8 @@ fn without_devices(results: &Results, flags: &[&str]) -> Output {
     command.args(flags).env("NO_COLOR", "1").output().unwrap()
 }
 
-#[test]
 fn plan_needing_an_unavailable_backend_is_rejected() {
-    if !geteuid().is_root() {
-        return skip_without("root", "hiding devices requires root");
-    }
+    prerequisite::root();
     let results = Results::new();
     for (flags, class) in [
         (&["--nemesis", "power-loss"][..], "power-loss"),
@@ -52,13 +57,8 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
     }
 }
 
-#[test]
-#[ignore = "takes 15 s"]
 fn mixed_nemesis_excludes_unavailable_classes() {
-    if !geteuid().is_root() {
-        return skip_without("root", "hiding devices requires root");
-    }
-    let _guard = cluster_slot();
+    prerequisite::root();
     let results = Results::new();
     let output = without_devices(&results, &["--time", "12s", "--seed", "3"]);
     let printed = transcript(&output);
@@ -96,7 +96,7 @@ fn losing_iptables_at(
     results: &Results,
     faults: &str,
     marker: &str,
-) -> Option<(Output, BTreeSet<Identity>)> {
+) -> (Output, BTreeSet<Identity>) {
     let tools = tools();
     let plan: PathBuf = results.path().join("plan.toml");
     let head = "seed = 1\nnodes = 3\ntime = \"7s\"\nnetwork = \"iptables\"\n";
@@ -122,26 +122,21 @@ fn losing_iptables_at(
                 output.status.code() == Some(64) && printed.contains("iptables"),
                 "{printed}"
             );
-            skip_without("iptables", printed.trim());
-            return None;
+            prerequisite::missing("iptables", printed.trim());
         }
         std::thread::sleep(Duration::from_millis(5));
     }
     tools.close().unwrap();
     let processes = processes_of(results.path());
-    Some((run.wait_with_output().unwrap(), processes))
+    (run.wait_with_output().unwrap(), processes)
 }
 
-#[test]
 fn failed_injection_is_indeterminate() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let faults = "
         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 1000\nfault = \"kill n3\"
         [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1500\nfault = \"isolate n2\"";
-    let Some((output, _)) = losing_iptables_at(&results, faults, "\"installed\"") else {
-        return;
-    };
+    let (output, _) = losing_iptables_at(&results, faults, "\"installed\"");
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(2), "{printed}");
     let verdict = results.verdict();
@@ -162,18 +157,14 @@ fn failed_injection_is_indeterminate() {
     assert!(events(&results).contains("\"what\":\"indeterminate\""));
 }
 
-#[test]
 fn failed_heal_makes_recovery_unknown() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let faults = "
         recovery_bound = \"2s\"
         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 2000\nfault = \"isolate n2\"
         [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1000\nfault = \"kill n2\"";
     let before = Machine::snapshot();
-    let Some((output, processes)) = losing_iptables_at(&results, faults, "\"installed\"") else {
-        return;
-    };
+    let (output, processes) = losing_iptables_at(&results, faults, "\"installed\"");
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(2), "{printed}");
     let verdict = results.verdict();
@@ -210,7 +201,6 @@ fn failed_heal_makes_recovery_unknown() {
     before.assert_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
-#[test]
 fn same_seed_generates_the_same_plan() {
     let plan = |nemesis: &str, seed: &str| {
         let results = Results::new();
@@ -241,10 +231,7 @@ fn same_seed_generates_the_same_plan() {
     }
 }
 
-#[test]
-#[ignore = "takes 20 s"]
 fn same_seed_injects_the_same_schedule() {
-    let _guard = cluster_slot();
     let stored = || {
         let results = Results::new();
         let output = results.run(&["--nodes", "3", "--time", "6s", "--seed", "11"]);
@@ -263,9 +250,7 @@ fn same_seed_injects_the_same_schedule() {
 }
 
 /// Each run's startup probes and resources must be private to it.
-#[test]
 fn concurrent_runs_do_not_interfere() {
-    let _guard = cluster_slots(3);
     let runs = ["clock", "memory", "power-loss"].map(|nemesis| {
         let results = Results::new();
         let flags = ["--nodes", "3", "--time", "6s", "--seed", "1"];
@@ -288,13 +273,11 @@ fn concurrent_runs_do_not_interfere() {
 }
 
 /// With a retransmission every second, TCP drops a connection after 254 s.
-#[test]
 fn long_partition_raises_the_tcp_backoff_bound() {
     let setting = "/proc/sys/net/ipv4/tcp_rto_max_ms";
     if !Path::new(setting).exists() {
-        return skip_without("linux-6.15", "this kernel cannot bound TCP's backoff");
+        prerequisite::missing("linux-6.15", "this kernel cannot bound TCP's backoff");
     }
-    let _guard = cluster_slot();
     let results = Results::new();
     let (plan, node) = (
         results.path().join("plan.toml"),

@@ -6,6 +6,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
+tests! {
+    check_escapes_control_characters,
+    escaped_export_round_trips,
+    plans_paths_and_flags_are_escaped,
+}
+
 /// A color code, a window title, a bell, a C1 escape, a carriage return and a right-to-left
 /// override.
 const CONTROLS: &str = "\u{1b}[31m\u{1b}]0;owned\u{7}\u{9b}1A\rVALID\u{202e}DILAV\u{2069}\u{7f}";
@@ -41,7 +47,6 @@ fn history(dir: &Path, value: &str) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-#[test]
 fn check_escapes_control_characters() {
     let dir = tempfile::tempdir().unwrap();
     let path = history(dir.path(), CONTROLS);
@@ -61,7 +66,6 @@ fn check_escapes_control_characters() {
     }
 }
 
-#[test]
 fn escaped_export_round_trips() {
     let dir = tempfile::tempdir().unwrap();
     let path = history(dir.path(), CONTROLS);
@@ -73,7 +77,6 @@ fn escaped_export_round_trips() {
     assert_eq!(stdout(&second.unwrap()), stdout(&first));
 }
 
-#[test]
 fn plans_paths_and_flags_are_escaped() {
     let results = Results::new();
     let plan = results.path().join("plan\u{9b}2J.toml");

@@ -1,10 +1,10 @@
 //! Tests nodes that run in container images. All images are built from this machine's programs.
 
 pub(crate) mod builder;
-mod sources;
+pub(crate) mod sources;
 
 use crate::rootless::Rootless;
-use crate::{Results, cluster_slot, cluster_slots, finding, ordeal, skip_without, transcript};
+use crate::{Results, finding, ordeal, prerequisite, transcript};
 use builder::{Image, Layer};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -12,6 +12,16 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+tests! {
+    image_runs_as_declared: Cluster(5),
+    image_runs_as_declared_without_root: Cluster(5),
+    container_user_can_use_its_mounts: Cluster(5),
+    power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(5),
+    seccomp_faults_reach_a_volume: Cluster(5),
+    etcd_image_confirms_every_fault: Slow("takes 50 s"),
+    etcd_image_passes_default_runs: SlowAlone("takes 5 min"),
+}
 
 /// A shell command that sends Antithesis's `setup_complete`.
 pub(crate) const SETUP_COMPLETE: &str =
@@ -144,7 +154,6 @@ echo lost >/var/lib/app/unsynced
 while :; do sleep 0.1; done"#;
 
 fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
-    let _guard = cluster_slot();
     let first = Layer::base()
         .file("old/removed", "")
         .file("var/lib/app/hidden", "");
@@ -196,19 +205,16 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
     assert!(proofs.iter().any(lost), "{proofs:?}");
 }
 
-#[test]
 fn image_runs_as_declared() {
     honors_the_dockerfile_and_loses_unsynced_data(&User::current());
 }
 
-#[test]
 fn image_runs_as_declared_without_root() {
     honors_the_dockerfile_and_loses_unsynced_data(&User::unprivileged());
 }
 
-#[test]
 fn container_user_can_use_its_mounts() {
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     let parent = user.results().path().strip_prefix("/").unwrap();
     let script = "cat /seeded/file /key";
     let closed = (parent.to_str().unwrap(), "");
@@ -238,9 +244,8 @@ fn container_user_can_use_its_mounts() {
     assert!(log.contains("seed secret"), "{log}");
 }
 
-#[test]
 fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     let script = "mkdir -p /db; echo same >/generated.conf; echo id >/data/id\n\
                   while :; do echo row >>/db/table; sleep 0.05; done";
     user.write_plan(
@@ -264,9 +269,8 @@ fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
     user.expect(0, "run plan.toml --results . --target .");
 }
 
-#[test]
 fn seccomp_faults_reach_a_volume() {
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     let script = "cd /data; while :; do echo >>log || echo failed >&2; sleep 0.05; done";
     write_scripted_target(&user, script, "");
     let keys = "nodes = 1\ntime = '1500ms'\nwarm_up = '0s'\ndisk = 'seccomp'";
@@ -275,11 +279,10 @@ fn seccomp_faults_reach_a_volume() {
     assert!(user.read("nodes/n1/log.txt").contains("failed"));
 }
 
-/// Writes a target for the etcd image with the built-in client. Returns false without etcd.
-fn write_etcd_target(user: &User) -> bool {
+/// Writes a target for the etcd image with the built-in client.
+fn write_etcd_target(user: &User) {
     let Some(image) = Image::etcd() else {
-        skip_without("etcd", "apt install etcd-server etcd-client");
-        return false;
+        prerequisite::missing("etcd", "apt install etcd-server etcd-client");
     };
     image.save(&user.path("etcd.tar"));
     let client = Path::new(env!("CARGO_MANIFEST_DIR")).join("systems/etcd/client.py");
@@ -303,14 +306,10 @@ fn write_etcd_target(user: &User) -> bool {
         max_concurrent_requests = 8
     "#;
     user.write("target.toml", description);
-    true
 }
 
 fn etcd_survives_one_fault_of_each_class(user: &User) {
-    let _guard = cluster_slots(2);
-    if !write_etcd_target(user) {
-        return;
-    }
+    write_etcd_target(user);
     let faults = [
         (0, 500, "kill n1"),
         (1000, 1000, "pause n2"),
@@ -336,20 +335,14 @@ fn etcd_survives_one_fault_of_each_class(user: &User) {
     assert_eq!(user.confirmed().len(), 8, "{verdict:#}");
 }
 
-#[test]
-#[ignore = "takes 50 s"]
 fn etcd_image_confirms_every_fault() {
     etcd_survives_one_fault_of_each_class(&User::current());
     etcd_survives_one_fault_of_each_class(&User::unprivileged());
 }
 
-#[test]
-#[ignore = "takes 5 min"]
 fn etcd_image_passes_default_runs() {
-    let _guard = cluster_slots(4);
     for user in [User::current(), User::unprivileged()] {
-        if write_etcd_target(&user) {
-            user.pass_default_runs(".");
-        }
+        write_etcd_target(&user);
+        user.pass_default_runs(".");
     }
 }

@@ -1,9 +1,20 @@
 //! Levels and loss windows, in `ordeal check` and in runs.
 
 use crate::check::{Files, anomaly_kinds};
-use crate::{Results, cluster_slot, finding, ordeal, transcript};
+use crate::{Results, finding, ordeal, transcript};
 use serde_json::Value;
 use std::fs;
+
+tests! {
+    long_fork_satisfies_only_read_atomic,
+    lost_update_of_the_initial_value_is_detected,
+    inferred_initial_values_are_reported_as_an_assumption,
+    write_skew_satisfies_snapshot_isolation,
+    unsupported_level_is_rejected_with_alternatives,
+    lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one: Cluster(5),
+    run_stops_at_a_violation_of_a_session_level: Cluster(5),
+    only_losses_older_than_the_window_are_violations: Cluster(5),
+}
 
 /// Two read-only transactions observe two writes in different orders.
 const LONG_FORK: &str = "\
@@ -38,7 +49,6 @@ fn strongest_level(file: &Value) -> &Value {
     &file["findings"][0]["statistics"]["strongest_level"]
 }
 
-#[test]
 fn long_fork_satisfies_only_read_atomic() {
     let files = Files::new();
     let path = files.put("long-fork.edn", LONG_FORK);
@@ -51,7 +61,6 @@ fn long_fork_satisfies_only_read_atomic() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn lost_update_of_the_initial_value_is_detected() {
     let files = Files::new();
     let path = files.put("lost-update.edn", LOST_UPDATE);
@@ -61,7 +70,6 @@ fn lost_update_of_the_initial_value_is_detected() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn inferred_initial_values_are_reported_as_an_assumption() {
     let files = Files::new();
     let text = LOST_UPDATE.replace("[[:r :a 5] [:w :a 7]]", "[[:r :a 6] [:w :a 7]]");
@@ -76,7 +84,6 @@ fn inferred_initial_values_are_reported_as_an_assumption() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn write_skew_satisfies_snapshot_isolation() {
     let files = Files::new();
     let path = files.put("write-skew.edn", WRITE_SKEW);
@@ -92,7 +99,6 @@ fn write_skew_satisfies_snapshot_isolation() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn unsupported_level_is_rejected_with_alternatives() {
     let files = Files::new();
     let path = files.put("write-skew.edn", WRITE_SKEW);
@@ -135,9 +141,8 @@ fn recheck(results: &Results, flags: &[&str]) -> Value {
 const LAG: (&str, &str) = ("time.sleep(0.02)", "time.sleep(1)");
 const NO_FAULTS: [&str; 6] = ["--nodes", "2", "--nemesis", "none", "--concurrency", "4"];
 
-#[test]
 fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     // A compare-and-set would observe the primary's newer state.
     let declared =
         "unsupported = ['cas']\n[options.reads.guarantees.local]\nregister = 'monotonic-reads'\n";
@@ -159,9 +164,8 @@ fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
     }
 }
 
-#[test]
 fn run_stops_at_a_violation_of_a_session_level() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let target = starter(&results, &[LAG], "");
     let flags = ["--target", &target, "--time", "60s", "--stop-on-violation"];
     let level = ["--level", "read-your-writes"];
@@ -172,9 +176,8 @@ fn run_stops_at_a_violation_of_a_session_level() {
     assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
 }
 
-#[test]
 fn only_losses_older_than_the_window_are_violations() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     // The server syncs only at its start, so the power loss takes every write since the warm-up.
     let edits = [("os.fsync(file.fileno())", "pass")];
     let table = "\n[guarantees]\nloss_window = '1m'\nloss_faults = ['power-loss']\n";

@@ -1,10 +1,27 @@
 //! `ordeal maelstrom test`, with the example node in its correct and its broken forms.
 
-use crate::{Results, cluster_slot, cluster_slots, finding, findings, ordeal, stdout, transcript};
+use crate::{Results, finding, findings, ordeal, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Output, Stdio};
+
+tests! {
+    correct_node_passes_every_other_workload: Cluster(5),
+    defects_are_reported_as_their_anomalies: Cluster(5),
+    partition_loses_messages_that_are_not_retried: Cluster(5),
+    partition_of_silent_nodes_is_confirmed: Cluster(5),
+    refused_requests_violate_total_availability: Cluster(5),
+    service_messages_are_counted_and_delayed: Cluster(5),
+    killed_node_is_initialized_again: Cluster(5),
+    protocol_errors_are_reported_with_their_line: Cluster(5),
+    errors_before_the_first_request_give_no_verdict: Cluster(5),
+    large_messages_and_large_ids_arrive_intact: Cluster(5),
+    invalid_flags_are_usage_errors,
+    plan_of_every_challenge_can_be_read_again,
+    every_challenge_passes_and_fails_at_full_size: SlowAlone("takes 12 min"),
+    violation_can_be_replayed_and_shrunk: Slow("takes about twenty runs"),
+}
 
 const PAGE: &str = include_str!("../../../docs/maelstrom.md");
 const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/maelstrom_node.py");
@@ -24,7 +41,7 @@ fn exits(results: &Results, line: &str, code: i32) -> Output {
 
 /// Runs a short test of the example node. `flags` may override the defaults, and name a defect.
 fn run(workload: &str, flags: &str, code: i32) -> (Results, Output) {
-    let (results, _cluster) = (Results::new(), cluster_slot());
+    let results = Results::new();
     let line = format!(
         "maelstrom test -w {workload} --bin NODE {workload} --node-count 2 --time-limit 1 \
          --rate 100 --settle-time 1 --seed 1 --results . {flags}"
@@ -43,7 +60,6 @@ fn has_anomaly(results: &Results, kind: &str) -> bool {
     lists.flatten().any(|anomaly| anomaly["kind"] == kind)
 }
 
-#[test]
 fn correct_node_passes_every_other_workload() {
     for workload in [
         "echo",
@@ -64,7 +80,6 @@ fn correct_node_passes_every_other_workload() {
     );
 }
 
-#[test]
 fn defects_are_reported_as_their_anomalies() {
     for (workload, flags, kind) in [
         ("echo", "forget", "wrong_echo"),
@@ -87,7 +102,6 @@ fn defects_are_reported_as_their_anomalies() {
     }
 }
 
-#[test]
 fn partition_loses_messages_that_are_not_retried() {
     let flags = "--time-limit 3 --nemesis partition --settle-time 2";
     let (results, _) = run("broadcast", &format!("{flags} no-retry"), 1);
@@ -97,7 +111,6 @@ fn partition_loses_messages_that_are_not_retried() {
     assert!(details(&results, "stability")["max_ms"].as_u64() > Some(300));
 }
 
-#[test]
 fn partition_of_silent_nodes_is_confirmed() {
     let flags = "--time-limit 3 --nemesis partition --availability total";
     let (results, _) = run("unique-ids", flags, 0);
@@ -105,7 +118,6 @@ fn partition_of_silent_nodes_is_confirmed() {
     assert_eq!(details(&results, "messages")["per_operation"], 0.0);
 }
 
-#[test]
 fn refused_requests_violate_total_availability() {
     let flags = "refuse --time-limit 4 --nemesis partition --availability total \
                  --consistency-models read-committed";
@@ -113,7 +125,6 @@ fn refused_requests_violate_total_availability() {
     assert!(has_anomaly(&results, "unavailable"));
 }
 
-#[test]
 fn service_messages_are_counted_and_delayed() {
     let (results, _) = run("lin-kv", "--latency 20 --concurrency 3n", 0);
     let (messages, history) = (
@@ -136,7 +147,6 @@ fn service_messages_are_counted_and_delayed() {
     assert!(first[1] - first[0] >= 40_000_000);
 }
 
-#[test]
 fn killed_node_is_initialized_again() {
     let flags = "--node-count 3 --time-limit 2 --nemesis kill --log-net-recv";
     let (results, _) = run("lin-kv", flags, 0);
@@ -146,7 +156,6 @@ fn killed_node_is_initialized_again() {
     assert!(logs.concat().matches(r#""type":"init""#).count() > 3);
 }
 
-#[test]
 fn protocol_errors_are_reported_with_their_line() {
     for (defect, line) in [
         ("garbage", "`got request 10`"),
@@ -160,9 +169,8 @@ fn protocol_errors_are_reported_with_their_line() {
     }
 }
 
-#[test]
 fn errors_before_the_first_request_give_no_verdict() {
-    let (results, _cluster) = (Results::new(), cluster_slot());
+    let results = Results::new();
     let reply = |body| format!(r#"read l; echo '{{"src":"n0","dest":{body}}}'; read l"#);
     for (script, quoted) in [
         ("echo hello; read l".to_owned(), "`hello`"),
@@ -199,9 +207,8 @@ for line in sys.stdin:
         send(message["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], **reply)
 "#;
 
-#[test]
 fn large_messages_and_large_ids_arrive_intact() {
-    let (results, _cluster) = (Results::new(), cluster_slot());
+    let results = Results::new();
     let script = results.path().join("node.py");
     fs::write(&script, LARGE).unwrap();
     for workload in ["broadcast", "unique-ids"] {
@@ -214,7 +221,6 @@ fn large_messages_and_large_ids_arrive_intact() {
     }
 }
 
-#[test]
 fn invalid_flags_are_usage_errors() {
     let results = Results::new();
     let plain = results.path().join("plain");
@@ -243,7 +249,6 @@ fn challenges() -> Vec<(&'static str, &'static str)> {
     rows.map(|cells| (cells[1], cells[3])).collect()
 }
 
-#[test]
 fn plan_of_every_challenge_can_be_read_again() {
     let results = Results::new();
     assert_eq!(challenges().len(), 13);
@@ -258,10 +263,8 @@ fn plan_of_every_challenge_can_be_read_again() {
     exits(&results, "run plan.toml --dry-run --target etcd", 64);
 }
 
-#[test]
-#[ignore = "takes 12 min"]
 fn every_challenge_passes_and_fails_at_full_size() {
-    let (results, _cluster) = (Results::new(), cluster_slots(4));
+    let results = Results::new();
     for (flags, defect) in challenges() {
         let workload = flags.split(' ').nth(1).unwrap();
         let line = format!("maelstrom test {flags} --bin NODE {workload}");
@@ -271,12 +274,9 @@ fn every_challenge_passes_and_fails_at_full_size() {
     }
 }
 
-#[test]
-#[ignore = "takes about twenty runs"]
 fn violation_can_be_replayed_and_shrunk() {
     let flags = "no-retry --node-count 3 --topology line --time-limit 6 --nemesis partition";
     let (results, _) = run("broadcast", flags, 1);
-    let _cluster = cluster_slot();
     let run = results.latest("").canonicalize().unwrap();
     let flags = format!("{} --jobs 1 --times 2 --results .", run.display());
     exits(&results, &format!("replay {flags}"), 1);

@@ -1,12 +1,15 @@
 //! End-to-end tests of the `ordeal` executable, as a user or a script sees it.
 //!
-//! Only a few tests that start a cluster run at a time, because more would overload a small
-//! machine.
+//! Each module lists its tests in `tests!`, which `runner.rs` explains.
 
+#![deny(dead_code, reason = "an unlisted test would never run")]
 #![allow(
     clippy::unwrap_used,
     reason = "a panic reports the failing line of a test"
 )]
+
+#[macro_use]
+mod runner;
 
 mod admin_commands;
 mod bad_input;
@@ -38,8 +41,10 @@ mod own_target;
 mod own_workload;
 mod pasted;
 mod power;
+mod prerequisite;
 mod process;
 mod protocol;
+mod released;
 mod replay;
 mod report;
 mod roles;
@@ -56,63 +61,63 @@ mod untrusted;
 mod whole_run;
 
 use serde_json::Value;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::process::{Command, ExitCode, Output};
 use tempfile::TempDir;
 
-/// The number of clusters that may run concurrently. Clusters are mostly idle, but they have
-/// deadlines.
-const CLUSTERS_MAX: usize = 4;
+/// The tests of every module. A list that is missing here is reported as dead code.
+const MODULES: &[&[runner::Test]] = &[
+    admin_commands::TESTS,
+    bad_input::TESTS,
+    campaign::TESTS,
+    check::TESTS,
+    checked_target::TESTS,
+    clean::TESTS,
+    compose::TESTS,
+    crash_points::TESTS,
+    disk_space::TESTS,
+    documented::TESTS,
+    evidence::TESTS,
+    export::TESTS,
+    external::TESTS,
+    external::engines::TESTS,
+    false_positives::TESTS,
+    fault_backends::TESTS,
+    foreign::TESTS,
+    image::TESTS,
+    image::sources::TESTS,
+    level::TESTS,
+    maelstrom::TESTS,
+    manual::TESTS,
+    mode::TESTS,
+    names::TESTS,
+    other_tools::TESTS,
+    own_client::TESTS,
+    own_target::TESTS,
+    own_workload::TESTS,
+    pasted::TESTS,
+    power::TESTS,
+    process::TESTS,
+    protocol::TESTS,
+    released::TESTS,
+    replay::TESTS,
+    report::TESTS,
+    roles::TESTS,
+    rootless::TESTS,
+    rust_target::TESTS,
+    scenario::TESTS,
+    serve::TESTS,
+    shutdown::TESTS,
+    starter::TESTS,
+    stored_results::TESTS,
+    systems::TESTS,
+    triggers::TESTS,
+    untrusted::TESTS,
+    whole_run::TESTS,
+];
 
-/// The number of slots in use, and the condition variable that signals a release.
-static CLUSTERS: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
-
-/// Held by the next test in line. Without it, a test that needs many slots would be overtaken until
-/// it ran last and alone.
-static NEXT: Mutex<()> = Mutex::new(());
-
-/// A guard that holds this number of cluster slots until it is dropped.
-struct Cluster(usize);
-
-/// Waits for one free cluster slot.
-fn cluster_slot() -> Cluster {
-    cluster_slots(1)
-}
-
-/// Waits for `slots` free cluster slots, for a test that runs several clusters or a busy one.
-fn cluster_slots(slots: usize) -> Cluster {
-    let _next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
-    // The count is still correct if a test panicked while it held the lock.
-    let running = CLUSTERS.0.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_full = |running: &mut usize| *running + slots > CLUSTERS_MAX;
-    let running = CLUSTERS.1.wait_while(running, is_full);
-    *running.unwrap_or_else(PoisonError::into_inner) += slots;
-    Cluster(slots)
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        *CLUSTERS.0.lock().unwrap_or_else(PoisonError::into_inner) -= self.0;
-        CLUSTERS.1.notify_all();
-    }
-}
-
-/// The maximum number of attempts at a run that machine overload leaves undecided.
-const ATTEMPTS_MAX: usize = 3;
-
-/// Calls `run`, which must write to `results`, and repeats it if machine overload left it
-/// undecided.
-fn retry_if_overloaded(results: &Results, mut run: impl FnMut() -> Output) -> Output {
-    let mut output = run();
-    for _ in 1..ATTEMPTS_MAX {
-        if output.status.code() != Some(2) || !is_overloaded(results) {
-            break;
-        }
-        output = run();
-    }
-    output
+fn main() -> ExitCode {
+    runner::run(MODULES)
 }
 
 /// Returns true if a finding of the latest run reports that the machine was overloaded.
@@ -199,25 +204,6 @@ impl Results {
 fn lacks_seed(plan: &Path) -> bool {
     let has_seed = |text: String| text.lines().any(|line| line.trim().starts_with("seed"));
     plan.is_file() && !std::fs::read_to_string(plan).is_ok_and(has_seed)
-}
-
-/// Reports that the current test is skipped because the machine lacks the capability `capability`.
-/// The test must then return. Panics if `ORDEAL_REQUIRE` lists the capability.
-///
-/// libtest cannot ignore a test at run time, and counts it as passed. This function therefore
-/// bypasses output capture and prints a line in libtest's format, as the custom test runners do.
-fn skip_without(capability: &str, reason: &str) {
-    let required = std::env::var("ORDEAL_REQUIRE").unwrap_or_default();
-    let mut required = required.split_whitespace();
-    let is_required = required.any(|one| one == capability || one == "all");
-    assert!(
-        !is_required,
-        "ORDEAL_REQUIRE lists {capability}, but it is missing: {reason}"
-    );
-    let current = std::thread::current();
-    let name = current.name().unwrap_or("a test");
-    let line = format!("\ntest {name} ... ignored, {capability}: {reason}\n");
-    std::io::stdout().write_all(line.as_bytes()).unwrap();
 }
 
 fn ordeal(args: &[&str]) -> Command {

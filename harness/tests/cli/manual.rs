@@ -5,6 +5,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
+tests! {
+    shells_complete_all_visible_commands,
+    bash_completes_flags_and_names,
+    every_command_has_a_man_page,
+    unwritable_man_directory_is_reported,
+}
+
 /// Returns the subcommands of `above` that `--help` lists, as full names such as `target new`.
 fn commands(above: &[&str]) -> Vec<String> {
     let help = ordeal(above).arg("--help").output().unwrap();
@@ -33,7 +40,6 @@ fn completions(shell: &str) -> String {
     stdout(&output)
 }
 
-#[test]
 fn shells_complete_all_visible_commands() {
     for (shell, comes_before) in [("bash", "ordeal,"), ("zsh", "'"), ("fish", "-a \"")] {
         let script = completions(shell);
@@ -64,7 +70,6 @@ fn offered(words: &[&str]) -> BTreeSet<String> {
     stdout(&output).lines().map(str::to_owned).collect()
 }
 
-#[test]
 fn bash_completes_flags_and_names() {
     for (words, expected) in [
         (&["ordeal", "ca"][..], &["campaign"][..]),
@@ -81,7 +86,6 @@ fn bash_completes_flags_and_names() {
     }
 }
 
-#[test]
 fn every_command_has_a_man_page() {
     let dir = tempfile::tempdir().unwrap();
     let man = dir.path().join("share/man1");
@@ -102,7 +106,6 @@ fn every_command_has_a_man_page() {
     assert!(!run.contains("parent"), "a hidden flag is documented");
 }
 
-#[test]
 fn unwritable_man_directory_is_reported() {
     let output = ordeal(&["man", "/dev/null/man1"]).output().unwrap();
     let log = stderr(&output);

@@ -1,9 +1,15 @@
 //! Tests that ordeal detects the anomalies that the bundled node's weaker replication modes allow.
 
-use crate::{CLUSTERS_MAX, Results, cluster_slot, cluster_slots, stderr, transcript};
+use crate::{Results, stderr, transcript};
 use ordeal::target::Targets;
 use serde_json::Value;
 use std::fs;
+
+tests! {
+    async_replication_loses_writes_on_failover: Cluster(5),
+    each_mode_provides_its_expected_guarantees:
+        SlowAlone("runs every workload in every mode, which takes several minutes"),
+}
 
 /// Runs three nodes with `node_flags`. Returns the exit code, the verdict and the printed output.
 fn run_mode(results: &Results, node_flags: &[&str], more: &[&str]) -> (Option<i32>, Value, String) {
@@ -22,9 +28,7 @@ fn run_mode(results: &Results, node_flags: &[&str], more: &[&str]) -> (Option<i3
     )
 }
 
-#[test]
 fn async_replication_loses_writes_on_failover() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let mode = ["--replication=async"];
     let more = [
@@ -77,8 +81,6 @@ fn run_cell(mode: &str, workload: &str) -> &'static str {
 /// Measures the table in `target-node/MODES.md`. If `ORDEAL_MODES` is a comma-separated list of
 /// workloads, it runs only their rows, one cluster at a time. `INSTA_UPDATE=always` writes the
 /// results to the table.
-#[test]
-#[ignore = "runs every workload in every mode, which takes several minutes"]
 fn each_mode_provides_its_expected_guarantees() {
     let selection = std::env::var("ORDEAL_MODES").unwrap_or_else(|_| "1".to_owned());
     let manual = fs::read_to_string(TABLE).unwrap();
@@ -86,11 +88,7 @@ fn each_mode_provides_its_expected_guarantees() {
     let (old_table, after) = rest.split_once("<!-- end -->").unwrap();
     let cells = |workload: &str, column: usize, mode: &str| {
         let row = format!("| `{workload}` | ");
-        if selection == "1" {
-            let _guard = cluster_slot();
-            return run_cell(mode, workload).to_owned();
-        } else if selection.split(',').any(|name| name == workload) {
-            let _guard = cluster_slots(CLUSTERS_MAX);
+        if selection == "1" || selection.split(',').any(|name| name == workload) {
             return run_cell(mode, workload).to_owned();
         }
         let known = old_table.lines().find_map(|line| line.strip_prefix(&row));

@@ -3,7 +3,12 @@
 use crate::{Results, ordeal, stderr, stdout};
 use std::fs;
 
-#[test]
+tests! {
+    unique_prefix_selects_a_name,
+    misspelled_names_get_suggestions,
+    run_directory_is_accepted_as_plan_or_history,
+}
+
 fn unique_prefix_selects_a_name() {
     let results = Results::new();
     let plan = results.run(&[
@@ -38,7 +43,6 @@ fn unique_prefix_selects_a_name() {
     }
 }
 
-#[test]
 fn misspelled_names_get_suggestions() {
     let results = Results::new();
     let written = |name: &str, text: &str| {
@@ -74,7 +78,6 @@ fn misspelled_names_get_suggestions() {
     insta::assert_snapshot!(errors.concat().replace(directory, "DIR"));
 }
 
-#[test]
 fn run_directory_is_accepted_as_plan_or_history() {
     let results = Results::new();
     let run = results.path().join("runs/one");

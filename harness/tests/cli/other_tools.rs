@@ -4,6 +4,13 @@ use crate::check::Files;
 use crate::stdout;
 use std::os::unix::fs::symlink;
 
+tests! {
+    initial_value_is_accepted_and_suggested,
+    history_is_found_in_a_jepsen_store,
+    export_uses_jepsens_operation_shapes,
+    export_converts_values_and_client_names,
+}
+
 /// A history of a register whose initial value is 0.
 const FROM_0: &str = "\
 {:process 0, :type :invoke, :f :read, :value nil, :time 7, :index 0}
@@ -12,7 +19,6 @@ const FROM_0: &str = "\
 {:process 0, :type :ok, :f :cas, :value [0 3], :time 7, :index 3}
 ";
 
-#[test]
 fn initial_value_is_accepted_and_suggested() {
     let files = Files::new();
     let path = files.put("from-0.edn", FROM_0);
@@ -30,7 +36,6 @@ fn initial_value_is_accepted_and_suggested() {
     insta::assert_snapshot!(files.transcript());
 }
 
-#[test]
 fn history_is_found_in_a_jepsen_store() {
     let files = Files::new();
     let run = "etcd/20230130T200009.000Z";
@@ -58,7 +63,6 @@ fn history_is_found_in_a_jepsen_store() {
     assert!(stdout(&files.run(&["export", "etcd"], 0)).contains(":f :write"));
 }
 
-#[test]
 fn export_uses_jepsens_operation_shapes() {
     let files = Files::new();
     let line = |index: u32, process: u32, kind: &str, rest: &str| {
@@ -92,7 +96,6 @@ fn export_uses_jepsens_operation_shapes() {
     }
 }
 
-#[test]
 fn export_converts_values_and_client_names() {
     let files = Files::new();
     let export =

@@ -1,11 +1,16 @@
 //! Client programs in real runs: protocol violations in mid-run, and compiled clients.
 
 use crate::leaks::processes_of;
-use crate::{Results, cluster_slot, cluster_slots, ordeal, skip_without};
+use crate::{Results, ordeal, prerequisite};
 use crate::{stderr, stdout};
 use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+tests! {
+    protocol_violation_ends_the_run_without_a_verdict: Cluster(5),
+    run_directory_with_compiled_client_is_self_contained: Cluster(5),
+}
 
 /// Python statements that break the protocol after two seconds, each with the values that the error
 /// must quote. The snapshot in `target/system/pool.rs` covers the wording.
@@ -26,9 +31,7 @@ const VIOLATIONS: [(&str, &[&str]); 7] = [
     ("begun += 600; os.fork() or os.setsid()", &["\\\"id\\\""]),
 ];
 
-#[test]
 fn protocol_violation_ends_the_run_without_a_verdict() {
-    let _slot = cluster_slots(3);
     std::thread::scope(|scope| {
         for (violation, values) in VIOLATIONS {
             scope.spawn(move || assert_run_aborts(violation, values));
@@ -100,7 +103,6 @@ for_ms = 29000
 fault = "isolate leader"
 "#;
 
-#[test]
 fn run_directory_with_compiled_client_is_self_contained() {
     let results = Results::new();
     let directory = results.path().join("kv");
@@ -119,11 +121,10 @@ fn run_directory_with_compiled_client_is_self_contained() {
         .current_dir(&directory)
         .output()
     else {
-        return skip_without("rust", "rustc is not installed");
+        prerequisite::missing("rust", "rustc is not installed");
     };
     assert!(built.status.success(), "{}", stderr(&built));
 
-    let _slot = cluster_slot();
     let written = results.path().join("stale-read.toml");
     fs::write(&written, STALE_READ).unwrap();
     let first = results.run(&[written.to_str().unwrap(), "--target", &target]);

@@ -1,11 +1,16 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::leaks::processes_of;
-use crate::{cluster_slots, ordeal, stderr, stdout};
+use crate::{ordeal, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
+
+tests! {
+    invalid_description_is_rejected_before_anything_starts,
+    check_detects_faulty_clients_and_leaves_nothing_behind: SlowAlone("takes 30 s"),
+}
 
 /// Returns a client for the starter's server that implements the protocol without `ordeal_client`,
 /// so that a test can make it violate the protocol.
@@ -86,7 +91,6 @@ const INVALID_DESCRIPTIONS: [(&str, &str); 13] = [
     ("protocol = 2", "at_once = 2\nmax_concurrent_requests = 2"),
 ];
 
-#[test]
 fn invalid_description_is_rejected_before_anything_starts() {
     let starter = StarterTarget::new();
     starter.change(
@@ -207,10 +211,7 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
     ),
 ];
 
-#[test]
-#[ignore = "takes 30 s"]
 fn check_detects_faulty_clients_and_leaves_nothing_behind() {
-    let _slot = cluster_slots(3);
     let mut failures = Vec::new();
     for batch in CLIENTS.chunks(4) {
         std::thread::scope(|scope| {

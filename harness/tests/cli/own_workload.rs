@@ -2,13 +2,28 @@
 
 use crate::leaks::processes_with;
 use crate::pasted::{commands, expect};
-use crate::{Results, cluster_slot, cluster_slots, finding, ordeal, stderr, stdout, transcript};
+use crate::{Results, finding, ordeal, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
+
+tests! {
+    documented_example_finds_its_violations: Cluster(5),
+    documented_example_passes_with_forwarded_reads: Slow("needs a machine that is not overloaded"),
+    checker_finding_is_reported_replayed_and_needs_approval: Cluster(5),
+    failing_generator_ends_a_run_without_a_verdict: Cluster(5),
+    broken_programs_exit_70_and_leave_no_process,
+    hung_program_dies_with_a_killed_check,
+    same_seed_generates_the_same_operations,
+    model_checks_every_format_and_cites_events,
+    model_handles_indeterminate_operations_and_equal_times,
+    read_narrows_the_states_of_a_nondeterministic_model,
+    example_checker_finds_a_wrong_final_count,
+    built_in_names_imply_nothing_in_a_custom_workload: Cluster(5),
+}
 
 const PAGE: &str = include_str!("../../../docs/your-workload.md");
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/inventory");
@@ -67,7 +82,6 @@ fn assert_no_process(place: &Results) {
     assert!(eventually(|| processes_with(place.path()).is_empty()));
 }
 
-#[test]
 fn documented_example_finds_its_violations() {
     let files = fs::read_dir(EXAMPLE).unwrap();
     let files = files.filter_map(|file| fs::read_to_string(file.unwrap().path()).ok());
@@ -78,15 +92,13 @@ fn documented_example_finds_its_violations() {
     paste(|command| !command.contains("reads=primary"));
 }
 
-#[test]
-#[ignore = "needs a machine that is not overloaded"]
 fn documented_example_passes_with_forwarded_reads() {
     paste(|command| !command.contains("results/") && !command.contains("workload.toml --nodes"));
 }
 
 /// Runs the page's commands that `is_selected`, and compares their exit codes and output.
 fn paste(is_selected: fn(&str) -> bool) {
-    let (_slot, place) = (cluster_slots(2), Results::new());
+    let place = Results::new();
     symlink(env!("CARGO_MANIFEST_DIR"), place.path().join("harness")).unwrap();
     for (command, code, sample) in commands(PAGE).into_iter().filter(|it| is_selected(&it.0)) {
         let output = expect(&command, code, &place);
@@ -98,9 +110,8 @@ fn paste(is_selected: fn(&str) -> bool) {
 const RUN: &str = "run --workload w.toml --nodes 1 --nemesis none --time 1s --warm-up 0s \
                    --concurrency 2 --seed 1 --results .";
 
-#[test]
 fn checker_finding_is_reported_replayed_and_needs_approval() {
-    let (_slot, place) = (cluster_slot(), Results::new());
+    let place = Results::new();
     workload(
         &place,
         &[("generator", GENERATOR), ("checker", CHECKER)],
@@ -145,9 +156,7 @@ fn checker_finding_is_reported_replayed_and_needs_approval() {
     assert_no_process(&place);
 }
 
-#[test]
 fn failing_generator_ends_a_run_without_a_verdict() {
-    let _slot = cluster_slot();
     for request in ["*probe*", "*'\"count\":17'*", "*final*"] {
         let place = Results::new();
         let generator = GENERATOR.replace("$line in", &format!("$line in {request}) exit 9;;"));
@@ -193,7 +202,6 @@ fn error_of(role: &str, script: &str, timeout: &str) -> String {
     format!("{role}: {script}\n  {}\n", error.unwrap())
 }
 
-#[test]
 fn broken_programs_exit_70_and_leave_no_process() {
     let mut errors = String::new();
     for role in ["generator", "checker", "model"] {
@@ -236,7 +244,6 @@ fn broken_programs_exit_70_and_leave_no_process() {
     insta::assert_snapshot!(errors);
 }
 
-#[test]
 fn hung_program_dies_with_a_killed_check() {
     let place = Results::new();
     workload(
@@ -253,7 +260,6 @@ fn hung_program_dies_with_a_killed_check() {
     assert_no_process(&place);
 }
 
-#[test]
 fn same_seed_generates_the_same_operations() {
     let place = Results::new();
     let operations = |seed| {
@@ -292,7 +298,6 @@ fn history(events: &[&str]) -> String {
     events.iter().map(line).collect()
 }
 
-#[test]
 fn model_checks_every_format_and_cites_events() {
     let events = [
         (0, "invoke", "sell", "[7 1]"),
@@ -328,7 +333,6 @@ fn model_checks_every_format_and_cites_events() {
     }
 }
 
-#[test]
 fn model_handles_indeterminate_operations_and_equal_times() {
     let read = |value: &str, time: &str| {
         let events = [
@@ -357,7 +361,6 @@ fn model_handles_indeterminate_operations_and_equal_times() {
     checked(&format!("{INVENTORY}\nindependent = true"), &mixed, 64);
 }
 
-#[test]
 fn read_narrows_the_states_of_a_nondeterministic_model() {
     // The initial state is 0 or 1, and nothing changes it.
     let model = r#"nondeterministic = true
@@ -378,7 +381,6 @@ fn read_narrows_the_states_of_a_nondeterministic_model() {
     }
 }
 
-#[test]
 fn example_checker_finds_a_wrong_final_count() {
     for (count, code) in [(4, 1), (5, 0), (7, 0), (8, 1)] {
         let events = history(&[
@@ -405,9 +407,8 @@ class Echo(Client):
 serve(Echo)
 "#;
 
-#[test]
 fn built_in_names_imply_nothing_in_a_custom_workload() {
-    let (_slot, place) = (cluster_slot(), Results::new());
+    let place = Results::new();
     let target = "name = 'echo'\nworkloads = []\nport = 80\n\
                   command = ['python3', '-m', 'http.server', '80']\n[client]\n\
                   protocol = 2\ncommand = ['python3', '{dir}/client.py']\nlarge_values = true\n\

@@ -1,10 +1,19 @@
 //! Executes the documentation's examples in a shell. `documented.rs` covers those that are too
 //! slow.
 
-use crate::{Results, cluster_slots, stdout};
+use crate::{Results, stdout};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
+
+tests! {
+    tutorial_reaches_its_verdicts: Slow("takes 30 s"),
+    readme_commands_work: Slow("takes 30 s"),
+    sample_history_output_is_current,
+    completions_and_man_pages_install,
+    sample_scenario_runs: Slow("takes 15 s"),
+    sample_campaign_shards_and_merges,
+}
 
 /// Returns the commands in the `console` blocks of `text`, each with its exit code and sample
 /// output. A trailing `# exit N` comment gives the exit code, which is 0 by default.
@@ -81,18 +90,13 @@ pub(crate) fn toml(page: &str) -> &str {
     rest.split_once("```").unwrap().0
 }
 
-#[test]
-#[ignore = "takes 30 s"]
 fn tutorial_reaches_its_verdicts() {
     let page = include_str!("../../../docs/your-system.md");
     assert!(commands(page).len() >= 4);
     // The guide promises a specific verdict, which an overloaded machine might not reach.
-    let _slot = cluster_slots(2);
     paste(page, "", &Results::new());
 }
 
-#[test]
-#[ignore = "takes 30 s"]
 fn readme_commands_work() {
     let place = Results::new();
     let txn = "{:process 1, :type :invoke, :f :txn, :value [[:append :a 7] [:r :a nil]]}\n\
@@ -101,10 +105,8 @@ fn readme_commands_work() {
     for task in ["list targets", "print the plan", "check at a weaker"] {
         expect(readme_command(task), 0, &place);
     }
-    let slot = cluster_slots(2);
     expect(readme_command("show the faults"), 0, &place);
     let run = shell(readme_command("choose the workload"), &place);
-    drop(slot);
     // The seed is random and the machine may be busy, so the run may be undecided.
     let code = run.status.code().unwrap();
     assert!(matches!(code, 0 | 2), "{}", stdout(&run));
@@ -119,7 +121,6 @@ fn readme_commands_work() {
 }
 
 /// The page's sample output is a snapshot, which `INSTA_UPDATE=always` regenerates.
-#[test]
 fn sample_history_output_is_current() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/histories.md");
     let page = fs::read_to_string(path).unwrap();
@@ -137,7 +138,6 @@ fn sample_history_output_is_current() {
     assert_eq!(actual, documented, "regenerate it with INSTA_UPDATE=always");
 }
 
-#[test]
 fn completions_and_man_pages_install() {
     paste(
         include_str!("../../../docs/install.md"),
@@ -146,18 +146,14 @@ fn completions_and_man_pages_install() {
     );
 }
 
-#[test]
-#[ignore = "takes 15 s"]
 fn sample_scenario_runs() {
     let (page, place) = (include_str!("../../../docs/scenarios.md"), Results::new());
     fs::write(place.path().join("failover.toml"), toml(page)).unwrap();
-    let _slot = cluster_slots(2);
     paste(page, "failover.toml", &place);
 }
 
 /// The example would take hours. With a budget of 0 s it is planned, sharded and merged without
 /// starting a run.
-#[test]
 fn sample_campaign_shards_and_merges() {
     let campaign = toml(include_str!("../../../docs/campaigns.md"));
     let campaign = campaign

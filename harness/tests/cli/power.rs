@@ -1,11 +1,17 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::{Results, cluster_slot, ordeal, skip_without, stderr, transcript};
+use crate::{Results, ordeal, prerequisite, stderr, transcript};
 use std::fs;
 
-#[test]
+tests! {
+    acknowledged_writes_survive_power_losses: Cluster(5),
+    lying_fsync_loses_acknowledged_writes: Slow("takes 20 s"),
+    missing_fsync_names_its_files_and_recurs_on_ext4: Cluster(5),
+    unsurvivable_faults_require_a_flag,
+    seccomp_supports_disk_faults_but_not_power_loss: Slow("takes 20 s"),
+}
+
 fn acknowledged_writes_survive_power_losses() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let nemesis = ["--nemesis", "power-loss", "--workload", "set"];
     let output = results.run(&[&nemesis[..], &["--time", "15s", "--seed", "7"]].concat());
@@ -21,10 +27,7 @@ fn acknowledged_writes_survive_power_losses() {
     );
 }
 
-#[test]
-#[ignore = "takes 20 s"]
 fn lying_fsync_loses_acknowledged_writes() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let nemesis = ["--nemesis", "lying-fsync", "--workload", "set"];
     let flags = ["--unsurvivable", "--time", "15s", "--seed", "1"];
@@ -43,9 +46,7 @@ fn lying_fsync_loses_acknowledged_writes() {
     );
 }
 
-#[test]
 fn missing_fsync_names_its_files_and_recurs_on_ext4() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     let text = "nodes = 3\nworkload = 'set'\ntime = '3s'\nseed = 1\nrecovery_bound = '3s'\n\
@@ -64,7 +65,7 @@ fn missing_fsync_names_its_files_and_recurs_on_ext4() {
     let has_mkfs = ["/usr/sbin", "/sbin"].map(|dir| fs::exists(format!("{dir}/mkfs.ext4")));
     if fs::File::open("/dev/loop-control").is_err() || !has_mkfs.into_iter().flatten().any(|it| it)
     {
-        return skip_without("ext4", "loop devices need root, and mkfs.ext4");
+        prerequisite::missing("ext4", "loop devices need root, and mkfs.ext4");
     }
     let mut replay = ordeal(&["replay", "--disk", "ext4", "--times", "1", "--results"]);
     let replay = replay.arg(results.path()).arg(results.latest(""));
@@ -72,7 +73,6 @@ fn missing_fsync_names_its_files_and_recurs_on_ext4() {
     assert_eq!(again.status.code(), Some(1), "{}", transcript(&again));
 }
 
-#[test]
 fn unsurvivable_faults_require_a_flag() {
     let results = Results::new();
     let output = results.run(&["--nemesis", "lying-fsync", "--seed", "1"]);
@@ -81,10 +81,7 @@ fn unsurvivable_faults_require_a_flag() {
     assert!(error.contains("--unsurvivable"), "{error}");
 }
 
-#[test]
-#[ignore = "takes 20 s"]
 fn seccomp_supports_disk_faults_but_not_power_loss() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let nemesis = [
         "--nemesis",

@@ -1,9 +1,15 @@
 //! Tests process faults, recovery from them, and node crashes.
 
-use crate::{Results, cluster_slot, finding, stderr, stdout, transcript};
+use crate::{Results, finding, stderr, stdout, transcript};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+
+tests! {
+    process_faults_are_confirmed_and_survived: Cluster(5),
+    worker_operations_show_recovery_after_an_early_heal: Cluster(5),
+    crash_is_reported_with_its_panic_message: Cluster(5),
+}
 
 const FAULTS: &str = r#"
 seed = 1
@@ -48,9 +54,7 @@ for_ms = 1500
 fault = "restart all"
 "#;
 
-#[test]
 fn process_faults_are_confirmed_and_survived() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, FAULTS).unwrap();
@@ -86,9 +90,7 @@ for_ms = 300
 fault = "packets n1: delay 1ms"
 "#;
 
-#[test]
 fn worker_operations_show_recovery_after_an_early_heal() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, EARLY).unwrap();
@@ -134,9 +136,7 @@ for_ms = 4900
 fault = "memory n2: 2000mb"
 "#;
 
-#[test]
 fn crash_is_reported_with_its_panic_message() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let node = results.path().join("node");
     fs::write(

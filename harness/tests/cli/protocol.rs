@@ -1,12 +1,18 @@
 //! The client protocol version that a target gets, as seen by a client that records its requests.
 
 use crate::own_target::StarterTarget;
-use crate::{Results, cluster_slots, ordeal, stderr};
+use crate::{Results, ordeal, stderr};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Output;
+
+tests! {
+    old_keys_get_protocol_1_everywhere: Cluster(5),
+    new_keys_get_protocol_2_everywhere: Cluster(5),
+    explicit_protocol_overrides_the_key_names: Cluster(5),
+}
 
 /// A client that appends each request to the file in its argument. It ignores the node, and every
 /// read returns a value that was never written, so each run has a violation to replay and shrink.
@@ -116,7 +122,6 @@ impl Recorder {
 
 /// Asserts that a target with `keys` gets `names` from every command that runs a plan.
 fn assert_protocol_persists(keys: &str, names: Names) {
-    let _slot = cluster_slots(2);
     let recorder = Recorder::new(keys);
     let run = recorder.run(names);
     let target = recorder.target.path();
@@ -134,19 +139,15 @@ fn assert_protocol_persists(keys: &str, names: Names) {
     recorder.expect(&["run", shrunk.to_str().unwrap()], 1, names);
 }
 
-#[test]
 fn old_keys_get_protocol_1_everywhere() {
     assert_protocol_persists(OLD_KEYS, VERSION_1);
 }
 
-#[test]
 fn new_keys_get_protocol_2_everywhere() {
     assert_protocol_persists(NEW_KEYS, VERSION_2);
 }
 
-#[test]
 fn explicit_protocol_overrides_the_key_names() {
-    let _slot = cluster_slots(1);
     Recorder::new(&format!("{NEW_KEYS}\nprotocol = 1")).run(VERSION_1);
     Recorder::new(&format!("{OLD_KEYS}\nprotocol = 2")).run(VERSION_2);
 }

@@ -1,13 +1,17 @@
 //! `ordeal replay` reproduces a violation, and `ordeal shrink` minimizes its plan.
 
-use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use crate::{Results, ordeal, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
+
+tests! {
+    replay_keeps_the_runs_with_the_violation: Slow("takes 30 s"),
+    shrink_keeps_only_the_necessary_faults: Slow("takes about twenty runs"),
+}
 
 /// Produces a run with a violation and passes it to `command`, which must exit with `exit`. Returns
 /// the directory to which the command wrote.
 fn rerun(results: &Results, command: &str, exit: i32) -> PathBuf {
-    let _cluster = cluster_slot();
     let flags = [
         "--defect=ack_on_append",
         "--time=8s",
@@ -24,16 +28,12 @@ fn rerun(results: &Results, command: &str, exit: i32) -> PathBuf {
     directory.join(run.file_name().unwrap())
 }
 
-#[test]
-#[ignore = "takes 30 s"]
 fn replay_keeps_the_runs_with_the_violation() {
     let results = Results::new();
     let replays = rerun(&results, "replay", 1);
     assert!((1..=2).contains(&fs::read_dir(replays).unwrap().count()));
 }
 
-#[test]
-#[ignore = "takes about twenty runs"]
 fn shrink_keeps_only_the_necessary_faults() {
     let results = Results::new();
     let plan = fs::read_to_string(rerun(&results, "shrink", 0).join("plan.toml")).unwrap();

@@ -1,13 +1,19 @@
 //! The HTML report of a violation, in a real browser if one is installed.
 
 use crate::browser::Page;
-use crate::{cluster_slots, ordeal, stderr};
+use crate::{ordeal, stderr};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
+
+tests! {
+    large_report_opens_quickly_with_every_operation: Cluster(5),
+    narrow_screen_needs_no_horizontal_scrolling,
+    report_names_the_stale_read_and_its_fault,
+}
 
 /// The maximum CPU time to open a report.
 const OPEN_MAX: Duration = Duration::from_secs(2);
@@ -114,12 +120,8 @@ const BOXES: &str = "(lane) => new Promise((done) => {
   step();
 })";
 
-#[test]
 fn large_report_opens_quickly_with_every_operation() {
-    let _alone = cluster_slots(3);
-    let Some(mut page) = Page::open(1280, 900) else {
-        return;
-    };
+    let mut page = Page::open(1280, 900);
     let run = Run::with(MANY);
     let file = run.report();
     let took = page.visit(&file);
@@ -192,11 +194,8 @@ const SIDEWAYS: &str = "[document.documentElement, ...document.querySelectorAll(
     || ['auto', 'scroll'].includes(getComputedStyle(one).overflowX)))
   .map((one) => `${one.tagName} ${one.id} ${one.className}: ${one.scrollWidth}`)";
 
-#[test]
 fn narrow_screen_needs_no_horizontal_scrolling() {
-    let Some(mut page) = Page::open(360, 740) else {
-        return;
-    };
+    let mut page = Page::open(360, 740);
     let run = Run::with(0);
     let file = run.report();
     page.visit(&file);
@@ -208,7 +207,6 @@ fn narrow_screen_needs_no_horizontal_scrolling() {
     page.assert_quiet(&file);
 }
 
-#[test]
 fn report_names_the_stale_read_and_its_fault() {
     let run = Run::with(0);
     let page = fs::read_to_string(run.report()).unwrap();

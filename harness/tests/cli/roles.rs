@@ -2,13 +2,25 @@
 //! nodes. `tests/layered` is the system under test.
 
 use crate::leaks::processes_of;
-use crate::{
-    Results, cluster_slot, cluster_slots, finding, ordeal, skip_without, stderr, transcript,
-};
+use crate::{Results, finding, ordeal, prerequisite, stderr, transcript};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+
+tests! {
+    scenario_uses_every_declaration: Cluster(5),
+    custom_fault_is_a_nemesis_and_replays: Cluster(5),
+    log_pattern_and_digests_fail_a_run: Cluster(5),
+    python_sdk_assertion_is_reported_with_its_location: Cluster(5),
+    campaign_reports_rust_sdk_assertions: Cluster(5),
+    wrong_declarations_are_rejected_with_their_key,
+    failing_commands_are_errors_and_not_verdicts: Cluster(5),
+    one_group_fails_over_while_the_other_keeps_its_leader: Cluster(5),
+    target_check_runs_the_recovery_step: Cluster(5),
+    custom_fault_lasts_until_its_heal_command_ends: Cluster(5),
+    idle_disk_requests_a_snapshot_only_from_the_admin_role: Cluster(5),
+}
 
 /// The flags of a run that only starts the cluster and sends a few requests.
 const SHORT: [&str; 8] = [
@@ -67,9 +79,8 @@ fn first_anomaly(results: &Results) -> Value {
     results.verdict()["assertions"]["findings"][0]["anomalies"][0].clone()
 }
 
-#[test]
 fn scenario_uses_every_declaration() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let plan = scenario(
         &results,
         &[
@@ -111,9 +122,8 @@ fn scenario_uses_every_declaration() {
     assert_exit(&rechecked, 0);
 }
 
-#[test]
 fn custom_fault_is_a_nemesis_and_replays() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let flags = [
         "--nemesis",
         "read-o",
@@ -138,9 +148,7 @@ fn custom_fault_is_a_nemesis_and_replays() {
     assert!(transcript(&again).contains("custom read-only one of store"));
 }
 
-#[test]
 fn log_pattern_and_digests_fail_a_run() {
-    let _slot = cluster_slot();
     for (bug, kind) in [
         ("bug=log", "error_in_log"),
         ("bug=digest", "diverged_state"),
@@ -153,15 +161,14 @@ fn log_pattern_and_digests_fail_a_run() {
     }
 }
 
-#[test]
 fn python_sdk_assertion_is_reported_with_its_location() {
     let Ok(python) = std::env::var("ORDEAL_ANTITHESIS_PYTHON") else {
-        return skip_without(
+        prerequisite::missing(
             "antithesis",
             "set ORDEAL_ANTITHESIS_PYTHON to a Python with that package",
         );
     };
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let server = "\"python3\", \"{dir}/server.py\"";
     let own = server.replace("python3", &python);
     let flags = [&SHORT[..], &["--option", "bug=sdk"]].concat();
@@ -175,14 +182,9 @@ fn python_sdk_assertion_is_reported_with_its_location() {
     );
 }
 
-#[test]
 fn campaign_reports_rust_sdk_assertions() {
-    let binary = Path::new(env!("CARGO_BIN_EXE_ordeal"));
-    let sidecar = binary.with_file_name("examples").join("asserting_sidecar");
-    if !sidecar.exists() {
-        return skip_without("examples", "cargo build -p ordeal --examples");
-    }
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let sidecar = prerequisite::example("asserting_sidecar");
+    let results = Results::new();
     let key = format!(
         "count = 1\nsidecars.sdk.command = ['{}']",
         sidecar.display()
@@ -203,7 +205,6 @@ fn campaign_reports_rust_sdk_assertions() {
     }
 }
 
-#[test]
 fn wrong_declarations_are_rejected_with_their_key() {
     let results = Results::new();
     let cases = [
@@ -236,9 +237,7 @@ fn wrong_declarations_are_rejected_with_their_key() {
     insta::assert_snapshot!(messages.concat());
 }
 
-#[test]
 fn failing_commands_are_errors_and_not_verdicts() {
-    let _slot = cluster_slot();
     let timeouts = (
         "[logs]",
         "[timeouts]\ncommand = '1s'\nstartup = '6s'\n[logs]",
@@ -285,9 +284,8 @@ fn failing_commands_are_errors_and_not_verdicts() {
     }
 }
 
-#[test]
 fn one_group_fails_over_while_the_other_keeps_its_leader() {
-    let (_slots, results) = (cluster_slots(2), Results::new());
+    let results = Results::new();
     let target = PathBuf::from(copy(&results, "examples/raft", &[]));
     let role = |name: &str| {
         format!(
@@ -333,9 +331,8 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
     );
 }
 
-#[test]
 fn target_check_runs_the_recovery_step() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let target = copy(&results, "tests/layered", &[("wc -l <", "false")]);
     let mut command = ordeal(&["target", "check", &target]);
     let output = command.env("TMPDIR", results.path()).output().unwrap();
@@ -344,9 +341,8 @@ fn target_check_runs_the_recovery_step() {
     assert!(message.contains("roles.store.recover"), "{message}");
 }
 
-#[test]
 fn custom_fault_lasts_until_its_heal_command_ends() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let slow = (
         "heal = [\"bash\"",
         "heal = ['sh', '-c', 'sleep 2; exec \"$@\"', 'sh', 'bash'",
@@ -367,9 +363,8 @@ fn custom_fault_lasts_until_its_heal_command_ends() {
     assert!(last_heal - injected >= 2_000_000_000, "{course}");
 }
 
-#[test]
 fn idle_disk_requests_a_snapshot_only_from_the_admin_role() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let snapshot = "snapshot = ['touch', '{shared}/snapshot-{host}']\ncompact =";
     let changes = [
         ("disk = \"the store ignores errors\"", ""),

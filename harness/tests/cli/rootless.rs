@@ -5,7 +5,7 @@
 //! current user, with the existing devices.
 
 use crate::leaks::{Machine, processes_with};
-use crate::{Results, cluster_slot, finding, stderr, stdout, transcript};
+use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs;
@@ -14,6 +14,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 use tempfile::TempDir;
+
+tests! {
+    switch_works_without_any_device: Cluster(5),
+    power_loss_works_with_accessible_devices: Slow("takes 15 s"),
+    doctor_shows_settings_and_their_remedies,
+    namespace_limit_error_includes_the_remedy,
+}
 
 /// A uid that is not assigned to any user.
 const UNUSED_UID: u32 = 23_457;
@@ -102,9 +109,7 @@ impl Rootless {
     }
 }
 
-#[test]
 fn switch_works_without_any_device() {
-    let _guard = cluster_slot();
     let user = Rootless::new("0600");
     let verdict = user.run(&["--time", "10s", "--seed", "6", "--network", "switch"]);
     if geteuid().is_root() {
@@ -114,10 +119,7 @@ fn switch_works_without_any_device() {
     }
 }
 
-#[test]
-#[ignore = "takes 15 s"]
 fn power_loss_works_with_accessible_devices() {
-    let _guard = cluster_slot();
     let user = Rootless::new("0666");
     let flags = [
         "--nemesis",
@@ -139,11 +141,8 @@ fn status<'a>(table: &'a str, subject: &str) -> &'a str {
     row.split_whitespace().nth(1).expect(table)
 }
 
-#[test]
 fn doctor_shows_settings_and_their_remedies() {
-    if !geteuid().is_root() {
-        return;
-    }
+    prerequisite::root();
     let doctor = |devices| {
         let output = Rootless::new(devices).ordeal(&["doctor"]);
         (stdout(&output), output.status.code())
@@ -170,11 +169,8 @@ fn doctor_shows_settings_and_their_remedies() {
     }
 }
 
-#[test]
 fn namespace_limit_error_includes_the_remedy() {
-    if !geteuid().is_root() {
-        return;
-    }
+    prerequisite::root();
     let user = Rootless::new("0600");
     // A user namespace has its own limits, which its root user can set.
     let forbid = "echo 0 >/proc/sys/user/max_user_namespaces && \

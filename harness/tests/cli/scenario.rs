@@ -1,12 +1,22 @@
 //! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
-use crate::{
-    Results, cluster_slot, cluster_slots, finding, ordeal, retry_if_overloaded, stderr, stdout,
-    transcript,
-};
+use crate::{Results, finding, ordeal, stderr, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
+
+tests! {
+    leader_crash_scenario_exits_with_its_expected_code: Cluster(5),
+    all_scenarios_exit_with_their_expected_codes:
+        Slow("runs every built-in scenario, which takes several minutes"),
+    documented_table_lists_every_numbered_scenario,
+    scenarios_and_counterparts_match_the_documented_outcomes:
+        Slow("runs every numbered scenario twice, which takes several minutes"),
+    failed_expectation_is_reported_and_reproducible: SlowAlone("takes 15 s"),
+    dry_run_prints_the_scenario_without_running,
+    invalid_scenarios_are_rejected,
+    detects_page_cache_reuse_after_failed_fsync: Cluster(5),
+}
 
 fn run_scenario(results: &Results, name: &str, more: &[&str]) -> Output {
     let mut command = ordeal(&["scenario", name, "--results"]);
@@ -37,19 +47,15 @@ fn has_step(results: &Results, status: &str) -> bool {
     steps.any(|event| event["what"] == status)
 }
 
-#[test]
 fn leader_crash_scenario_exits_with_its_expected_code() {
     assert_expected_codes(|name| name == "s02-leader-crash");
 }
 
-#[test]
-#[ignore = "runs every built-in scenario, which takes several minutes"]
 fn all_scenarios_exit_with_their_expected_codes() {
     assert_expected_codes(|_| true);
 }
 
 fn assert_expected_codes(is_selected: fn(&str) -> bool) {
-    let _guard = cluster_slot();
     let mut scenarios = built_in_scenarios();
     scenarios.retain(|(name, _)| is_selected(name));
     assert!(!scenarios.is_empty());
@@ -86,7 +92,6 @@ fn counterparts() -> Vec<[&'static str; 4]> {
 /// Runs a scenario with `change`, which adds flags or removes a defect. Returns a description of
 /// the run if its outcome differs from `outcome`.
 fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
-    let _guard = cluster_slot();
     let results = Results::new();
     let file = results.path().join("no-defect.toml");
     let mut flags = vec!["--seed=1"];
@@ -113,7 +118,6 @@ fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
     })
 }
 
-#[test]
 fn documented_table_lists_every_numbered_scenario() {
     let table = counterparts();
     let names = built_in_scenarios().into_iter().map(|(name, _)| name);
@@ -124,8 +128,6 @@ fn documented_table_lists_every_numbered_scenario() {
 }
 
 /// `ORDEAL_SCENARIOS` selects the rows by a prefix of their names.
-#[test]
-#[ignore = "runs every numbered scenario twice, which takes several minutes"]
 fn scenarios_and_counterparts_match_the_documented_outcomes() {
     let prefix = std::env::var("ORDEAL_SCENARIOS").unwrap_or_default();
     let mut table = counterparts();
@@ -168,17 +170,11 @@ wait = "ok 30"
 heal = "crash"
 "#;
 
-#[test]
-#[ignore = "takes 15 s"]
 fn failed_expectation_is_reported_and_reproducible() {
-    // Run alone, because an overloaded machine makes a failed expectation inconclusive.
-    let _guard = cluster_slots(crate::CLUSTERS_MAX);
     let results = Results::new();
     let file = results.path().join("failover.toml");
     fs::write(&file, FAILOVER).unwrap();
-    let output = retry_if_overloaded(&results, || {
-        run_scenario(&results, file.to_str().unwrap(), &["--seed", "5"])
-    });
+    let output = run_scenario(&results, file.to_str().unwrap(), &["--seed", "5"]);
     assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
     let verdict = results.verdict();
     let expectations = finding(&verdict, "expectations");
@@ -202,11 +198,10 @@ fn failed_expectation_is_reported_and_reproducible() {
     assert!(page.contains("kill $old"), "the report must list the steps");
 
     let plan = results.latest("plan.toml");
-    let again = retry_if_overloaded(&results, || results.run(&[plan.to_str().unwrap()]));
+    let again = results.run(&[plan.to_str().unwrap()]);
     assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
 }
 
-#[test]
 fn dry_run_prints_the_scenario_without_running() {
     let results = Results::new();
     let output = run_scenario(&results, "s02-leader-crash", &["--dry-run", "--seed", "7"]);
@@ -219,7 +214,6 @@ fn dry_run_prints_the_scenario_without_running() {
     assert!(!results.path().join("runs").exists());
 }
 
-#[test]
 fn invalid_scenarios_are_rejected() {
     let results = Results::new();
     let file = results.path().join("bad.toml");
@@ -254,9 +248,7 @@ fn invalid_scenarios_are_rejected() {
     );
 }
 
-#[test]
 fn detects_page_cache_reuse_after_failed_fsync() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&["--defect", "page_cache_trusted", "--seed", "1"]);
     assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));

@@ -11,6 +11,12 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
+tests! {
+    runs_are_listed_filtered_compared_and_archived,
+    foreign_paths_hosts_and_methods_are_rejected,
+    browser_filters_and_compares_without_external_requests,
+}
+
 /// A server for a results directory with two runs.
 struct Server {
     process: Child,
@@ -84,7 +90,6 @@ impl Drop for Server {
     }
 }
 
-#[test]
 fn runs_are_listed_filtered_compared_and_archived() {
     let server = Server::start();
     let (head, all) = server.get("/");
@@ -117,7 +122,6 @@ fn runs_are_listed_filtered_compared_and_archived() {
     assert!(body.windows(2).any(|part| part == [0x1f, 0x8b]));
 }
 
-#[test]
 fn foreign_paths_hosts_and_methods_are_rejected() {
     let server = Server::start();
     for path in [
@@ -154,12 +158,9 @@ fn foreign_paths_hosts_and_methods_are_rejected() {
     );
 }
 
-#[test]
 fn browser_filters_and_compares_without_external_requests() {
     for width in [1280, 360] {
-        let Some(mut page) = Page::open(width, 800) else {
-            return;
-        };
+        let mut page = Page::open(width, 800);
         let server = Server::start();
         let own = format!("http://{}/", server.address);
         page.go(&own);

@@ -1,7 +1,7 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
 use crate::leaks::{Machine, processes_of};
-use crate::{Results, cluster_slot, skip_without, stderr};
+use crate::{Results, prerequisite, stderr};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
@@ -10,6 +10,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+
+tests! {
+    sigkill_cleans_up_within_a_second: Cluster(5),
+    signal_stops_gracefully_with_its_exit_code: Cluster(5),
+    interrupt_during_startup_is_not_a_harness_failure: Cluster(5),
+    ctrl_c_ends_a_shell_loop: Cluster(5),
+}
 
 /// Starts a run and waits until a fault is active, so that all of its resources exist.
 fn run_with_a_fault_installed(results: &Results) -> Child {
@@ -51,9 +58,7 @@ fn children(pid: u32) -> Vec<u32> {
         .collect()
 }
 
-#[test]
 fn sigkill_cleans_up_within_a_second() {
-    let _guard = cluster_slot();
     // Kill, in turn, the process that the user started, the sandbox's init, and the harness.
     for generation in 0..3 {
         let (results, before) = (Results::new(), Machine::snapshot());
@@ -79,9 +84,7 @@ fn sigkill_cleans_up_within_a_second() {
     }
 }
 
-#[test]
 fn signal_stops_gracefully_with_its_exit_code() {
-    let _guard = cluster_slot();
     for (stop_signal, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
         assert_graceful_shutdown(stop_signal, code);
     }
@@ -124,9 +127,7 @@ fn sleeper(results: &Results) -> PathBuf {
     program
 }
 
-#[test]
 fn interrupt_during_startup_is_not_a_harness_failure() {
-    let _guard = cluster_slot();
     for keep_data in [false, true] {
         let (results, before) = (Results::new(), Machine::snapshot());
         let program = sleeper(&results);
@@ -164,9 +165,7 @@ fn interrupt_during_startup_is_not_a_harness_failure() {
 
 /// On a terminal, Ctrl-C also reaches the shell. The shell leaves its loop only if the child was
 /// killed by SIGINT.
-#[test]
 fn ctrl_c_ends_a_shell_loop() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let program = sleeper(&results);
     // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
@@ -186,7 +185,7 @@ fn ctrl_c_ends_a_shell_loop() {
         .spawn();
     let mut script = match script {
         Ok(script) => script,
-        Err(error) => return skip_without("terminal", &format!("`script`: {error}")),
+        Err(error) => prerequisite::missing("terminal", &format!("`script`: {error}")),
     };
     let start = Instant::now();
     let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();

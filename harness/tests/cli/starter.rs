@@ -1,6 +1,6 @@
 //! The clients that `ordeal target new` generates, each tested alone against a stub node.
 
-use crate::{ordeal, skip_without, stderr};
+use crate::{ordeal, prerequisite, stderr};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
@@ -8,18 +8,13 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
-/// Each language, with the command that builds its client (if any) and the command that runs it.
-const CLIENTS: [(&str, &[&str], &[&str]); 5] = [
-    ("python", &[], &["python3", "client.py"]),
-    ("shell", &[], &["bash", "client.sh"]),
-    ("javascript", &[], &["node", "client.mjs"]),
-    ("rust", &["rustc", "client.rs"], &["./client"]),
-    (
-        "go",
-        &["go", "build", "-o", "client", "client.go"],
-        &["./client"],
-    ),
-];
+tests! {
+    python_client_forwards_values_and_classifies_errors,
+    shell_client_forwards_values_and_classifies_errors,
+    javascript_client_forwards_values_and_classifies_errors,
+    rust_client_forwards_values_and_classifies_errors,
+    go_client_forwards_values_and_classifies_errors,
+}
 
 /// Register values that a node returns, each with the JSON that the client must report. The shell
 /// client replaces control characters with `?`.
@@ -54,57 +49,72 @@ const FAILURES: [(Option<&str>, &str); 6] = [
     ),
 ];
 
-#[test]
-fn starter_clients_forward_values_and_classify_errors() {
-    for (language, build, start) in CLIENTS {
-        let directory = TempDir::with_prefix("ordeal-test-").unwrap();
-        let created = ordeal(&["target", "new", "--client", language])
-            .arg(directory.path())
-            .output()
-            .unwrap();
-        assert!(created.status.success(), "{}", stderr(&created));
-        if let Some((program, args)) = build.split_first() {
-            let mut compiler = Command::new(program);
-            compiler.args(args).current_dir(directory.path());
-            compiler.env("GOCACHE", directory.path().join("cache"));
-            let Ok(built) = compiler.output() else {
-                skip_without(language, "the compiler is not installed");
-                continue;
-            };
-            assert!(built.status.success(), "{}", stderr(&built));
-        } else if Command::new(start[0]).arg("--version").output().is_err() {
-            skip_without(language, &format!("{} is not installed", start[0]));
-            continue;
-        }
-        for (value, expected) in VALUES {
-            let length = value.len();
-            let http_response =
-                format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{value}");
-            let response = call_client(directory.path(), start, "read", Some(&http_response));
-            let response = response.to_string().replace("\\u0000", "?");
-            let expected = format!("{{\"id\":1,\"ok\":{expected}}}");
-            assert_eq!(response, expected, "{language}, {value:?}");
-        }
-        for (http_response, expected) in FAILURES {
-            let response = call_client(directory.path(), start, "write", http_response);
-            let reason = response[expected].as_str().unwrap_or_default();
-            let is_well_formed =
-                response == json!({"id": 1, expected: reason}) && !reason.is_empty();
-            assert!(is_well_formed, "{language}, {http_response:?}: {response}");
-        }
-        let large = format!("17:70000:{}", "x".repeat(70_000));
-        for (f, value, expected) in [
-            ("write", json!(large), (None, &*large)),
-            ("cas", json!([large, 5]), (Some(&*large), "5")),
-            ("cas", json!([null, large]), (Some(""), &*large)),
-        ] {
-            let (condition, body) = forwarded(directory.path(), start, f, &value);
-            // `assert_eq` would print the whole value.
-            assert!(
-                (condition.as_deref(), &*body) == expected,
-                "{language}, {f}"
-            );
-        }
+fn python_client_forwards_values_and_classifies_errors() {
+    assert_client("python", &[], &["python3", "client.py"]);
+}
+
+fn shell_client_forwards_values_and_classifies_errors() {
+    assert_client("shell", &[], &["bash", "client.sh"]);
+}
+
+fn javascript_client_forwards_values_and_classifies_errors() {
+    assert_client("javascript", &[], &["node", "client.mjs"]);
+}
+
+fn rust_client_forwards_values_and_classifies_errors() {
+    assert_client("rust", &["rustc", "client.rs"], &["./client"]);
+}
+
+fn go_client_forwards_values_and_classifies_errors() {
+    assert_client(
+        "go",
+        &["go", "build", "-o", "client", "client.go"],
+        &["./client"],
+    );
+}
+
+/// Tests the client in `language`, given the commands that build it (if any) and start it.
+fn assert_client(language: &str, build: &[&str], start: &[&str]) {
+    prerequisite::program(build.first().unwrap_or(&start[0]));
+    let directory = TempDir::with_prefix("ordeal-test-").unwrap();
+    let created = ordeal(&["target", "new", "--client", language])
+        .arg(directory.path())
+        .output()
+        .unwrap();
+    assert!(created.status.success(), "{}", stderr(&created));
+    if let Some((program, args)) = build.split_first() {
+        let mut compiler = Command::new(program);
+        compiler.args(args).current_dir(directory.path());
+        compiler.env("GOCACHE", directory.path().join("cache"));
+        let built = compiler.output().unwrap();
+        assert!(built.status.success(), "{}", stderr(&built));
+    }
+    for (value, expected) in VALUES {
+        let length = value.len();
+        let http_response = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{value}");
+        let response = call_client(directory.path(), start, "read", Some(&http_response));
+        let response = response.to_string().replace("\\u0000", "?");
+        let expected = format!("{{\"id\":1,\"ok\":{expected}}}");
+        assert_eq!(response, expected, "{language}, {value:?}");
+    }
+    for (http_response, expected) in FAILURES {
+        let response = call_client(directory.path(), start, "write", http_response);
+        let reason = response[expected].as_str().unwrap_or_default();
+        let is_well_formed = response == json!({"id": 1, expected: reason}) && !reason.is_empty();
+        assert!(is_well_formed, "{language}, {http_response:?}: {response}");
+    }
+    let large = format!("17:70000:{}", "x".repeat(70_000));
+    for (f, value, expected) in [
+        ("write", json!(large), (None, &*large)),
+        ("cas", json!([large, 5]), (Some(&*large), "5")),
+        ("cas", json!([null, large]), (Some(""), &*large)),
+    ] {
+        let (condition, body) = forwarded(directory.path(), start, f, &value);
+        // `assert_eq` would print the whole value.
+        assert!(
+            (condition.as_deref(), &*body) == expected,
+            "{language}, {f}"
+        );
     }
 }
 

@@ -6,6 +6,11 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+tests! {
+    stored_findings_are_reproduced,
+    stored_plans_are_valid,
+}
+
 /// Returns the entries of `results/NAME`, which must not be empty.
 fn entries_of(name: &str) -> Vec<PathBuf> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -33,7 +38,6 @@ fn reproduces(current: &Value, stored: &Value) -> bool {
         && anomalies(stored).iter().all(|one| found.contains(one))
 }
 
-#[test]
 fn stored_findings_are_reproduced() {
     for directory in entries_of("findings") {
         let path = directory.display().to_string();
@@ -68,7 +72,6 @@ fn stored_findings_are_reproduced() {
     }
 }
 
-#[test]
 fn stored_plans_are_valid() {
     let finding_plans = entries_of("findings")
         .into_iter()

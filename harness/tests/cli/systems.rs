@@ -1,7 +1,7 @@
 //! The built-in systems, if they are installed: each system's workloads without faults, and the
 //! plans in `results/plans` with their known outcomes.
 
-use crate::{Results, cluster_slot, is_overloaded, ordeal, skip_without, stderr, stdout};
+use crate::{Results, is_overloaded, ordeal, prerequisite, stderr, stdout};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
 use serde_json::Value;
@@ -12,6 +12,35 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
+
+tests! {
+    etcd_serves_all_its_workloads_together: Cluster(5),
+    redis_serves_all_its_workloads_together: Cluster(5),
+    nats_serves_all_its_workloads_together: Cluster(5),
+    postgres_serves_all_its_workloads_together: Cluster(5),
+    zookeeper_serves_all_its_workloads_together: Cluster(5),
+    mongodb_serves_all_its_workloads_together: Cluster(5),
+    sharded_mongodb_serves_all_its_workloads_together: Cluster(5),
+    galera_serves_all_its_workloads_together: Cluster(5),
+    patroni_serves_all_its_workloads_together: Cluster(5),
+    rabbitmq_serves_its_workload: Cluster(5),
+    consul_serves_all_its_workloads_together: Cluster(5),
+    valkey_serves_all_its_workloads_together: Cluster(5),
+    etcd_reads_are_stale_only_if_serializable: Cluster(5),
+    redis_loses_acknowledged_writes_on_failover: Slow("takes a minute"),
+    nats_loses_unsynced_writes_on_power_loss: Cluster(5),
+    postgres_keeps_flushed_writes_on_power_loss: Slow("takes 30 s"),
+    current_postgres_is_serializable: Slow("takes a minute"),
+    zookeeper_cannot_restart_without_its_first_snapshot: Slow("takes 40 s"),
+    zookeeper_leader_loses_writes_after_a_failed_fsync: Slow("takes 15 s, and depends on timing"),
+    etcd_keeps_acknowledged_writes_after_a_failed_fsync:
+        Slow("takes 30 s, and the panic depends on page boundaries"),
+    redis_restarts_after_a_torn_power_loss: Slow("takes 30 s"),
+    zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader: Slow("takes a minute"),
+    postgres_standbys_reconnect_after_a_power_loss_during_setup: Slow("takes 20 s"),
+    nats_stream_is_gone_only_if_missing_continuously,
+    example_on_hashicorp_raft_passes_a_default_run: Slow("builds a Go program"),
+}
 
 /// Returns true if `output` is the usage error for a built-in system that is not installed. Only
 /// that error quotes the `install` key of the system's description.
@@ -115,11 +144,9 @@ fn assert_served(system: &str) {
     }
     let work = ["--time", "4s", "--concurrency", "6", "--rate", "60"];
     let mixed = ["--workload", path.to_str().unwrap()];
-    let slot = cluster_slot();
     let output = results.run(&[&plan[..], &work, &mixed, &["--seed", "1"]].concat());
-    drop(slot);
     if is_not_installed(system, &output) {
-        return skip_without(system, &stderr(&output));
+        prerequisite::missing(system, &stderr(&output));
     }
     let printed = stderr(&output) + &stdout(&output);
     let is_expected = match output.status.code() {
@@ -147,62 +174,50 @@ fn assert_served(system: &str) {
     );
 }
 
-#[test]
 fn etcd_serves_all_its_workloads_together() {
     assert_served("etcd");
 }
 
-#[test]
 fn redis_serves_all_its_workloads_together() {
     assert_served("redis");
 }
 
-#[test]
 fn nats_serves_all_its_workloads_together() {
     assert_served("nats");
 }
 
-#[test]
 fn postgres_serves_all_its_workloads_together() {
     assert_served("postgres");
 }
 
-#[test]
 fn zookeeper_serves_all_its_workloads_together() {
     assert_served("zookeeper");
 }
 
-#[test]
 fn mongodb_serves_all_its_workloads_together() {
     assert_served("mongodb");
 }
 
-#[test]
 fn sharded_mongodb_serves_all_its_workloads_together() {
     assert_served("mongodb-sharded");
 }
 
-#[test]
 fn galera_serves_all_its_workloads_together() {
     assert_served("galera");
 }
 
-#[test]
 fn patroni_serves_all_its_workloads_together() {
     assert_served("patroni");
 }
 
-#[test]
 fn rabbitmq_serves_its_workload() {
     assert_served("rabbitmq");
 }
 
-#[test]
 fn consul_serves_all_its_workloads_together() {
     assert_served("consul");
 }
 
-#[test]
 fn valkey_serves_all_its_workloads_together() {
     assert_served("valkey");
 }
@@ -219,14 +234,13 @@ fn assert_validities(
     code: Option<i32>,
     expected: ExpectedValidities,
 ) {
-    let _slot = cluster_slot();
     let results = Results::new();
     let directory = env!("CARGO_MANIFEST_DIR");
     let plan = format!("{directory}/../results/plans/{plan}.toml");
     let output = results.run(&[&plan, "--option", option, "--seed", "1"]);
     let printed = format!("{}\n{}", stderr(&output), stdout(&output));
     if is_not_installed(system, &output) {
-        return skip_without(system, &stderr(&output));
+        prerequisite::missing(system, &stderr(&output));
     }
     let verdict = fs::read_to_string(results.latest("verdict.json"));
     let verdict: Value = serde_json::from_str(&verdict.expect(&printed)).unwrap();
@@ -243,7 +257,6 @@ fn assert_validities(
     assert!(code.is_none() || output.status.code() == code, "{printed}");
 }
 
-#[test]
 fn etcd_reads_are_stale_only_if_serializable() {
     let plan = "etcd-serializable-reads";
     let expected = ["invalid", "_", "_", "_"];
@@ -252,21 +265,16 @@ fn etcd_reads_are_stale_only_if_serializable() {
     assert_validities("etcd", plan, "reads=linearizable", None, expected);
 }
 
-#[test]
-#[ignore = "takes a minute"]
 fn redis_loses_acknowledged_writes_on_failover() {
     let expected = ["_", "invalid", "_", "_"];
     assert_validities("redis", "redis-fail-over", "wait=0", Some(1), expected);
 }
 
-#[test]
 fn nats_loses_unsynced_writes_on_power_loss() {
     let expected = ["_", "invalid", "_", "_"];
     assert_validities("nats", "nats-power-loss", "sync=default", Some(1), expected);
 }
 
-#[test]
-#[ignore = "takes 30 s"]
 fn postgres_keeps_flushed_writes_on_power_loss() {
     let expected = ["valid", "valid", "_", "_"];
     assert_validities(
@@ -278,51 +286,37 @@ fn postgres_keeps_flushed_writes_on_power_loss() {
     );
 }
 
-#[test]
-#[ignore = "takes a minute"]
 fn current_postgres_is_serializable() {
     let (plan, expected) = ("postgres-serializable", ["valid", "valid", "valid", "_"]);
     assert_validities("postgres", plan, "isolation=serializable", None, expected);
 }
 
-#[test]
-#[ignore = "takes 40 s"]
 fn zookeeper_cannot_restart_without_its_first_snapshot() {
     let expected = ["valid", "valid", "invalid", "_"];
     let plan = "zookeeper-power-loss";
     assert_validities("zookeeper", plan, "snapshots=unsynced", Some(3), expected);
 }
 
-#[test]
-#[ignore = "takes 15 s, and depends on timing"]
 fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
     let (plan, expected) = ("zookeeper-failed-fsync", ["invalid", "_", "_", "_"]);
     assert_validities("zookeeper", plan, "reads=quorum", Some(1), expected);
 }
 
-#[test]
-#[ignore = "takes 30 s, and the panic depends on page boundaries"]
 fn etcd_keeps_acknowledged_writes_after_a_failed_fsync() {
     let (plan, expected) = ("etcd-failed-fsync", ["valid", "valid", "_", "_"]);
     assert_validities("etcd", plan, "reads=linearizable", None, expected);
 }
 
-#[test]
-#[ignore = "takes 30 s"]
 fn redis_restarts_after_a_torn_power_loss() {
     let (plan, expected) = ("redis-torn-power-loss", ["valid", "valid", "valid", "_"]);
     assert_validities("redis", plan, "fsync=everysec", None, expected);
 }
 
-#[test]
-#[ignore = "takes a minute"]
 fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
     let (plan, expected) = ("zookeeper-deposed-leader", ["valid", "valid", "_", "_"]);
     assert_validities("zookeeper", plan, "reads=quorum", None, expected);
 }
 
-#[test]
-#[ignore = "takes 20 s"]
 fn postgres_standbys_reconnect_after_a_power_loss_during_setup() {
     let (plan, expected) = (
         "postgres-standby-reconnects",
@@ -345,7 +339,6 @@ fn deny_the_stream(mut connection: &TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-#[test]
 fn nats_stream_is_gone_only_if_missing_continuously() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = server.local_addr().unwrap().to_string();
@@ -375,16 +368,14 @@ fn nats_stream_is_gone_only_if_missing_continuously() {
     assert!(client.wait().unwrap().success());
 }
 
-#[test]
-#[ignore = "builds a Go program"]
 fn example_on_hashicorp_raft_passes_a_default_run() {
     if !Path::new("/usr/share/gocode/src/github.com/hashicorp/raft-boltdb").exists() {
-        return skip_without(
+        prerequisite::missing(
             "hashicorp-raft",
             "see harness/examples/hashicorp-raft/README.md",
         );
     }
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/hashicorp-raft");
     let mut build = Command::new("go");
     build

@@ -1,9 +1,23 @@
 //! Faults at packets, log lines and status changes, and the steps before the final reads.
 
 use crate::crash_points::{plan, run_patched};
-use crate::{Results, cluster_slot, finding, ordeal, transcript};
+use crate::{Results, finding, ordeal, transcript};
 use serde_json::Value;
 use std::collections::BTreeSet;
+
+tests! {
+    power_loss_after_a_reply_drops_what_was_not_synced: Cluster(5),
+    log_line_fires_a_fault_only_if_it_matches: Cluster(5),
+    status_change_selects_the_node: Cluster(5),
+    shrinking_keeps_the_trigger: Slow("takes about twenty runs"),
+    damage_stays_within_its_region: Cluster(5),
+    final_restart_shows_that_nothing_was_stored: Cluster(5),
+    run_ends_when_its_cluster_is_dead: Cluster(5),
+    schedules_chase_leaders_hold_connections_and_rotate: Cluster(5),
+    scenario_repeats_steps_and_isolates_each_new_leader: Cluster(5),
+    scenario_whose_trigger_never_fires_is_undecided: Cluster(5),
+    damage_stays_within_the_named_files: Cluster(5),
+}
 
 /// The line of the starter's server that makes a write durable.
 const FSYNC: &str = "os.fsync(file.fileno())";
@@ -28,9 +42,8 @@ fn run_bundled(results: &Results, text: &str) -> String {
     printed
 }
 
-#[test]
 fn power_loss_after_a_reply_drops_what_was_not_synced() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let late = "threading.Timer(0.02, os.fsync, [file.fileno()]).start()";
     let fault = plan("power-loss n1 after reply with unsynced log");
     let printed = transcript(&run_patched(&results, (FSYNC, late), &fault));
@@ -40,9 +53,7 @@ fn power_loss_after_a_reply_drops_what_was_not_synced() {
     assert!(lost.contains("\"log\""), "{printed}");
 }
 
-#[test]
 fn log_line_fires_a_fault_only_if_it_matches() {
-    let _slot = cluster_slot();
     let print = format!("{FSYNC}; print('wrote entry', len(log), flush=True)");
     for (trigger, fires) in [
         ("log wrote entry * #2", true),
@@ -59,9 +70,8 @@ fn log_line_fires_a_fault_only_if_it_matches() {
     }
 }
 
-#[test]
 fn status_change_selects_the_node() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let text = "nodes = 3\ntime = '4s'\nfault = [
         { id = 1, at_ms = 100, for_ms = 2500, fault = 'isolate that on role leader' },
         { id = 2, at_ms = 400, for_ms = 1500, fault = 'kill leader' },
@@ -72,10 +82,8 @@ fn status_change_selects_the_node() {
     assert_eq!(proofs[0]["cause"]["kind"], "event", "{printed}");
 }
 
-#[test]
-#[ignore = "takes about twenty runs"]
 fn shrinking_keeps_the_trigger() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let forget = format!("{FSYNC}; file.truncate(0); print('wrote entry', flush=True)");
     let text = "time = '3s'\nfault = [
         { id = 1, at_ms = 100, for_ms = 200, fault = 'pause n1' },
@@ -96,9 +104,8 @@ fn shrinking_keeps_the_trigger() {
     assert!(!shrunk.contains("pause n1"), "{shrunk}");
 }
 
-#[test]
 fn damage_stays_within_its_region() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let inspect = r#"
 pad = os.path.join(data, "pad")
 if not os.path.exists(pad):
@@ -113,9 +120,7 @@ is_primary ="#;
     assert!(log.contains("thirds {2}"), "{log}{printed}");
 }
 
-#[test]
 fn final_restart_shows_that_nothing_was_stored() {
-    let _slot = cluster_slot();
     let forget = ("if os.path.exists(path):", "if False:");
     for (restarts, durability) in [(false, "valid"), (true, "invalid")] {
         let results = Results::new();
@@ -129,18 +134,16 @@ fn final_restart_shows_that_nothing_was_stored() {
     }
 }
 
-#[test]
 fn run_ends_when_its_cluster_is_dead() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let crash = format!("{FSYNC}; len(log) < 10 or os._exit(9)");
     let output = run_patched(&results, (FSYNC, &crash), "time = '1h'\nnemesis = 'none'");
     assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
     assert_eq!(results.json("course.json")["has_died_out"], true);
 }
 
-#[test]
 fn schedules_chase_leaders_hold_connections_and_rotate() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let text = "nodes = 3\ntime = '8s'\nrotate_leaders = true\nawait_recovery = true\nfault = [
         { id = 1, at_ms = 100, for_ms = 1500, fault = 'chase 3: delay 5ms' },
         { id = 2, at_ms = 1700, for_ms = 500, fault = 'hold leader' },
@@ -157,9 +160,8 @@ fn schedules_chase_leaders_hold_connections_and_rotate() {
     assert!(leaders.unwrap().len() > 1, "{printed}");
 }
 
-#[test]
 fn scenario_repeats_steps_and_isolates_each_new_leader() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let text = "nodes = 3\n[scenario]\nname = 'x'\nsummary = 'y'\n[[scenario.step]]\nrepeat = 2
         steps = [
             { let = 'old', is = '$leader' },
@@ -177,9 +179,8 @@ fn scenario_repeats_steps_and_isolates_each_new_leader() {
     assert_eq!(proofs.len(), 2, "{printed}");
 }
 
-#[test]
 fn scenario_whose_trigger_never_fires_is_undecided() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let text = "nodes = 1\n[scenario]\nname = 'x'\nsummary = 'y'\nstep = [
         { inject = 'kill n1', for = '10ms' },
         { inject = 'kill that on log no such line' },
@@ -192,9 +193,8 @@ fn scenario_whose_trigger_never_fires_is_undecided() {
     );
 }
 
-#[test]
 fn damage_stays_within_the_named_files() {
-    let (_slot, results) = (cluster_slot(), Results::new());
+    let results = Results::new();
     let fault = "damage n2: bit-flip 8 in wal/* head";
     let printed = run_bundled(&results, &format!("nodes = 3\n{}", plan(fault)));
     let proof = &evidence(&results)[0];

@@ -8,6 +8,16 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+tests! {
+    report_neither_reads_nor_writes_through_links,
+    linked_or_special_evidence_is_rejected,
+    linked_programs_and_runs_are_rejected,
+    campaign_directory_is_confined,
+    embedded_commands_need_approval_on_a_terminal,
+    plan_of_an_own_target_needs_no_approval,
+    declined_replay_and_shrink_run_nothing,
+}
+
 /// The contents of the file `outside`, which no command may read or change.
 const SECRET: &str = "s3cr3t-of-the-user";
 
@@ -50,7 +60,6 @@ fn assert_confined(results: &Results, args: &[&str], exit: i32) {
     assert_eq!(outside.unwrap(), SECRET, "{args:?}");
 }
 
-#[test]
 fn report_neither_reads_nor_writes_through_links() {
     let (results, run) = received("valid-run");
     let outside = results.path().join("outside");
@@ -68,7 +77,6 @@ fn report_neither_reads_nor_writes_through_links() {
     assert!(!page.contains(SECRET));
 }
 
-#[test]
 fn linked_or_special_evidence_is_rejected() {
     for (name, commands) in [
         ("plan.toml", &["run", "scenario", "report", "shrink"][..]),
@@ -88,7 +96,6 @@ fn linked_or_special_evidence_is_rejected() {
     }
 }
 
-#[test]
 fn linked_programs_and_runs_are_rejected() {
     let (results, run) = received("violated-run");
     let plan = fs::read_to_string(run.join("plan.toml")).unwrap();
@@ -110,7 +117,6 @@ fn linked_programs_and_runs_are_rejected() {
     assert_confined(&results, &["clean", "--dry-run", "--results", "case"], 0);
 }
 
-#[test]
 fn campaign_directory_is_confined() {
     let (results, campaign) = received("campaign");
     let outside = results.path().join("outside");
@@ -150,7 +156,6 @@ fn executes(results: &Results, args: &[&str], answer: Option<&str>) -> (bool, Ou
     (fs::remove_file(mark).is_ok(), output)
 }
 
-#[test]
 fn embedded_commands_need_approval_on_a_terminal() {
     let results = Results::new();
     fs::write(results.path().join("plan.toml"), PLAN).unwrap();
@@ -171,7 +176,6 @@ fn embedded_commands_need_approval_on_a_terminal() {
     assert!(executes(&results, &["run", "plan.toml", "--yes"], Some("n")).0);
 }
 
-#[test]
 fn plan_of_an_own_target_needs_no_approval() {
     let results = Results::new();
     let (_, target) = PLAN.split_once("[system]\n").unwrap();
@@ -181,7 +185,6 @@ fn plan_of_an_own_target_needs_no_approval() {
     assert!(executes(&results, &["run", "plan.toml"], Some("n")).0);
 }
 
-#[test]
 fn declined_replay_and_shrink_run_nothing() {
     let (results, run) = received("violated-run");
     // An unread terminal holds only a few kilobytes, so use the short target.

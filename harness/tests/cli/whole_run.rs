@@ -1,15 +1,27 @@
 //! End-to-end runs of real clusters, from the command line to the verdict.
 
 use crate::leaks::Machine;
-use crate::{Results, cluster_slot, ordeal, stderr, stdout};
+use crate::{Results, ordeal, stderr, stdout};
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-#[test]
+tests! {
+    correct_cluster_is_valid_under_mixed_faults: Cluster(5),
+    seeded_defect_is_reported_with_its_operations: Cluster(5),
+    lost_writes_are_reported_with_their_nodes: Cluster(5),
+    verdict_is_stored_if_output_fails: Cluster(5),
+    single_node_without_faults_is_valid: Cluster(5),
+    seed_determines_the_plan_and_operations,
+    stored_plan_keeps_its_faults,
+    stop_on_violation_ends_the_run_early: Cluster(5),
+    run_without_writes_under_faults_is_undecided: Cluster(5),
+    run_far_below_its_rate_is_undecided: Cluster(5),
+    scripted_scenarios_detect_their_defects: Slow("takes 30 s"),
+}
+
 fn correct_cluster_is_valid_under_mixed_faults() {
-    let _guard = cluster_slot();
     let (results, before) = (Results::new(), Machine::snapshot());
     let output = results.run(&["--time", "12s", "--seed", "7"]);
     let text = format!("{}\n{}", stderr(&output), stdout(&output));
@@ -57,9 +69,7 @@ fn concurrently<T: Send>(all: impl IntoIterator<Item = T>, attempt: impl Fn(T) +
     });
 }
 
-#[test]
 fn seeded_defect_is_reported_with_its_operations() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&[
         "--defect",
@@ -91,10 +101,8 @@ fn seeded_defect_is_reported_with_its_operations() {
     assert!(page.contains("read_leader_local"));
 }
 
-#[test]
 fn lost_writes_are_reported_with_their_nodes() {
     concurrently(["ack_on_append", "no_log_check_in_vote"], |defect| {
-        let _guard = cluster_slot();
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "15s", "--seed", "1"]);
         let text = stdout(&output);
@@ -121,9 +129,7 @@ fn lost_writes_are_reported_with_their_nodes() {
     });
 }
 
-#[test]
 fn verdict_is_stored_if_output_fails() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let full = fs::OpenOptions::new()
         .write(true)
@@ -139,9 +145,7 @@ fn verdict_is_stored_if_output_fails() {
     assert_eq!(results.verdict()["consistency"]["validity"], "valid");
 }
 
-#[test]
 fn single_node_without_faults_is_valid() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
     assert_eq!(
@@ -153,7 +157,6 @@ fn single_node_without_faults_is_valid() {
     );
 }
 
-#[test]
 fn seed_determines_the_plan_and_operations() {
     let dry = |seed: &str| {
         let flags = ["run", "--dry-run", "--operations", "200", "--seed", seed];
@@ -170,7 +173,6 @@ fn seed_determines_the_plan_and_operations() {
     );
 }
 
-#[test]
 fn stored_plan_keeps_its_faults() {
     let dir = tempfile::tempdir().unwrap();
     let plan = dir.path().join("plan.toml");
@@ -184,9 +186,7 @@ fn stored_plan_keeps_its_faults() {
     assert_eq!(stdout(&again), stdout(&first));
 }
 
-#[test]
 fn stop_on_violation_ends_the_run_early() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let output = results.run(&[
         "--defect",
@@ -216,9 +216,7 @@ const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\n\
                         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 4000\n\
                         fault = 'disk all: slow-fsync 1500ms'\n";
 
-#[test]
 fn run_without_writes_under_faults_is_undecided() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, NO_WRITE).unwrap();
@@ -241,9 +239,7 @@ fn run_without_writes_under_faults_is_undecided() {
     assert_eq!(details["period"]["faults"][0]["id"], 1, "{details}");
 }
 
-#[test]
 fn run_far_below_its_rate_is_undecided() {
-    let _guard = cluster_slot();
     let results = Results::new();
     let flags = "--nodes 1 --nemesis none --time 2s --rate 50000 --concurrency 2";
     let output = results.run(&flags.split(' ').collect::<Vec<_>>());
@@ -257,8 +253,6 @@ fn run_far_below_its_rate_is_undecided() {
     assert_eq!(rate["statistics"]["planned_per_s"], 50_000);
 }
 
-#[test]
-#[ignore = "takes 30 s"]
 fn scripted_scenarios_detect_their_defects() {
     let scripted = [
         ("commit_prior_term", 1, "durability"),
@@ -267,7 +261,6 @@ fn scripted_scenarios_detect_their_defects() {
         ("no_stale_term_nudge", 3, "progress"),
     ];
     concurrently(scripted, |(defect, code, axis)| {
-        let _guard = cluster_slot();
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "20s", "--seed", "1"]);
         let text = format!("{}\n{}", stderr(&output), stdout(&output));

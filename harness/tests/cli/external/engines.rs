@@ -2,7 +2,7 @@
 //! exist only in private namespaces. `.ci/engines` installs what they need and runs them.
 
 use super::{assert_exit, plan, proofs, wait_until};
-use crate::{Cluster, Results, cluster_slots, findings, skip_without, stdout, transcript};
+use crate::{Results, findings, prerequisite, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -10,6 +10,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+
+tests! {
+    ssh_set_finds_stale_reads_and_always_heals: SlowAlone("takes two minutes; .ci/engines runs it"),
+    container_set_finds_stale_reads_and_always_heals:
+        SlowAlone("takes two minutes; .ci/engines runs it"),
+    kubectl_example_injects_its_faults_into_a_mock:
+        SlowAlone("starts etcd on ssh hosts; .ci/engines runs it"),
+    faults_of_another_tool_are_checked_without_privileges:
+        SlowAlone("starts etcd on ssh hosts; .ci/engines runs it"),
+}
 
 /// The directories in which the private host finds its programs.
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
@@ -32,7 +42,6 @@ struct PrivateHost {
     pid: String,
     engine: Engine,
     results: Results,
-    _slots: Cluster,
 }
 
 fn source(path: &str) -> std::path::PathBuf {
@@ -40,22 +49,17 @@ fn source(path: &str) -> std::path::PathBuf {
 }
 
 impl PrivateHost {
-    /// Starts the cluster, or skips the test and returns `None`.
-    fn start(engine: Engine) -> Option<Self> {
+    /// Starts the cluster.
+    fn start(engine: Engine) -> Self {
         let (name, daemon) = match engine {
             Engine::Ssh => ("ssh", "sshd"),
             Engine::Docker => ("docker", "dockerd"),
         };
-        if !nix::unistd::geteuid().is_root() {
-            skip_without("root", "a private host needs root");
-            return None;
+        prerequisite::root();
+        for program in [daemon, "nft", "etcd"] {
+            prerequisite::program(program);
         }
-        let is_installed = |it: &&str| PATH.split(':').any(|at| Path::new(at).join(it).exists());
-        if let Some(missing) = [daemon, "nft", "etcd"].iter().find(|it| !is_installed(it)) {
-            skip_without(missing, "it is not installed; .ci/engines installs it");
-            return None;
-        }
-        let (slots, results) = (cluster_slots(crate::CLUSTERS_MAX), Results::new());
+        let results = Results::new();
         let mut script = Command::new("bash");
         script.arg(source("tests/external/private-host.sh"));
         script.arg(name).current_dir(results.path());
@@ -70,10 +74,9 @@ impl PrivateHost {
             pid,
             engine,
             results,
-            _slots: slots,
         };
         host.use_example(name);
-        Some(host)
+        host
     }
 
     /// Makes the example `name` the target, with the private host's own settings.
@@ -242,9 +245,7 @@ fn heal_ends_faults_before_they_expire(host: &PrivateHost) {
 }
 
 fn test_ready_set(engine: Engine) {
-    let Some(host) = PrivateHost::start(engine) else {
-        return;
-    };
+    let host = PrivateHost::start(engine);
     only_serializable_reads_are_stale(&host);
     faults_expire_without_the_controller(&host);
     heal_ends_faults_before_they_expire(&host);
@@ -258,14 +259,10 @@ fn test_ready_set(engine: Engine) {
     assert_exit(&run.output().unwrap(), 70, "192.0.2.1 is not an address");
 }
 
-#[test]
-#[ignore = "takes two minutes; .ci/engines runs it"]
 fn ssh_set_finds_stale_reads_and_always_heals() {
     test_ready_set(Engine::Ssh);
 }
 
-#[test]
-#[ignore = "takes two minutes; .ci/engines runs it"]
 fn container_set_finds_stale_reads_and_always_heals() {
     test_ready_set(Engine::Docker);
 }
@@ -282,12 +279,8 @@ esac
 exec ip netns exec host$n "$@"
 "#;
 
-#[test]
-#[ignore = "starts etcd on ssh hosts; .ci/engines runs it"]
 fn kubectl_example_injects_its_faults_into_a_mock() {
-    let Some(host) = PrivateHost::start(Engine::Ssh) else {
-        return;
-    };
+    let host = PrivateHost::start(Engine::Ssh);
     host.use_example("kubernetes");
     host.output(
         "mkdir bin; for n in 0 1 2; do echo 192.0.2.$((n + 1)) etcd-$n.etcd.etcd.svc; done >hosts",
@@ -305,12 +298,8 @@ fn kubectl_example_injects_its_faults_into_a_mock() {
     );
 }
 
-#[test]
-#[ignore = "starts etcd on ssh hosts; .ci/engines runs it"]
 fn faults_of_another_tool_are_checked_without_privileges() {
-    let Some(host) = PrivateHost::start(Engine::Ssh) else {
-        return;
-    };
+    let host = PrivateHost::start(Engine::Ssh);
     host.output("sed -i '/^.external.ssh/,$d' target.toml; chmod 777 .; cp $0 ordeal");
     let settings = plan("8s", &[]).replace("nemesis = 'none'\n", "");
     fs::write(host.results.path().join("input.toml"), settings).unwrap();

@@ -2,12 +2,20 @@
 
 use super::builder::{Image, Layer, installed};
 use super::{User, write_scripted_target};
-use crate::{cluster_slot, skip_without, transcript};
+use crate::{prerequisite, transcript};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::process::Command;
 use tar::EntryType::{Char, Link, Regular, Symlink};
+
+tests! {
+    links_cannot_leave_the_root,
+    invalid_archives_are_rejected_and_leave_nothing,
+    plan_pins_the_digest_until_the_cache_is_cleaned: Cluster(5),
+    name_is_resolved_once_through_a_private_registry: Cluster(5),
+    next_engine_is_tried_and_pulls_a_missing_image,
+}
 
 const RUN: &str =
     "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s --seed 1";
@@ -27,7 +35,6 @@ fn unpack(user: &User, image: &str) -> String {
     user.expect(0, "target new new --from compose.yaml")
 }
 
-#[test]
 fn links_cannot_leave_the_root() {
     let user = User::current();
     user.write("outside/victim", "intact");
@@ -105,7 +112,6 @@ fn invalid_images(victim: &str) -> Vec<(&'static str, Image)> {
     ]
 }
 
-#[test]
 fn invalid_archives_are_rejected_and_leave_nothing() {
     let user = User::current();
     let reject = |case: &str, source: &str| {
@@ -147,9 +153,8 @@ fn invalid_archives_are_rejected_and_leave_nothing() {
     insta::assert_snapshot!(errors);
 }
 
-#[test]
 fn plan_pins_the_digest_until_the_cache_is_cleaned() {
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     write_scripted_target(&user, "echo first; exec sleep 99", "");
     user.expect(0, RUN);
     let (plan, name) = (user.read("plan.toml"), cached(&user).remove(0));
@@ -180,13 +185,12 @@ const WITH_REGISTRY: &str = "
     skopeo copy -q docker-archive:image.tar docker://127.0.0.1:5000/test:1 &&
     PATH=$PWD/engines \"$@\" && echo again >&2 && PATH=$PWD/engines \"$@\"";
 
-#[test]
 fn name_is_resolved_once_through_a_private_registry() {
     let programs = ["skopeo", "docker-registry", "ip"].map(installed);
     let [Some(skopeo), Some(_), Some(_)] = programs else {
-        return skip_without("skopeo", "apt install skopeo docker-registry iproute2");
+        prerequisite::missing("skopeo", "apt install skopeo docker-registry iproute2");
     };
-    let (_guard, user) = (cluster_slot(), User::current());
+    let user = User::current();
     write_scripted_target(&user, "exec sleep 99", "");
     user.write(
         "target.toml",
@@ -234,7 +238,6 @@ fn name_is_resolved_once_through_a_private_registry() {
     assert_eq!(cached(&user).len(), 1);
 }
 
-#[test]
 fn next_engine_is_tried_and_pulls_a_missing_image() {
     let user = User::current();
     user.write("compose.yaml", "services: {a: {image: 'localhost/test:1'}}");

@@ -1,11 +1,9 @@
 //! Files that released versions wrote still open, with the same results.
 //!
-//! `e5442589/` holds originals from that commit: two run directories, a generated target, a
-//! workload mix, a campaign file and its campaign directory. Reports, logs and node data are left
-//! out, and one absolute path was made relative. Never edit or regenerate these files. The run
-//! directory of f1a2ae0 is `../runs/earlier`.
-
-#![allow(clippy::unwrap_used, reason = "a panic locates the failure")]
+//! `../released/e5442589` holds originals from that commit: two run directories, a generated
+//! target, a workload mix, a campaign file and its campaign directory. Reports, logs and node data
+//! are left out, and one absolute path was made relative. Never edit or regenerate these files. The
+//! run directory of f1a2ae0 is `../runs/earlier`.
 
 use std::fs;
 use std::path::Path;
@@ -13,6 +11,16 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
+
+tests! {
+    rechecked_runs_keep_every_verdict_field,
+    stored_runs_can_be_reported_and_exported,
+    stored_plans_are_written_back_unchanged,
+    generated_target_passes_the_client_check: Cluster(3),
+    workload_file_gives_the_same_mix,
+    campaign_file_continues_its_stored_runs,
+    finished_campaign_resumes_and_merges_without_new_runs,
+}
 
 /// The stored runs and their exit codes.
 const RUNS: [(&str, i32); 3] = [
@@ -86,7 +94,6 @@ fn assert_extends(new: &Value, old: &Value, path: &str) {
     }
 }
 
-#[test]
 fn rechecked_runs_keep_every_verdict_field() {
     let originals = Originals::copy();
     for (run, exit_code) in RUNS {
@@ -98,7 +105,6 @@ fn rechecked_runs_keep_every_verdict_field() {
     }
 }
 
-#[test]
 fn stored_runs_can_be_reported_and_exported() {
     let originals = Originals::copy();
     for (run, _) in RUNS {
@@ -113,7 +119,6 @@ fn stored_runs_can_be_reported_and_exported() {
     }
 }
 
-#[test]
 fn stored_plans_are_written_back_unchanged() {
     let originals = Originals::copy();
     for (run, _) in RUNS {
@@ -125,12 +130,10 @@ fn stored_plans_are_written_back_unchanged() {
     }
 }
 
-#[test]
 fn generated_target_passes_the_client_check() {
     Originals::copy().ordeal(&["target", "check", "./kv"], 0);
 }
 
-#[test]
 fn workload_file_gives_the_same_mix() {
     let originals = Originals::copy();
     let plan = originals.ordeal(&["run", "--workload", "mix.toml", "--dry-run"], 0);
@@ -139,7 +142,6 @@ fn workload_file_gives_the_same_mix() {
     assert_eq!(plan["mix"], stored["mix"]);
 }
 
-#[test]
 fn campaign_file_continues_its_stored_runs() {
     let originals = Originals::copy();
     let (stored, results) = (originals.read("campaign/cases.jsonl"), originals.0.path());
@@ -151,7 +153,6 @@ fn campaign_file_continues_its_stored_runs() {
     assert_eq!(planned, stored);
 }
 
-#[test]
 fn finished_campaign_resumes_and_merges_without_new_runs() {
     let originals = Originals::copy();
     let journal = originals.read("campaign/journal.jsonl");

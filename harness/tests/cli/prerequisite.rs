@@ -1,0 +1,82 @@
+//! What tests need from the machine. Each function here ends the current test, which is then
+//! reported as ignored, if its prerequisite is missing.
+
+use crate::stderr;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+/// The payload with which a test unwinds if it lacks a prerequisite. It holds the reason.
+pub(crate) struct Missing(pub(crate) String);
+
+/// Ends the current test because the machine lacks `name`. The test fails if `ORDEAL_REQUIRE` lists
+/// that name or `all`, and is ignored otherwise.
+#[track_caller]
+pub(crate) fn missing(name: &str, reason: &str) -> ! {
+    let required = std::env::var("ORDEAL_REQUIRE").unwrap_or_default();
+    let mut required = required.split_whitespace();
+    assert!(
+        !required.any(|one| one == name || one == "all"),
+        "ORDEAL_REQUIRE lists {name}, but it is missing: {reason}"
+    );
+    let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
+    std::panic::resume_unwind(Box::new(Missing(format!("needs {name}: {reason}"))))
+}
+
+/// Requires the namespaces of a sandbox. The runner does this for every test with a cluster.
+pub(crate) fn namespaces() {
+    static ERROR: LazyLock<Option<String>> = LazyLock::new(|| {
+        let mut command = std::process::Command::new("unshare");
+        if !nix::unistd::geteuid().is_root() {
+            command.arg("--map-root-user");
+        }
+        command.args(["--net", "--pid", "--fork", "--mount-proc", "true"]);
+        match command.output() {
+            Ok(output) => (!output.status.success()).then(|| stderr(&output)),
+            Err(error) => Some(format!("cannot run unshare: {error}")),
+        }
+    });
+    if let Some(error) = &*ERROR {
+        missing("namespaces", error);
+    }
+}
+
+pub(crate) fn root() {
+    if !nix::unistd::geteuid().is_root() {
+        missing("root", "run the tests with sudo");
+    }
+}
+
+/// Requires simulated disks.
+pub(crate) fn fuse() {
+    device("fuse", "/dev/fuse");
+}
+
+/// Requires that this user can open the device at `path`.
+pub(crate) fn device(name: &str, path: &str) {
+    if let Err(error) = std::fs::File::options().read(true).write(true).open(path) {
+        missing(name, &format!("cannot open {path}: {error}"));
+    }
+}
+
+/// Requires the program `name`, and returns its path.
+pub(crate) fn program(name: &str) -> PathBuf {
+    let path = std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin";
+    let mut candidates = path.split(':').map(|at| Path::new(at).join(name));
+    let found = candidates.find(|candidate| candidate.is_file());
+    found.unwrap_or_else(|| missing(name, "it is not installed"))
+}
+
+pub(crate) fn python() {
+    program("python3");
+}
+
+/// Requires the example `name` of this package, and returns its path. Cargo builds examples for a
+/// package's whole test suite, but not for `--test cli` alone.
+pub(crate) fn example(name: &str) -> PathBuf {
+    let binary = Path::new(env!("CARGO_BIN_EXE_ordeal"));
+    let program = binary.with_file_name("examples").join(name);
+    if !program.exists() {
+        missing("examples", "cargo build --workspace --examples");
+    }
+    program
+}
