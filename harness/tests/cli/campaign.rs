@@ -1,5 +1,6 @@
 //! Campaigns: resuming, sharding, merging and rejecting bad input.
 
+use crate::simulation::simulated_ordeal;
 use crate::{Results, ordeal, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -10,18 +11,22 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 tests! {
-    killed_campaign_resumes_and_shards_merge: Cluster(5),
-    shard_executes_only_its_own_seeds: Cluster(5),
-    shards_that_exhaust_their_budget_merge: Cluster(5),
+    killed_campaign_resumes_and_shards_merge,
+    shard_executes_only_its_own_seeds,
+    shards_that_exhaust_their_budget_merge,
     invalid_input_is_rejected_before_any_run,
 }
 
 /// Four short runs, two of which have an easily detected defect.
 const CAMPAIGN: &str = "\
 seeds = 2
-defects = [\"none\", \"ack_on_append\"]
+defects = [\"none\", \"early_ack\"]
 
 [run]
+target = \"simulated\"
+workload = \"set\"
+nemesis = \"isolate-leader\"
+rate = 40
 nodes = 3
 time = \"6s\"
 ";
@@ -33,7 +38,7 @@ fn file(results: &Results, text: &str) -> PathBuf {
 }
 
 fn campaign(results: &Results, file: &Path, flags: &[&str]) -> Command {
-    let mut command = ordeal(&["campaign", "--jobs", "1", "--results"]);
+    let mut command = simulated_ordeal(&["campaign", "--jobs", "1", "--results"]);
     command.arg(results.path()).arg(file).args(flags);
     command
 }
@@ -88,7 +93,7 @@ fn killed_campaign_resumes_and_shards_merge() {
         );
     }
     let page = fs::read_to_string(directory.join("index.html")).unwrap();
-    assert!(page.contains("raft-set-isolate-leader-ack_on_append-1"));
+    assert!(page.contains("simulated-set-isolate-leader-early_ack-1"));
     assert_shards_merge(&results, &directory, &after);
 }
 
@@ -133,11 +138,17 @@ fn shard_executes_only_its_own_seeds() {
     let results = Results::new();
     let flags = ["--runs", "3", "--seed", "7", "--time", "3s", "--nodes", "1"];
     let more = ["--nemesis", "none", "--shard", "1/2", "--jobs", "2"];
-    let output = results.run(&[&flags[..], &more].concat());
+    let mut run = simulated_ordeal(&["run", "--target=simulated", "--rate=40", "--results"]);
+    let output = run
+        .arg(results.path())
+        .args(flags)
+        .args(more)
+        .output()
+        .unwrap();
     let directory = results.path().join("campaigns/seeds-7");
     let runs = journal(&directory);
     assert_eq!(runs.len(), 1, "{}", stderr(&output));
-    assert_eq!(runs[0]["case"], "raft-mixed-none-7");
+    assert_eq!(runs[0]["case"], "simulated-mixed-none-7");
     assert_eq!(
         output.status.code().map(i64::from),
         runs[0]["exit"].as_i64()
@@ -145,7 +156,7 @@ fn shard_executes_only_its_own_seeds() {
     let resume = "campaigns/seeds-7 --shard 1/2 --jobs 2\n";
     assert!(stderr(&output).contains(resume), "{}", stderr(&output));
     // A finished campaign only prints its summary again.
-    let again = ordeal(&["campaign", "--shard", "1/2"])
+    let again = simulated_ordeal(&["campaign", "--shard", "1/2"])
         .arg(&directory)
         .output()
         .unwrap();
@@ -154,9 +165,9 @@ fn shard_executes_only_its_own_seeds() {
 
 fn shards_that_exhaust_their_budget_merge() {
     let results = Results::new();
-    let run = "[run]\nnodes = 1\ntime = '3s'\nrate = 100\nnemesis = 'none'\nworkload = 'register'";
+    let run = "[run]\nnodes = 1\ntime = '3s'\nrate = 100\nnemesis = 'none'\ntarget = 'simulated'";
     let file = file(&results, &format!("seeds = 2\n{run}"));
-    let flags = ["--shard", "1/1", "--budget", "2s"];
+    let flags = ["--shard", "1/1", "--budget", "1ms"];
     let shard = campaign(&results, &file, &flags).output().unwrap();
     let directory = results.path().join("campaigns/nightly");
     let skipped = fs::read_to_string(directory.join("skipped.jsonl")).unwrap();

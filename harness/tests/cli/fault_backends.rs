@@ -1,25 +1,74 @@
-//! Tests runs whose fault backends are unavailable, or fail during the run.
+//! Tests runs on each network backend, and runs whose backends are unavailable or fail.
 
-use crate::leaks::{Identity, Machine, processes_of};
+use crate::leaks::Machine;
+use crate::script::{LIGHT, script};
+use crate::simulation::Behavior;
 use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 tests! {
+    iptables_partitions_and_drops_packets: Cluster(4),
+    switch_partitions_holds_and_waits_for_packets: Cluster(4),
     plan_needing_an_unavailable_backend_is_rejected,
     mixed_nemesis_excludes_unavailable_classes: Slow("takes 15 s"),
-    failed_injection_is_indeterminate: Cluster(5),
-    failed_heal_makes_recovery_unknown: Cluster(5),
+    failed_injection_is_indeterminate,
+    failed_heal_makes_recovery_unknown,
     same_seed_generates_the_same_plan,
-    same_seed_injects_the_same_schedule: Slow("takes 20 s"),
-    concurrent_runs_do_not_interfere: Cluster(5),
-    long_partition_raises_the_tcp_backoff_bound: Cluster(5),
+    concurrent_runs_do_not_interfere: Cluster(4),
+    long_partition_raises_the_tcp_backoff_bound: Cluster(1),
+}
+
+/// Runs a partition, packet loss and the steps `more` on the backend `network`. Returns the kinds
+/// of the proofs.
+fn run_on(network: &str, more: &str) -> Vec<Value> {
+    let (results, before) = (Results::new(), Machine::snapshot());
+    let steps = "
+        let = 'old', is = '$leader'
+        inject = 'isolate $old'
+        wait = 'leader is not $old'
+        heal = 'all'
+        wait = 'serves $all'
+        inject = 'packets $old: loss 100%'
+        wait = 'ok 10'
+        heal = 'all'
+        wait = 'serves $all'";
+    let settings = format!("{LIGHT}\nnodes = 3\nnetwork = '{network}'");
+    let output = results.run(&[&results.plan(&script(&settings, &format!("{steps}{more}")))]);
+    // A plan that needs an unavailable backend is rejected, and the error names the backend.
+    if output.status.code() == Some(64) && stderr(&output).contains(network) {
+        prerequisite::missing(network, &stderr(&output));
+    }
+    results.assert_survived(&output);
+    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    assert!(
+        plan.contains(&format!("network_used = \"{network}")),
+        "{plan}"
+    );
+    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(60));
+    Vec::from_iter(results.proofs().iter().map(|proof| proof["kind"].clone()))
+}
+
+fn iptables_partitions_and_drops_packets() {
+    assert_eq!(run_on("iptables", ""), ["cut", "shaped"]);
+}
+
+fn switch_partitions_holds_and_waits_for_packets() {
+    let more = "
+        inject = 'hold leader', for = '500ms'
+        wait = '500ms'
+        heal = 'all'
+        wait = 'serves $all'
+        inject = 'isolate ahead after reply'
+        wait = 'ok 10'
+        heal = 'all'";
+    assert_eq!(run_on("switch", more), ["cut", "shaped", "held", "aimed"]);
 }
 
 /// A script that runs its arguments with a `/dev` that has neither `fuse` nor `net/tun`.
@@ -70,73 +119,23 @@ fn mixed_nemesis_excludes_unavailable_classes() {
     assert!(plan.contains("disk_used = \"seccomp: "), "{plan}");
 }
 
-/// Returns a directory of links to the installed `iptables` and `tc` programs. Deleting it makes
-/// them fail for a run that found them there.
-fn tools() -> TempDir {
-    let directory = TempDir::with_prefix("ordeal-tools-").unwrap();
-    for name in ["iptables-restore", "iptables-save", "tc"] {
-        let paths = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin"].map(Path::new);
-        let mut found = paths.iter().map(|path| path.join(name));
-        if let Some(program) = found.find(|path| path.is_file()) {
-            symlink(program, directory.path().join(name)).unwrap();
-        }
-    }
-    directory
-}
-
 /// Returns the current contents of `faults.jsonl`.
 fn events(results: &Results) -> String {
     fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default()
 }
 
-/// Runs `faults` with the iptables backend, and removes its programs once `marker` appears in
-/// `faults.jsonl`. Returns the output and the run's processes at that time, or `None` if iptables
-/// is unavailable.
-fn losing_iptables_at(
-    results: &Results,
-    faults: &str,
-    marker: &str,
-) -> (Output, BTreeSet<Identity>) {
-    let tools = tools();
-    let plan: PathBuf = results.path().join("plan.toml");
-    let head = "seed = 1\nnodes = 3\ntime = \"7s\"\nnetwork = \"iptables\"\n";
-    fs::write(&plan, format!("{head}{faults}")).unwrap();
-    let path = format!(
-        "{}:{}",
-        tools.path().display(),
-        std::env::var("PATH").unwrap()
-    );
-    let mut command = results.command(&[plan.to_str().unwrap()]);
-    command.env("PATH", path);
-    let run = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut run = run.spawn().unwrap();
-    let started = Instant::now();
-    while !events(results).contains(marker) {
-        assert!(started.elapsed() < Duration::from_secs(60), "no {marker}");
-        if run.try_wait().unwrap().is_some() {
-            let output = run.wait_with_output().unwrap();
-            let printed = transcript(&output);
-            // A plan that needs an unavailable backend is rejected, and the error names the
-            // backend.
-            assert!(
-                output.status.code() == Some(64) && printed.contains("iptables"),
-                "{printed}"
-            );
-            prerequisite::missing("iptables", printed.trim());
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    tools.close().unwrap();
-    let processes = processes_of(results.path());
-    (run.wait_with_output().unwrap(), processes)
-}
+const SEVEN_SECONDS: &str = "nodes = 3\ntime = '7s'\nrate = 40\n";
 
 fn failed_injection_is_indeterminate() {
     let results = Results::new();
     let faults = "
         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 1000\nfault = \"kill n3\"
         [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1500\nfault = \"isolate n2\"";
-    let (output, _) = losing_iptables_at(&results, faults, "\"installed\"");
+    let behavior = Behavior {
+        cannot_cut: true,
+        ..Behavior::default()
+    };
+    let output = results.simulate_plan(behavior, &format!("{SEVEN_SECONDS}{faults}"));
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(2), "{printed}");
     let verdict = results.verdict();
@@ -163,8 +162,11 @@ fn failed_heal_makes_recovery_unknown() {
         recovery_bound = \"2s\"
         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 2000\nfault = \"isolate n2\"
         [[fault]]\nid = 2\nat_ms = 3500\nfor_ms = 1000\nfault = \"kill n2\"";
-    let before = Machine::snapshot();
-    let (output, processes) = losing_iptables_at(&results, faults, "\"installed\"");
+    let behavior = Behavior {
+        cannot_heal: true,
+        ..Behavior::default()
+    };
+    let output = results.simulate_plan(behavior, &format!("{SEVEN_SECONDS}{faults}"));
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(2), "{printed}");
     let verdict = results.verdict();
@@ -198,7 +200,6 @@ fn failed_heal_makes_recovery_unknown() {
         !history.contains("\"phase\":\"recovery\""),
         "recovery must not be probed"
     );
-    before.assert_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
 fn same_seed_generates_the_same_plan() {
@@ -231,44 +232,23 @@ fn same_seed_generates_the_same_plan() {
     }
 }
 
-fn same_seed_injects_the_same_schedule() {
-    let stored = || {
-        let results = Results::new();
-        let output = results.run(&["--nodes", "3", "--time", "6s", "--seed", "11"]);
-        assert!(output.status.code() < Some(3), "{}", transcript(&output));
-        let plan = fs::read(results.latest("plan.toml")).unwrap();
-        let mut started: Vec<String> = events(&results)
-            .lines()
-            .map(|line| serde_json::from_str::<Value>(line).unwrap())
-            .filter(|event| event["what"] == "injecting")
-            .map(|event| format!("{} {}", event["fault"], event["class"]))
-            .collect();
-        started.sort();
-        (plan, started)
-    };
-    assert_eq!(stored(), stored());
-}
-
 /// Each run's startup probes and resources must be private to it.
 fn concurrent_runs_do_not_interfere() {
-    let runs = ["clock", "memory", "power-loss"].map(|nemesis| {
+    prerequisite::fuse();
+    let mut faults = vec!["memory n1: 0mb", "power-loss n1"];
+    faults.extend(cfg!(target_arch = "x86_64").then_some("clock n1: +5s"));
+    let start = |fault: &&str| {
         let results = Results::new();
-        let flags = ["--nodes", "3", "--time", "6s", "--seed", "1"];
-        let mut run = results.command(&[&["--nemesis", nemesis], &flags[..]].concat());
+        let steps = format!("inject = '{fault}'\nheal = 'all'\nwait = 'ok 3'");
+        let mut run = results.command(&[&results.plan(&script(
+            &format!("{LIGHT}\nnodes = 1\nworkload = 'register'"),
+            &steps,
+        ))]);
         let run = run.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        (nemesis, results, run.unwrap())
-    });
-    for (nemesis, results, run) in runs {
-        let output = run.wait_with_output().unwrap();
-        let printed = format!("{nemesis}: {}", transcript(&output));
-        // Three clusters may overload the machine, which leaves a run undecided.
-        assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
-        let verdict = results.verdict();
-        assert_eq!(
-            finding(&verdict, "faults")["validity"],
-            "valid",
-            "{printed}"
-        );
+        (results, run.unwrap())
+    };
+    for (results, run) in Vec::from_iter(faults.iter().map(start)) {
+        results.assert_survived(&run.wait_with_output().unwrap());
     }
 }
 

@@ -1,6 +1,7 @@
 //! Levels and loss windows, in `ordeal check` and in runs.
 
 use crate::check::{Files, anomaly_kinds};
+use crate::simulation::{Behavior, LOCAL_READS, NO_FSYNC};
 use crate::{Results, finding, ordeal, transcript};
 use serde_json::Value;
 use std::fs;
@@ -11,9 +12,9 @@ tests! {
     inferred_initial_values_are_reported_as_an_assumption,
     write_skew_satisfies_snapshot_isolation,
     unsupported_level_is_rejected_with_alternatives,
-    lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one: Cluster(5),
-    run_stops_at_a_violation_of_a_session_level: Cluster(5),
-    only_losses_older_than_the_window_are_violations: Cluster(5),
+    lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one,
+    run_stops_at_a_violation_of_a_session_level,
+    only_losses_older_than_the_window_are_violations,
 }
 
 /// Two read-only transactions observe two writes in different orders.
@@ -106,24 +107,6 @@ fn unsupported_level_is_rejected_with_alternatives() {
     insta::assert_snapshot!(files.transcript());
 }
 
-/// Creates the starter target in `results`, applies `edits` to its server, and appends `table` to
-/// its description. Returns its directory.
-fn starter(results: &Results, edits: &[(&str, &str)], table: &str) -> String {
-    let directory = results.path().join("kv");
-    let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
-    assert!(created.status.success(), "{}", transcript(&created));
-    let (server, description) = (directory.join("server.py"), directory.join("target.toml"));
-    let mut text = fs::read_to_string(&server).unwrap();
-    for (old, new) in edits {
-        assert!(text.contains(old), "{old}");
-        text = text.replace(old, new);
-    }
-    fs::write(server, text).unwrap();
-    let text = fs::read_to_string(&description).unwrap();
-    fs::write(description, text + table).unwrap();
-    directory.to_str().unwrap().to_owned()
-}
-
 /// Checks the latest run again with `flags`, and returns its verdict.
 fn recheck(results: &Results, flags: &[&str]) -> Value {
     let mut command = ordeal(&["check", "--json"]);
@@ -137,18 +120,18 @@ fn recheck(results: &Results, flags: &[&str]) -> Value {
     files[0]["verdict"].clone()
 }
 
-/// Makes the followers lag by up to a second, so that some of their reads are stale.
-const LAG: (&str, &str) = ("time.sleep(0.02)", "time.sleep(1)");
 const NO_FAULTS: [&str; 6] = ["--nodes", "2", "--nemesis", "none", "--concurrency", "4"];
 
 fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
     let results = Results::new();
     // A compare-and-set would observe the primary's newer state.
-    let declared =
-        "unsupported = ['cas']\n[options.reads.guarantees.local]\nregister = 'monotonic-reads'\n";
-    let target = starter(&results, &[LAG], declared);
+    let declared = "unsupported = ['cas']\n[guarantees]\nregister = 'monotonic-reads'\n";
+    let target = results.described(declared);
     let flags = ["--target", &target, "--time", "3s", "--stop-on-violation"];
-    let output = results.run(&[&flags[..], &NO_FAULTS].concat());
+    let output = results.simulate_with(
+        Behavior::with(LOCAL_READS),
+        &[&flags[..], &NO_FAULTS].concat(),
+    );
     let (verdict, printed) = (results.verdict(), transcript(&output));
     for axis in ["consistency", "durability", "progress"] {
         assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
@@ -166,10 +149,13 @@ fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
 
 fn run_stops_at_a_violation_of_a_session_level() {
     let results = Results::new();
-    let target = starter(&results, &[LAG], "");
+    let target = results.described("");
     let flags = ["--target", &target, "--time", "60s", "--stop-on-violation"];
     let level = ["--level", "read-your-writes"];
-    let output = results.run(&[&flags[..], &level, &NO_FAULTS].concat());
+    let output = results.simulate_with(
+        Behavior::with(LOCAL_READS),
+        &[&flags[..], &level, &NO_FAULTS].concat(),
+    );
     let (verdict, printed) = (results.verdict(), transcript(&output));
     assert_eq!(output.status.code(), Some(1), "{printed}");
     assert!(verdict["interrupted"].is_string(), "{printed}");
@@ -178,17 +164,19 @@ fn run_stops_at_a_violation_of_a_session_level() {
 
 fn only_losses_older_than_the_window_are_violations() {
     let results = Results::new();
-    // The server syncs only at its start, so the power loss takes every write since the warm-up.
-    let edits = [("os.fsync(file.fileno())", "pass")];
+    // The node never syncs, so the power loss takes every write since the warm-up.
     let table = "\n[guarantees]\nloss_window = '1m'\nloss_faults = ['power-loss']\n";
-    let target = starter(&results, &edits, table);
+    let target = results.described(table);
     let plan = results.path().join("plan.toml");
     // Fixed lifetimes retire keys before the fault. A key that stays in use is overwritten after
     // it, which hides its loss from the final reads.
     let text = "nodes = 1\ntime = '4s'\nconcurrency = 3\nrate = 120\nkey_lifetimes = 'fixed'\n\
                 fault = [{ id = 1, at_ms = 2000, for_ms = 100, fault = 'power-loss n1' }]";
     fs::write(&plan, text).unwrap();
-    let output = results.run(&[plan.to_str().unwrap(), "--target", &target]);
+    let output = results.simulate_with(
+        Behavior::with(NO_FSYNC),
+        &[plan.to_str().unwrap(), "--target", &target],
+    );
     let (verdict, printed) = (results.verdict(), transcript(&output));
     assert_ne!(output.status.code(), Some(1), "{printed}");
     let permitted = finding(&verdict, "loss_window")["details"]["lost"].as_u64();

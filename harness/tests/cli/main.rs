@@ -40,6 +40,7 @@ mod own_client;
 mod own_target;
 mod own_workload;
 mod pasted;
+mod phases;
 mod power;
 mod prerequisite;
 mod process;
@@ -51,8 +52,10 @@ mod roles;
 mod rootless;
 mod rust_target;
 mod scenario;
+mod script;
 mod serve;
 mod shutdown;
+mod simulation;
 mod starter;
 mod stored_results;
 mod systems;
@@ -96,6 +99,7 @@ const MODULES: &[&[runner::Test]] = &[
     own_target::TESTS,
     own_workload::TESTS,
     pasted::TESTS,
+    phases::TESTS,
     power::TESTS,
     process::TESTS,
     protocol::TESTS,
@@ -108,6 +112,7 @@ const MODULES: &[&[runner::Test]] = &[
     scenario::TESTS,
     serve::TESTS,
     shutdown::TESTS,
+    simulation::TESTS,
     starter::TESTS,
     stored_results::TESTS,
     systems::TESTS,
@@ -117,7 +122,7 @@ const MODULES: &[&[runner::Test]] = &[
 ];
 
 fn main() -> ExitCode {
-    runner::run(MODULES)
+    simulation::main_if_requested().unwrap_or_else(|| runner::run(MODULES))
 }
 
 /// Returns true if a finding of the latest run reports that the machine was overloaded.

@@ -1,48 +1,28 @@
 //! Tests that ordeal detects the anomalies that the bundled node's weaker replication modes allow.
 
+use crate::simulation::{Behavior, EARLY_ACK};
 use crate::{Results, stderr, transcript};
 use ordeal::target::Targets;
-use serde_json::Value;
 use std::fs;
 
 tests! {
-    async_replication_loses_writes_on_failover: Cluster(5),
+    async_replication_loses_writes_on_failover,
     each_mode_provides_its_expected_guarantees:
         SlowAlone("runs every workload in every mode, which takes several minutes"),
 }
 
-/// Runs three nodes with `node_flags`. Returns the exit code, the verdict and the printed output.
-fn run_mode(results: &Results, node_flags: &[&str], more: &[&str]) -> (Option<i32>, Value, String) {
-    let flags = node_flags.iter().map(|flag| format!("--node-flag={flag}"));
-    let flags: Vec<String> = flags.collect();
-    let mut all: Vec<&str> = flags.iter().map(String::as_str).collect();
-    all.extend(["--nodes", "3", "--seed", "1"]);
-    all.extend(more);
-    let output = results.run(&all);
-    let printed = transcript(&output);
-    let verdict = fs::read_to_string(results.latest("verdict.json")).expect(&printed);
-    (
-        output.status.code(),
-        serde_json::from_str(&verdict).unwrap(),
-        printed,
-    )
-}
-
 fn async_replication_loses_writes_on_failover() {
     let results = Results::new();
-    let mode = ["--replication=async"];
-    let more = [
-        "--workload",
-        "set",
-        "--nemesis",
-        "isolate-leader",
-        "--time",
-        "6s",
-        "--promote-after",
-        "300ms",
-    ];
-    let (code, verdict, printed) = run_mode(&results, &mode, &more);
-    assert_eq!(code, Some(1), "{printed}");
+    let behavior = Behavior {
+        defects: vec![EARLY_ACK],
+        needs_promotion: true,
+        ..Behavior::default()
+    };
+    let plan = "nodes = 3\nworkload = 'set'\nnemesis = 'isolate-leader'\ntime = '6s'\nrate = 40\n\
+                promote_after = '300ms'";
+    let output = results.simulate_plan(behavior, plan);
+    let (verdict, printed) = (results.verdict(), transcript(&output));
+    assert_eq!(output.status.code(), Some(1), "{printed}");
     assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
     let observations = fs::read_to_string(results.latest("cluster.jsonl")).unwrap();
     assert!(observations.contains("promoted to epoch"), "{observations}");

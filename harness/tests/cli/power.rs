@@ -1,11 +1,12 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
+use crate::script::{LIGHT, script};
 use crate::{Results, ordeal, prerequisite, stderr, transcript};
 use std::fs;
 
 tests! {
-    acknowledged_writes_survive_power_losses: Cluster(5),
-    lying_fsync_loses_acknowledged_writes: Slow("takes 20 s"),
+    acknowledged_writes_survive_power_losses,
+    lying_fsync_loses_acknowledged_writes,
     missing_fsync_names_its_files_and_recurs_on_ext4: Cluster(5),
     unsurvivable_faults_require_a_flag,
     seccomp_supports_disk_faults_but_not_power_loss: Slow("takes 20 s"),
@@ -14,7 +15,7 @@ tests! {
 fn acknowledged_writes_survive_power_losses() {
     let results = Results::new();
     let nemesis = ["--nemesis", "power-loss", "--workload", "set"];
-    let output = results.run(&[&nemesis[..], &["--time", "15s", "--seed", "7"]].concat());
+    let output = results.simulate(&[&nemesis[..], &["--time", "8s", "--seed", "7"]].concat());
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
     let verdict = results.verdict();
@@ -31,7 +32,7 @@ fn lying_fsync_loses_acknowledged_writes() {
     let results = Results::new();
     let nemesis = ["--nemesis", "lying-fsync", "--workload", "set"];
     let flags = ["--unsurvivable", "--time", "15s", "--seed", "1"];
-    let output = results.run(&[&nemesis[..], &flags].concat());
+    let output = results.simulate(&[&nemesis[..], &flags].concat());
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(1), "{printed}");
     let verdict = results.verdict();
@@ -48,12 +49,11 @@ fn lying_fsync_loses_acknowledged_writes() {
 
 fn missing_fsync_names_its_files_and_recurs_on_ext4() {
     let results = Results::new();
-    let plan = results.path().join("plan.toml");
-    let text = "nodes = 3\nworkload = 'set'\ntime = '3s'\nseed = 1\nrecovery_bound = '3s'\n\
-                defects = ['fsync_never']\nnode_flags = ['--trace=/dev/null']\n\
-                [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 300\nfault = 'power-loss all'\n";
-    fs::write(&plan, text).unwrap();
-    let output = results.run(&[plan.to_str().unwrap()]);
+    prerequisite::fuse();
+    let settings = "nodes = 3\nworkload = 'set'\ndefects = ['fsync_never']\n\
+                    node_flags = ['--trace=/dev/null']";
+    let steps = "wait = 'ok 10'\nwait = 'caught-up $all'\ninject = 'power-loss all'\nheal = 'all'";
+    let output = results.run(&[&results.plan(&script(&format!("{LIGHT}\n{settings}"), steps))]);
     assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
     let lost = &results.verdict()["lost_files"];
     assert_eq!(lost.as_array().unwrap().len(), 3, "{lost}");

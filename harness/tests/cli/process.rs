@@ -1,21 +1,26 @@
 //! Tests process faults, recovery from them, and node crashes.
 
+use crate::script::{LIGHT, assert_exit, script};
+use crate::simulation::{Behavior, Incident, PANIC};
 use crate::{Results, finding, stderr, stdout, transcript};
+use ordeal_nemesis::Node;
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
 
 tests! {
-    process_faults_are_confirmed_and_survived: Cluster(5),
-    worker_operations_show_recovery_after_an_early_heal: Cluster(5),
-    crash_is_reported_with_its_panic_message: Cluster(5),
+    process_faults_are_confirmed_and_survived,
+    worker_operations_show_recovery_after_an_early_heal,
+    crash_explains_the_failure_to_recover,
+    wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(4),
 }
 
 const FAULTS: &str = r#"
 seed = 1
 nodes = 5
 time = "17s"
-rate = 100
+rate = 20
 
 [[fault]]
 id = 1
@@ -56,9 +61,7 @@ fault = "restart all"
 
 fn process_faults_are_confirmed_and_survived() {
     let results = Results::new();
-    let plan = results.path().join("plan.toml");
-    fs::write(&plan, FAULTS).unwrap();
-    let output = results.run(&[plan.to_str().unwrap()]);
+    let output = results.simulate_plan(Behavior::default(), FAULTS);
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
     for kind in [
@@ -92,9 +95,7 @@ fault = "packets n1: delay 1ms"
 
 fn worker_operations_show_recovery_after_an_early_heal() {
     let results = Results::new();
-    let plan = results.path().join("plan.toml");
-    fs::write(&plan, EARLY).unwrap();
-    let output = results.run(&[plan.to_str().unwrap()]);
+    let output = results.simulate_plan(Behavior::default(), EARLY);
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
     let verdict = results.verdict();
@@ -106,14 +107,37 @@ fn worker_operations_show_recovery_after_an_early_heal() {
     }
 }
 
-/// A wrapper around the bundled node that makes n2 appear to panic after 3 s.
-const PANICS: &str = r#"#!/bin/sh
+fn crash_explains_the_failure_to_recover() {
+    let results = Results::new();
+    let incidents = vec![(Duration::from_secs(2), Incident::Crash(Node(2)))];
+    let plan = "nodes = 3\nnemesis = 'none'\ntime = '2s'\nrate = 40";
+    let output = results.simulate_plan(
+        Behavior {
+            incidents,
+            ..Behavior::default()
+        },
+        plan,
+    );
+    assert_exit(&output, 3);
+    let verdict = results.verdict();
+    for check in ["unplanned_deaths", "recovery"] {
+        let anomaly = &finding(&verdict, check)["anomalies"][0];
+        assert_eq!(anomaly["nodes"], json!(["n2"]), "{anomaly:#}");
+        let output = json!({ "type": "panic", "message": PANIC });
+        assert_eq!(anomaly["details"]["output"], output, "{anomaly:#}");
+    }
+}
+
+/// A script that runs the bundled node as its child instead of replacing itself. That of n2 appears
+/// to panic once its memory is limited.
+const WRAPPER: &str = r#"#!/bin/sh
+ORDEAL "$@" &
 case " $* " in
 *" --id=2 "*) ;;
-*) exec ORDEAL "$@" ;;
+*) wait $!; exit ;;
 esac
-ORDEAL "$@" &
-sleep 3
+until grep -q memory ../../faults.jsonl; do sleep 0.1; done
+sleep 0.5
 echo "thread 'applier' (7) panicked at src/log.rs:3:5:" >&2
 echo "entry 9 is not there" >&2
 echo "stack backtrace:" >&2
@@ -121,49 +145,52 @@ seq 100 | sed 's/.*/  &: stack_frame/' >&2
 exit 101
 "#;
 
-/// A plan whose memory limit is far above a node's usage, so that it cannot explain a crash.
-const UNTOUCHED: &str = r#"
-seed = 1
-nodes = 3
-warm_up = "0s"
-time = "5s"
-recovery_bound = "2s"
+/// The memory limit is far above a node's usage, so that it cannot explain the crash.
+const SIGNALS: &str = "
+    inject = 'kill n1'
+    heal = 'all'
+    inject = 'pause n3'
+    heal = 'all'
+    inject = 'stop n3'
+    heal = 'all'
+    wait = 'serves $all'
+    inject = 'memory n2: 2000mb'
+    wait = 'down n2'";
 
-[[fault]]
-id = 1
-at_ms = 0
-for_ms = 4900
-fault = "memory n2: 2000mb"
-"#;
-
-fn crash_is_reported_with_its_panic_message() {
+fn wrapped_node_gets_its_signals_and_its_panic_is_reported() {
     let results = Results::new();
     let node = results.path().join("node");
     fs::write(
         &node,
-        PANICS.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal")),
+        WRAPPER.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal")),
     )
     .unwrap();
     fs::set_permissions(&node, fs::Permissions::from_mode(0o755)).unwrap();
-    let plan = results.path().join("plan.toml");
-    fs::write(&plan, UNTOUCHED).unwrap();
-    let binary = ["--node-binary", node.to_str().unwrap()];
-    let output = results.run(&[&[plan.to_str().unwrap()], &binary[..]].concat());
-    let printed = stderr(&output);
-    assert_eq!(output.status.code(), Some(3), "{printed}");
+    let plan = results.plan(&script(&format!("{LIGHT}\nnodes = 3"), SIGNALS));
+    let output = results.run(&[&plan, "--node-binary", node.to_str().unwrap()]);
+    assert_exit(&output, 3);
+    let (verdict, printed) = (results.verdict(), stderr(&output));
+    for kind in ["killed", "paused", "stopped"] {
+        assert!(results.has_proof(kind), "no {kind} proof:\n{printed}");
+    }
+    for axis in ["consistency", "durability"] {
+        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
+    }
     let message = "thread 'applier' (7) panicked at src/log.rs:3:5: entry 9 is not there";
     assert!(
         printed.contains(message),
         "missing from the live log: {printed}"
     );
-    let verdict = results.verdict();
-    assert_eq!(verdict["progress"]["validity"], "invalid");
-    for check in ["unplanned_deaths", "recovery"] {
-        let anomaly = &finding(&verdict, check)["anomalies"][0];
-        assert_eq!(anomaly["nodes"], json!(["n2"]), "{anomaly:#}");
-        let output = json!({ "type": "panic", "message": message });
-        assert_eq!(anomaly["details"]["output"], output, "{anomaly:#}");
-    }
+    let deaths = finding(&verdict, "unplanned_deaths")["anomalies"]
+        .as_array()
+        .unwrap();
+    assert_eq!(
+        (deaths.len(), &deaths[0]["nodes"]),
+        (1, &json!(["n2"])),
+        "{printed}"
+    );
+    let panic = json!({ "type": "panic", "message": message });
+    assert_eq!(deaths[0]["details"]["output"], panic, "{printed}");
     let report = stdout(&output);
     assert!(report.contains("src/log.rs:3:5"), "{report}");
     assert!(!transcript(&output).contains("stack_frame"), "{report}");

@@ -1,18 +1,19 @@
 //! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
+use crate::simulation::Behavior;
 use crate::{Results, finding, ordeal, stderr, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
 
 tests! {
-    leader_crash_scenario_exits_with_its_expected_code: Cluster(5),
+    leader_crash_scenario_exits_with_its_expected_code,
     all_scenarios_exit_with_their_expected_codes:
         Slow("runs every built-in scenario, which takes several minutes"),
     documented_table_lists_every_numbered_scenario,
     scenarios_and_counterparts_match_the_documented_outcomes:
         Slow("runs every numbered scenario twice, which takes several minutes"),
-    failed_expectation_is_reported_and_reproducible: SlowAlone("takes 15 s"),
+    failed_expectation_is_reported_and_reproducible,
     dry_run_prints_the_scenario_without_running,
     invalid_scenarios_are_rejected,
     detects_page_cache_reuse_after_failed_fsync: Cluster(5),
@@ -47,17 +48,27 @@ fn has_step(results: &Results, status: &str) -> bool {
     steps.any(|event| event["what"] == status)
 }
 
+fn simulate_scenario(results: &Results, name: &str, seed: &str) -> Output {
+    let mut command = ordeal(&[
+        "scenario",
+        name,
+        "--target=simulated",
+        "--seed",
+        seed,
+        "--results",
+    ]);
+    results.simulate_command(Behavior::default(), command.arg(results.path()))
+}
+
 fn leader_crash_scenario_exits_with_its_expected_code() {
-    assert_expected_codes(|name| name == "s02-leader-crash");
+    let results = Results::new();
+    let output = simulate_scenario(&results, "s02-leader-crash", "1");
+    assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+    assert!(!has_step(&results, "missed"), "{}", transcript(&output));
 }
 
 fn all_scenarios_exit_with_their_expected_codes() {
-    assert_expected_codes(|_| true);
-}
-
-fn assert_expected_codes(is_selected: fn(&str) -> bool) {
-    let mut scenarios = built_in_scenarios();
-    scenarios.retain(|(name, _)| is_selected(name));
+    let scenarios = built_in_scenarios();
     assert!(!scenarios.is_empty());
     for (name, exit) in scenarios {
         let results = Results::new();
@@ -174,7 +185,7 @@ fn failed_expectation_is_reported_and_reproducible() {
     let results = Results::new();
     let file = results.path().join("failover.toml");
     fs::write(&file, FAILOVER).unwrap();
-    let output = run_scenario(&results, file.to_str().unwrap(), &["--seed", "5"]);
+    let output = simulate_scenario(&results, file.to_str().unwrap(), "5");
     assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
     let verdict = results.verdict();
     let expectations = finding(&verdict, "expectations");
@@ -198,7 +209,7 @@ fn failed_expectation_is_reported_and_reproducible() {
     assert!(page.contains("kill $old"), "the report must list the steps");
 
     let plan = results.latest("plan.toml");
-    let again = results.run(&[plan.to_str().unwrap()]);
+    let again = results.simulate(&[plan.to_str().unwrap()]);
     assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
 }
 

@@ -1,27 +1,39 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
 use crate::leaks::{Machine, processes_of};
-use crate::{Results, prerequisite, stderr};
+use crate::script::{LIGHT, script};
+use crate::simulation::{Behavior, Incident};
+use crate::{Results, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 tests! {
-    sigkill_cleans_up_within_a_second: Cluster(5),
-    signal_stops_gracefully_with_its_exit_code: Cluster(5),
-    interrupt_during_startup_is_not_a_harness_failure: Cluster(5),
-    ctrl_c_ends_a_shell_loop: Cluster(5),
+    sigkill_leaves_nothing_behind: Cluster(5),
+    sigterm_stops_gracefully_and_leaves_nothing_behind: Cluster(3),
+    interrupt_heals_the_faults_and_gives_a_verdict,
+    interrupt_during_startup_is_not_a_harness_failure,
+    ctrl_c_ends_a_shell_loop: Cluster(1),
+}
+
+/// The time after which a wait counts as a hang.
+const HANG: Duration = Duration::from_secs(60);
+
+/// Returns a plan whose faults last until the run is stopped.
+fn endless() -> String {
+    let steps = "wait = 'ok 3'\ninject = 'isolate n1'\ninject = 'pause n1'\nwait = '3m'";
+    script(&format!("{LIGHT}\nnodes = 3"), steps)
 }
 
 /// Starts a run and waits until a fault is active, so that all of its resources exist.
 fn run_with_a_fault_installed(results: &Results) -> Child {
     let mut child = results
-        .command(&["--time", "60s", "--seed", "4"])
+        .command(&[&results.plan(&endless())])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -29,7 +41,7 @@ fn run_with_a_fault_installed(results: &Results) -> Child {
     let start = Instant::now();
     loop {
         let faults = fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default();
-        if faults.contains("\"installed\"") {
+        if faults.contains("\"paused\"") {
             return child;
         }
         let status = child.try_wait().unwrap();
@@ -37,10 +49,7 @@ fn run_with_a_fault_installed(results: &Results) -> Child {
             status.is_none(),
             "the run exited before the first fault: {status:?}"
         );
-        assert!(
-            start.elapsed() < Duration::from_secs(30),
-            "no fault was installed in 30 s"
-        );
+        assert!(start.elapsed() < HANG, "no fault was installed");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -58,15 +67,15 @@ fn children(pid: u32) -> Vec<u32> {
         .collect()
 }
 
-fn sigkill_cleans_up_within_a_second() {
+fn sigkill_leaves_nothing_behind() {
     // Kill, in turn, the process that the user started, the sandbox's init, and the harness.
     for generation in 0..3 {
         let (results, before) = (Results::new(), Machine::snapshot());
         let mut child = run_with_a_fault_installed(&results);
         let processes = processes_of(results.path());
         assert!(
-            processes.len() >= 8,
-            "expected three ordeal processes and five nodes: {processes:?}"
+            processes.len() >= 6,
+            "expected three ordeal processes and three nodes: {processes:?}"
         );
         let mut victim = child.id();
         for _ in 0..generation {
@@ -75,48 +84,56 @@ fn sigkill_cleans_up_within_a_second() {
                 .expect("the outer process is the parent of init, and init of the harness");
         }
         signal(victim, Signal::SIGKILL);
-        let killed = Instant::now();
         let status = child.wait().unwrap();
         assert!(!status.success(), "a killed run must not exit with 0");
-        let timeout = Duration::from_secs(1).saturating_sub(killed.elapsed());
-        before.assert_clean(results.path(), &processes, timeout);
+        before.assert_clean(results.path(), &processes, HANG);
         assert!(results.latest("plan.toml").exists() && results.latest("history.jsonl").exists());
     }
 }
 
-fn signal_stops_gracefully_with_its_exit_code() {
-    for (stop_signal, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
-        assert_graceful_shutdown(stop_signal, code);
+fn sigterm_stops_gracefully_and_leaves_nothing_behind() {
+    let (results, before) = (Results::new(), Machine::snapshot());
+    let child = run_with_a_fault_installed(&results);
+    let processes = processes_of(results.path());
+    signal(child.id(), Signal::SIGTERM);
+    assert_interrupted(
+        &results,
+        &child.wait_with_output().unwrap(),
+        Signal::SIGTERM,
+    );
+    before.assert_clean(results.path(), &processes, HANG);
+}
+
+/// Returns the behavior of a cluster whose harness receives SIGINT after `seconds`.
+fn interrupted_after(seconds: u64) -> Behavior {
+    let incidents = vec![(Duration::from_secs(seconds), Incident::Signal(2))];
+    Behavior {
+        incidents,
+        ..Behavior::default()
     }
 }
 
-fn assert_graceful_shutdown(stop_signal: Signal, code: i32) {
-    let (results, before) = (Results::new(), Machine::snapshot());
-    let mut child = run_with_a_fault_installed(&results);
-    let processes = processes_of(results.path());
-    signal(child.id(), stop_signal);
-    let start = Instant::now();
-    let status = child.wait().unwrap();
+fn interrupt_heals_the_faults_and_gives_a_verdict() {
+    let results = Results::new();
+    let output = results.simulate_plan(interrupted_after(2), &endless());
+    assert_interrupted(&results, &output, Signal::SIGINT);
+    let verdict = results.verdict();
+    assert_eq!(verdict["progress"]["validity"], "valid", "{verdict:#}");
     assert!(
-        start.elapsed() < Duration::from_secs(25),
-        "shutdown took {:?}",
-        start.elapsed()
+        verdict["timing"]["main_ms"].as_u64() < Some(3000),
+        "{verdict:#}"
     );
-    let mut printed = String::new();
-    child
-        .stdout
-        .take()
-        .unwrap()
-        .read_to_string(&mut printed)
-        .unwrap();
+}
+
+fn assert_interrupted(results: &Results, output: &Output, signal: Signal) {
     // The run found no violation, so the signal determines the exit code.
-    assert_eq!(status.code(), Some(code), "{status}: {printed}");
+    let (code, printed) = (128 + signal as i32, stdout(output));
+    assert_eq!(output.status.code(), Some(code), "{printed}");
     assert!(printed.contains(&code.to_string()), "{printed}");
     let verdict = results.verdict();
-    assert_eq!(verdict["signal"], stop_signal as i32, "{verdict:#}");
+    assert_eq!(verdict["signal"], signal as i32, "{verdict:#}");
     assert!(verdict["interrupted"].is_string(), "{verdict:#}");
     assert!(results.latest("report.html").exists());
-    before.assert_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
 /// Creates a node executable that never serves requests.
@@ -128,47 +145,31 @@ fn sleeper(results: &Results) -> PathBuf {
 }
 
 fn interrupt_during_startup_is_not_a_harness_failure() {
-    for keep_data in [false, true] {
-        let (results, before) = (Results::new(), Machine::snapshot());
-        let program = sleeper(&results);
-        let mut command = results.command(&["--nodes", "3"]);
-        command.arg("--node-binary").arg(program);
-        if keep_data {
-            command.arg("--keep-data");
-        }
-        let child = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let child = child.spawn().unwrap();
-        let start = Instant::now();
-        let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
-        while !log().contains("asleep") {
-            assert!(
-                start.elapsed() < Duration::from_secs(15),
-                "no node was started"
-            );
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        let processes = processes_of(results.path());
-        signal(child.id(), Signal::SIGINT);
-        let output = child.wait_with_output().unwrap();
+    for flags in [&[][..], &["--keep-data"]] {
+        let (results, start_time) = (Results::new(), Duration::from_secs(10));
+        let output = results.simulate_with(
+            Behavior {
+                start_time,
+                ..interrupted_after(1)
+            },
+            flags,
+        );
         let printed = stderr(&output);
         assert_eq!(output.status.code(), Some(130), "{printed}");
-        // The run's header comes first. The last two lines report the interruption.
-        let lines: Vec<&str> = printed.lines().collect();
-        let last_lines = lines[lines.len() - 2..].join("\n");
-        insta::allow_duplicates!(insta::assert_snapshot!(last_lines));
         assert!(!results.latest("verdict.json").exists());
-        before.assert_clean(results.path(), &processes, Duration::from_secs(1));
+        assert_eq!(results.journal(&["stopped"]).len(), 5);
         let data = results.latest("nodes/n1/data");
-        assert_eq!(data.exists(), keep_data, "{printed}");
+        assert_eq!(data.exists(), !flags.is_empty(), "{printed}");
     }
 }
 
 /// On a terminal, Ctrl-C also reaches the shell. The shell leaves its loop only if the child was
 /// killed by SIGINT.
 fn ctrl_c_ends_a_shell_loop() {
-    let results = Results::new();
+    let (results, before) = (Results::new(), Machine::snapshot());
     let program = sleeper(&results);
-    // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
+    // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it. A shell cannot
+    // undo it if SIGINT is ignored, as it is when the tests run in the background.
     let line = format!(
         "for seed in 1 2 3; do {} run --nodes 3 --node-binary {} --results {} --seed $seed; \
          echo \"seed $seed ended with $?\"; done; echo the loop went on",
@@ -178,7 +179,7 @@ fn ctrl_c_ends_a_shell_loop() {
     );
     let script = Command::new("script")
         .args(["--quiet", "--return", "--command"])
-        .arg(format!("bash -c '{line}'"))
+        .arg(format!("env --default-signal=INT bash -c '{line}'"))
         .arg("/dev/null")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -191,9 +192,10 @@ fn ctrl_c_ends_a_shell_loop() {
     let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
     while !log().contains("asleep") {
         let elapsed = start.elapsed();
-        assert!(elapsed < Duration::from_secs(15), "no node was started");
+        assert!(elapsed < HANG, "no node was started");
         std::thread::sleep(Duration::from_millis(20));
     }
+    let processes = processes_of(results.path());
     let mut keys = script.stdin.take().unwrap();
     keys.write_all(b"\x03").unwrap();
     let mut printed = String::new();
@@ -207,4 +209,10 @@ fn ctrl_c_ends_a_shell_loop() {
     // The harness removes the node data if it handled the signal.
     assert!(!results.latest("nodes/n1/data").exists(), "{printed}");
     assert!(!printed.contains("the loop went on"), "{printed}");
+    let reports = printed
+        .lines()
+        .filter_map(|line| Some(&line[line.find("ordeal: interrupted")?..]));
+    let last_lines = Vec::from_iter(reports).join("\n");
+    insta::assert_snapshot!(last_lines);
+    before.assert_clean(results.path(), &processes, HANG);
 }

@@ -1,33 +1,93 @@
-//! End-to-end runs of real clusters, from the command line to the verdict.
+//! Whole runs, from the command line to the verdict.
 
 use crate::leaks::Machine;
-use crate::{Results, ordeal, stderr, stdout};
-
+use crate::script::{LIGHT, assert_exit, script};
+use crate::simulation::{Behavior, STALE_READS, simulated_ordeal};
+use crate::{Results, finding, ordeal, stderr, stdout, transcript};
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
 tests! {
-    correct_cluster_is_valid_under_mixed_faults: Cluster(5),
-    seeded_defect_is_reported_with_its_operations: Cluster(5),
-    lost_writes_are_reported_with_their_nodes: Cluster(5),
-    verdict_is_stored_if_output_fails: Cluster(5),
-    single_node_without_faults_is_valid: Cluster(5),
+    bundled_cluster_survives_mixed_faults_and_leaks_nothing: Cluster(10),
+    bundled_defects_are_found_in_history_and_trace: Cluster(10),
+    correct_cluster_is_valid_under_mixed_faults,
+    seeded_defect_is_reported_with_its_operations,
+    verdict_is_stored_if_output_fails,
+    single_node_without_faults_is_valid,
     seed_determines_the_plan_and_operations,
     stored_plan_keeps_its_faults,
-    stop_on_violation_ends_the_run_early: Cluster(5),
-    run_without_writes_under_faults_is_undecided: Cluster(5),
-    run_far_below_its_rate_is_undecided: Cluster(5),
+    stop_on_violation_ends_the_run_early,
+    run_without_writes_under_faults_is_undecided,
+    run_far_below_its_rate_is_undecided,
     scripted_scenarios_detect_their_defects: Slow("takes 30 s"),
 }
 
-fn correct_cluster_is_valid_under_mixed_faults() {
+fn bundled_cluster_survives_mixed_faults_and_leaks_nothing() {
     let (results, before) = (Results::new(), Machine::snapshot());
-    let output = results.run(&["--time", "12s", "--seed", "7"]);
+    let plan = results.plan(&format!("{LIGHT}\nnodes = 3\ntime = '6s'\nseed = 7"));
+    let output = results.run(&[&plan]);
+    results.assert_no_violation(&output);
+    let trace = &results.verdict()["trace"];
+    assert_eq!(trace["validity"], "valid", "{}", transcript(&output));
+    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(60));
+}
+
+/// Isolates the leader while it still answers clients, until its successor has served.
+const DEPOSED: &str = "
+    let = 'old', is = '$leader'
+    let = 'others', is = '$followers'
+    inject = 'isolate $old'
+    wait = 'leader is not $old'
+    wait = 'ok 20 at $others'
+    wait = 'ok 10 at $old'
+    heal = 'all'
+    wait = 'converged'";
+
+/// Makes a follower campaign that has missed acknowledged writes.
+const STALE_CANDIDATE: &str = "
+    let = 'stale', is = '$follower'
+    inject = 'isolate $stale', as = 'away'
+    wait = 'ok 10'
+    workload = 'hold'
+    let = 'old', is = '$leader'
+    inject = 'kill $old', as = 'down'
+    inject = 'pause $rest', as = 'asleep'
+    heal = 'away'
+    heal = 'all'
+    admin = 'campaign $stale'
+    workload = 'resume'
+    wait = 'ok 5 at $stale'";
+
+fn bundled_defects_are_found_in_history_and_trace() {
+    for (defect, steps, axis) in [
+        ("read_leader_local", DEPOSED, "consistency"),
+        ("ack_on_append", DEPOSED, "durability"),
+        ("no_log_check_in_vote", STALE_CANDIDATE, "durability"),
+    ] {
+        let results = Results::new();
+        let settings = format!("{LIGHT}\nnodes = 3\nop_timeout = '300ms'");
+        let plan = results.plan(&script(&settings, steps));
+        let output = results.run(&[&plan, "--defect", defect]);
+        assert_exit(&output, 1);
+        let (verdict, text) = (results.verdict(), transcript(&output));
+        assert_eq!(verdict[axis]["validity"], "invalid", "{text}");
+        let mut findings = verdict[axis]["findings"].as_array().unwrap().iter();
+        let failed = findings.find(|one| one["validity"] == "invalid").unwrap();
+        assert!(failed["anomalies"][0]["nodes"][0].is_string(), "{failed}");
+        if axis == "durability" {
+            assert_eq!(verdict["trace"]["validity"], "invalid", "{text}");
+        }
+    }
+}
+
+fn correct_cluster_is_valid_under_mixed_faults() {
+    let results = Results::new();
+    let output = results.simulate(&["--time", "12s", "--seed", "7"]);
     let text = format!("{}\n{}", stderr(&output), stdout(&output));
     assert_eq!(output.status.code(), Some(0), "{text}");
     let verdict = results.verdict();
-    for axis in ["consistency", "durability", "progress", "coverage", "trace"] {
+    for axis in ["consistency", "durability", "progress", "coverage"] {
         assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {text}");
     }
     assert!(
@@ -57,34 +117,27 @@ fn correct_cluster_is_valid_under_mixed_faults() {
         last.contains("run") && last.contains("plan.toml"),
         "the last line: {last}"
     );
-    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
 }
 
-/// Runs `attempt` on each item in its own thread. The cluster limit bounds the concurrency.
-fn concurrently<T: Send>(all: impl IntoIterator<Item = T>, attempt: impl Fn(T) + Sync) {
-    std::thread::scope(|scope| {
-        for one in all {
-            scope.spawn(|| attempt(one));
-        }
-    });
-}
+/// The flags of a run in which deposed leaders serve stale reads.
+const DEPOSING: [&str; 6] = [
+    "--defect",
+    STALE_READS,
+    "--workload",
+    "register",
+    "--nemesis",
+    "isolate-leader",
+];
 
 fn seeded_defect_is_reported_with_its_operations() {
     let results = Results::new();
-    let output = results.run(&[
-        "--defect",
-        "read_leader_local",
-        "--time",
-        "20s",
-        "--seed",
-        "1",
-    ]);
+    let output = results.simulate(&[&DEPOSING[..], &["--time", "6s"]].concat());
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(1), "{}\n{text}", stderr(&output));
     let verdict = results.verdict();
     assert_eq!(verdict["consistency"]["validity"], "invalid");
-    assert_eq!(verdict["defects"][0], "read_leader_local");
-    assert!(text.contains("read_leader_local"), "{text}");
+    assert_eq!(verdict["defects"][0], STALE_READS);
+    assert!(text.contains(STALE_READS), "{text}");
     let findings = verdict["consistency"]["findings"].as_array().unwrap();
     let failed = findings
         .iter()
@@ -98,35 +151,7 @@ fn seeded_defect_is_reported_with_its_operations() {
         "the data of a violation was removed"
     );
     let page = fs::read_to_string(results.latest("report.html")).unwrap();
-    assert!(page.contains("read_leader_local"));
-}
-
-fn lost_writes_are_reported_with_their_nodes() {
-    concurrently(["ack_on_append", "no_log_check_in_vote"], |defect| {
-        let results = Results::new();
-        let output = results.run(&["--defect", defect, "--time", "15s", "--seed", "1"]);
-        let text = stdout(&output);
-        assert_eq!(
-            output.status.code(),
-            Some(1),
-            "{defect}: {}\n{text}",
-            stderr(&output)
-        );
-        assert_eq!(
-            results.verdict()["durability"]["validity"],
-            "invalid",
-            "{defect}: {text}"
-        );
-        let trace = &results.verdict()["trace"];
-        assert_eq!(trace["validity"], "invalid", "{defect}: {text}");
-        let verdict = results.verdict();
-        let findings = verdict["durability"]["findings"].as_array().unwrap();
-        let failed = findings
-            .iter()
-            .find(|one| one["validity"] == "invalid")
-            .unwrap();
-        assert!(failed["anomalies"][0]["nodes"][0].is_string(), "{failed}");
-    });
+    assert!(page.contains(STALE_READS));
 }
 
 fn verdict_is_stored_if_output_fails() {
@@ -135,8 +160,9 @@ fn verdict_is_stored_if_output_fails() {
         .write(true)
         .open("/dev/full")
         .unwrap();
-    let status = results
-        .command(&["--time", "4s", "--nemesis", "kill", "--seed", "3"])
+    let status = simulated_ordeal(&["run", "--target=simulated", "--rate=40", "--seed=3"])
+        .args(["--time", "4s", "--nemesis", "kill", "--results"])
+        .arg(results.path())
         .stderr(full.try_clone().unwrap())
         .stdout(full)
         .status()
@@ -147,7 +173,7 @@ fn verdict_is_stored_if_output_fails() {
 
 fn single_node_without_faults_is_valid() {
     let results = Results::new();
-    let output = results.run(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
+    let output = results.simulate(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
     assert_eq!(
         output.status.code(),
         Some(0),
@@ -188,39 +214,29 @@ fn stored_plan_keeps_its_faults() {
 
 fn stop_on_violation_ends_the_run_early() {
     let results = Results::new();
-    let output = results.run(&[
-        "--defect",
-        "read_leader_local",
-        "--time",
-        "60s",
-        "--seed",
-        "1",
-        "--stop-on-violation",
-    ]);
+    let output =
+        results.simulate(&[&DEPOSING[..], &["--time", "60s", "--stop-on-violation"]].concat());
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let verdict = results.verdict();
-    // The history or the trace can show the violation first.
-    let axes = ["consistency", "trace"].map(|axis| verdict[axis]["validity"].clone());
-    assert!(axes.iter().any(|axis| axis == "invalid"), "{verdict}");
+    assert_eq!(verdict["consistency"]["validity"], "invalid", "{verdict}");
     let why = verdict["interrupted"].as_str().unwrap();
     assert!(!why.is_empty() && verdict["signal"].is_null(), "{verdict}");
     let main = verdict["timing"]["main_ms"].as_u64().unwrap();
-    assert!(main < 60_000, "the run did not stop early: {main} ms");
+    assert!(main < 10_000, "the run did not stop early: {main} ms");
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(plan.contains("stop_on_violation = true"), "{plan}");
 }
 
 /// A plan in which reads succeed but writes time out, because every fsync outlasts the client
 /// timeout.
-const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\n\
+const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\nrate = 60\n\
+                        workload = 'register'\nlong_timeout_clients = 0\n\
                         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 4000\n\
                         fault = 'disk all: slow-fsync 1500ms'\n";
 
 fn run_without_writes_under_faults_is_undecided() {
     let results = Results::new();
-    let plan = results.path().join("plan.toml");
-    fs::write(&plan, NO_WRITE).unwrap();
-    let output = results.run(&[plan.to_str().unwrap(), "--seed", "3"]);
+    let output = results.simulate_plan(Behavior::default(), NO_WRITE);
     let text = format!("{}\n{}", stderr(&output), stdout(&output));
     assert_eq!(output.status.code(), Some(2), "{text}");
     let verdict = results.verdict();
@@ -242,13 +258,16 @@ fn run_without_writes_under_faults_is_undecided() {
 fn run_far_below_its_rate_is_undecided() {
     let results = Results::new();
     let flags = "--nodes 1 --nemesis none --time 2s --rate 50000 --concurrency 2";
-    let output = results.run(&flags.split(' ').collect::<Vec<_>>());
+    let slow = Behavior {
+        latency: Duration::from_millis(20),
+        ..Behavior::default()
+    };
+    let output = results.simulate_with(slow, &flags.split(' ').collect::<Vec<_>>());
     let text = stdout(&output);
     assert_eq!(output.status.code(), Some(2), "{}\n{text}", stderr(&output));
     let verdict = results.verdict();
     assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
-    let findings = verdict["coverage"]["findings"].as_array().unwrap();
-    let rate = findings.iter().find(|one| one["check"] == "rate").unwrap();
+    let rate = finding(&verdict, "rate");
     assert_eq!(rate["validity"], "unknown");
     assert_eq!(rate["statistics"]["planned_per_s"], 50_000);
 }
@@ -260,7 +279,7 @@ fn scripted_scenarios_detect_their_defects() {
         ("conf_campaign_unapplied", 1, "durability"),
         ("no_stale_term_nudge", 3, "progress"),
     ];
-    concurrently(scripted, |(defect, code, axis)| {
+    for (defect, code, axis) in scripted {
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "20s", "--seed", "1"]);
         let text = format!("{}\n{}", stderr(&output), stdout(&output));
@@ -270,5 +289,5 @@ fn scripted_scenarios_detect_their_defects() {
             "invalid",
             "{defect}: {text}"
         );
-    });
+    }
 }

@@ -15,6 +15,7 @@ use crate::target::parts::{
 use crate::target::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Target};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::NodeStatus;
+use ordeal_nemesis::network::address;
 use ordeal_workloads::workload::Workload;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -86,6 +87,10 @@ impl Site for ProvidedSite {
     ) -> Result<Box<dyn Deployment>, RunError> {
         let (topology, interrupt) = (plan.topology(), setting.interrupt.clone());
         let groups = topology.groups().into_iter();
+        let addresses = Vec::from_iter(Node::first(plan.processes()).map(address));
+        let begun =
+            (setting.parts.programs).begin(setting.directory.path(), &addresses, plan.nodes);
+        begun.map_err(RunError::Unfit)?;
         let mut logs = Vec::new();
         for node in Node::first(plan.processes()) {
             setting.directory.node_data(node)?;
@@ -119,7 +124,7 @@ struct ProvidedParts {
 
 impl NodePrograms for ProvidedParts {
     fn begin(&self, path: &Path, addresses: &[Ipv4Addr], members: u16) -> Result<(), ClientError> {
-        self.provided.programs.begin(path, addresses, members)
+        self.planned.programs.begin(path, addresses, members)
     }
 
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {

@@ -1,0 +1,397 @@
+//! The phases of a run on the simulated cluster: startup, recovery, the closing steps and the final
+//! reads.
+
+use crate::script::{assert_exit, script};
+use crate::simulation::{Behavior, Incident, LOCAL_READS, NO_FSYNC, NO_RESTART, NO_STORAGE, PANIC};
+use crate::{Results, finding, stderr, transcript};
+use ordeal_nemesis::Node;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::process::Output;
+use std::time::Duration;
+
+tests! {
+    phases_follow_each_other_on_every_node,
+    cluster_that_never_serves_gets_no_verdict,
+    exit_during_startup_gets_no_verdict,
+    unplanned_defect_gets_no_verdict,
+    roles_start_in_order_after_their_bootstrap,
+    failing_bootstrap_gets_no_verdict,
+    group_restarts_after_its_recovery_step,
+    failing_custom_fault_is_an_error_of_the_description,
+    log_pattern_stops_the_run,
+    data_of_the_warm_up_is_durable,
+    outage_beyond_the_bound_violates_progress,
+    overload_extends_the_recovery_probe,
+    silent_group_violates_progress,
+    node_that_cannot_restart_violates_progress,
+    exit_after_a_disk_error_is_excused,
+    run_ends_when_its_cluster_is_dead,
+    crash_stops_a_run_that_stops_on_violations,
+    every_replica_leads_before_the_final_reads,
+    final_restart_shows_that_nothing_was_stored,
+    final_reads_wait_for_convergence,
+    held_workload_sends_nothing,
+}
+
+/// A short plan without faults.
+const CALM: &str = "nodes = 3\nworkload = 'register'\nconcurrency = 3\nrate = 30\ntime = '2s'\n\
+                    recovery_bound = '3s'\n";
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// Simulates [`CALM`] with the keys `more`.
+fn run(behavior: Behavior, more: &str) -> (Results, Output) {
+    let results = Results::new();
+    let nemesis = if more.contains("fault") || more.contains("scenario") {
+        ""
+    } else {
+        "nemesis = 'none'\n"
+    };
+    let output = results.simulate_plan(behavior, &format!("{CALM}{nemesis}{more}"));
+    (results, output)
+}
+
+/// Returns the key of a plan that has only `fault`.
+fn only(fault: &str) -> String {
+    format!("fault = [{{ id = 1, at_ms = 100, for_ms = 500, fault = '{fault}' }}]\n")
+}
+
+fn crashes(second: u64, nodes: &[u16]) -> Behavior {
+    let crash = |node: &u16| (seconds(second), Incident::Crash(Node(*node)));
+    let incidents = nodes.iter().map(crash).collect();
+    Behavior {
+        incidents,
+        ..Behavior::default()
+    }
+}
+
+fn phases_follow_each_other_on_every_node() {
+    let (results, output) = run(Behavior::default(), &only("kill n2"));
+    assert_exit(&output, 0);
+    let history = results.json_lines("history.jsonl");
+    let phase = |event: &Value| event["phase"].as_str().unwrap_or("main").to_owned();
+    let invocations = history.iter().filter(|event| event["type"] == "invoke");
+    let mut phases = Vec::from_iter(invocations.map(phase));
+    phases.dedup();
+    assert_eq!(phases, ["warm-up", "main", "recovery", "final"]);
+    for name in phases {
+        let served = history
+            .iter()
+            .filter(|it| it["type"] == "ok" && phase(it) == name);
+        let nodes = BTreeSet::from_iter(served.map(|event| event["node"].as_str().unwrap()));
+        assert_eq!(nodes, ["n1", "n2", "n3"].into(), "{name}");
+    }
+    let main_ms = results.verdict()["timing"]["main_ms"].as_u64().unwrap();
+    assert!((2000..2010).contains(&main_ms), "{main_ms}");
+    assert_eq!(results.journal(&["started"]).len(), 4);
+    assert_eq!(results.journal(&["stopped"]).len(), 3);
+}
+
+fn cluster_that_never_serves_gets_no_verdict() {
+    let stall = seconds(0)..Duration::MAX;
+    let (results, output) = run(
+        Behavior {
+            stall,
+            ..Behavior::default()
+        },
+        "",
+    );
+    assert_exit(&output, 70);
+    assert!(
+        stderr(&output).contains("acknowledged no write"),
+        "{}",
+        stderr(&output)
+    );
+    assert!(!results.latest("verdict.json").exists());
+}
+
+fn exit_during_startup_gets_no_verdict() {
+    let start_time = seconds(5);
+    let (_, output) = run(
+        Behavior {
+            start_time,
+            ..crashes(1, &[2])
+        },
+        "",
+    );
+    assert_exit(&output, 70);
+    let printed = stderr(&output);
+    assert!(
+        printed.contains("n2 exited during startup") && printed.contains(PANIC),
+        "{printed}"
+    );
+}
+
+fn unplanned_defect_gets_no_verdict() {
+    let (_, output) = run(
+        Behavior {
+            reports_defect: true,
+            ..Behavior::default()
+        },
+        "",
+    );
+    assert_exit(&output, 70);
+    assert!(
+        stderr(&output).contains("reports the seeded defects"),
+        "{}",
+        stderr(&output)
+    );
+}
+
+/// A proxy that starts after a store of two nodes.
+const LAYERED: &str = "
+    name = 'layered'\nworkloads = ['register']\nport = 1\nbootstrap = [['true']]
+    [roles.proxy]\ncount = 1\ncommand = ['true']\nafter = ['store']
+    [roles.store]\ncount = 2\ncommand = ['true']\nserves_clients = false\nready = ['true']
+    bootstrap = [['true']]\nrecover = ['true']\navailable = 'any'
+    [faults.freeze]\nrole = 'store'\ninject = ['true']\nconfirm = ['true']\nheal = ['true']
+    [logs]\nfail = ['^wrote entry 40$']
+    [client]\nprotocol = 2\ncommand = ['true']\nhas_status = true";
+
+/// Simulates the plan `text` on [`LAYERED`], with too few writes for its log pattern.
+fn run_layered(behavior: Behavior, text: &str) -> (Results, Output) {
+    let results = Results::new();
+    let settings = "rate = 20\nconcurrency = 2\nwarm_up = '0s'\nrecovery_bound = '2s'";
+    let (plan, target) = (
+        results.plan(&format!("{settings}\n{text}")),
+        results.description(LAYERED),
+    );
+    let output = results.simulate_with(behavior, &[&plan, "--target", &target]);
+    (results, output)
+}
+
+const IDLE: &str = "nemesis = 'none'\ntime = '2s'";
+
+fn failing(key: &'static str, failures: usize) -> Behavior {
+    let failing = vec![(key, failures)];
+    Behavior {
+        failing,
+        ..Behavior::default()
+    }
+}
+
+fn roles_start_in_order_after_their_bootstrap() {
+    let (results, output) = run_layered(failing("roles.store.bootstrap", 1), IDLE);
+    assert_exit(&output, 0);
+    let mut steps = results.journal(&["started", "ran"]);
+    steps
+        .iter_mut()
+        .for_each(|step| step.truncate(step.find(" as pid").unwrap_or(step.len())));
+    insta::assert_snapshot!(steps.join("\n"));
+}
+
+fn failing_bootstrap_gets_no_verdict() {
+    let (results, output) = run_layered(failing("roles.store.bootstrap", usize::MAX), IDLE);
+    assert_exit(&output, 70);
+    assert!(
+        stderr(&output).contains("roles.store.bootstrap"),
+        "{}",
+        stderr(&output)
+    );
+    assert_eq!(results.journal(&["started"]).len(), 2);
+}
+
+fn group_restarts_after_its_recovery_step() {
+    let (results, output) = run_layered(
+        Behavior::default(),
+        &format!("time = '2s'\n{}", only("kill all of store")),
+    );
+    results.assert_no_violation(&output);
+    let steps = results.journal(&["started", "recover"]);
+    let is_recovery = Vec::from_iter(steps[3..].iter().map(|step| step.contains("recover")));
+    assert_eq!(is_recovery, [true, true, false, false], "{steps:?}");
+}
+
+fn failing_custom_fault_is_an_error_of_the_description() {
+    let plan = format!("time = '2s'\n{}", only("freeze n2"));
+    let (results, output) = run_layered(Behavior::default(), &plan);
+    results.assert_no_violation(&output);
+    let steps = ["inject", "confirm", "heal"].map(|step| format!("n2 ran faults.freeze.{step}"));
+    assert_eq!(results.journal(&["freeze"])[..3], steps);
+    let (_, output) = run_layered(failing("faults.freeze.heal", usize::MAX), &plan);
+    assert_exit(&output, 70);
+    assert!(
+        stderr(&output).contains("faults.freeze.heal"),
+        "{}",
+        stderr(&output)
+    );
+}
+
+fn log_pattern_stops_the_run() {
+    let plan = "nemesis = 'none'\ntime = '10m'\nstop_on_violation = true";
+    let (results, output) = run_layered(Behavior::default(), plan);
+    assert_exit(&output, 1);
+    let verdict = results.verdict();
+    assert_eq!(verdict["assertions"]["validity"], "invalid", "{verdict:#}");
+    assert!(
+        verdict["timing"]["main_ms"].as_u64() < Some(10_000),
+        "{verdict:#}"
+    );
+}
+
+fn data_of_the_warm_up_is_durable() {
+    let fault = "fault = [{ id = 1, at_ms = 0, for_ms = 100, fault = 'power-loss all' }]";
+    let (results, output) = run(Behavior::with(NO_FSYNC), fault);
+    results.assert_no_violation(&output);
+    let (results, output) = run(
+        Behavior::with(NO_FSYNC),
+        &fault.replace("at_ms = 0", "at_ms = 1000"),
+    );
+    assert_exit(&output, 1);
+    assert_eq!(results.verdict()["lost_files"].as_array().unwrap().len(), 3);
+}
+
+/// Returns a cluster that stalls from the middle of the main phase until `second`.
+fn stalled_until(second: u64) -> Behavior {
+    let stall = seconds(2)..seconds(second);
+    Behavior {
+        stall,
+        ..Behavior::default()
+    }
+}
+
+fn outage_beyond_the_bound_violates_progress() {
+    for (until, progress) in [(5, "valid"), (9, "invalid")] {
+        let (results, output) = run(stalled_until(until), "");
+        let verdict = results.verdict();
+        assert_eq!(
+            verdict["progress"]["validity"],
+            progress,
+            "{}",
+            transcript(&output)
+        );
+        assert_eq!(output.status.code() == Some(3), progress == "invalid");
+    }
+}
+
+fn overload_extends_the_recovery_probe() {
+    // The nodes get a fifth of the time, so an outage is judged after five times the bound.
+    for (until, code) in [(12, 2), (60, 3)] {
+        let (_, output) = run(
+            Behavior {
+                is_overloaded: true,
+                ..stalled_until(until)
+            },
+            "",
+        );
+        assert_exit(&output, code);
+        assert!(
+            stderr(&output).contains("probing for longer"),
+            "{}",
+            stderr(&output)
+        );
+    }
+}
+
+fn silent_group_violates_progress() {
+    let (results, output) = run_layered(crashes(1, &[3]), IDLE);
+    assert_exit(&output, 3);
+    let verdict = results.verdict();
+    assert_eq!(
+        finding(&verdict, "groups")["anomalies"][0]["nodes"],
+        json!(["n3"]),
+        "{verdict:#}"
+    );
+}
+
+fn node_that_cannot_restart_violates_progress() {
+    let (results, output) = run(Behavior::with(NO_RESTART), &only("kill n3"));
+    assert_exit(&output, 3);
+    let verdict = results.verdict();
+    for check in ["recovery", "unplanned_deaths"] {
+        assert_eq!(
+            finding(&verdict, check)["anomalies"][0]["nodes"],
+            json!(["n3"]),
+            "{verdict:#}"
+        );
+    }
+}
+
+fn exit_after_a_disk_error_is_excused() {
+    let (results, output) = run(Behavior::default(), &only("disk n3: fsync-error"));
+    assert_exit(&output, 0);
+    assert_eq!(
+        results.journal(&["cannot write"]),
+        ["n3 cannot write the log"]
+    );
+    assert_eq!(results.journal(&["n3 started"]).len(), 2);
+}
+
+fn run_ends_when_its_cluster_is_dead() {
+    for (dead, has_died_out) in [(&[1][..], false), (&[1, 3], true)] {
+        let results = Results::new();
+        let plan = "nodes = 3\nnemesis = 'none'\nrate = 10\ntime = '6s'";
+        assert_exit(&results.simulate_plan(crashes(2, dead), plan), 3);
+        assert_eq!(
+            results.json("course.json")["has_died_out"] == true,
+            has_died_out
+        );
+        let main_ms = results.verdict()["timing"]["main_ms"].as_u64();
+        assert_eq!(main_ms < Some(2000), has_died_out);
+    }
+}
+
+fn crash_stops_a_run_that_stops_on_violations() {
+    let (results, output) = run(crashes(2, &[1]), "stop_on_violation = true");
+    assert_exit(&output, 3);
+    let reason = results.verdict()["interrupted"].clone();
+    assert!(reason.as_str().unwrap().contains("n1 crashed"), "{reason}");
+}
+
+fn every_replica_leads_before_the_final_reads() {
+    let (results, output) = run(Behavior::default(), "rotate_leaders = true");
+    assert_exit(&output, 0);
+    let verdict = results.verdict();
+    let leaders = &finding(&verdict, "closing")["details"]["leaders"];
+    assert_eq!(
+        *leaders,
+        json!(["n1", "n2", "n3"]),
+        "{}",
+        transcript(&output)
+    );
+    assert_eq!(results.journal(&["leads"]).len(), 3);
+    assert_eq!(results.json("course.json")["faults"], json!([]));
+}
+
+fn final_restart_shows_that_nothing_was_stored() {
+    for (restarts, durability) in [(false, "valid"), (true, "invalid")] {
+        let (results, output) = run(
+            Behavior::with(NO_STORAGE),
+            &format!("final_restart = {restarts}"),
+        );
+        let verdict = results.verdict();
+        assert_eq!(
+            verdict["durability"]["validity"],
+            durability,
+            "{}",
+            transcript(&output)
+        );
+    }
+    let (_, output) = run(Behavior::with(NO_RESTART), "final_restart = true");
+    assert_exit(&output, 3);
+}
+
+fn final_reads_wait_for_convergence() {
+    let results = Results::new();
+    let plan = results.plan(&format!("{CALM}nemesis = 'none'"));
+    let output =
+        results.simulate_with(Behavior::with(LOCAL_READS), &[&plan, "--level", "eventual"]);
+    assert_exit(&output, 0);
+    let convergence = &results.verdict()["convergence"];
+    assert_eq!(convergence["differing_reads"], 0, "{convergence}");
+    assert!(
+        convergence["elapsed_ms"].as_u64() > Some(100),
+        "{convergence}"
+    );
+}
+
+fn held_workload_sends_nothing() {
+    let steps = "wait = 'ok 10'\nworkload = 'hold'\nexpect = 'no ok', for = '1s'\n\
+                 workload = 'resume'\nwait = 'ok 20'";
+    let results = Results::new();
+    let plan = script("nodes = 3\nrate = 30", steps);
+    assert_exit(&results.simulate_plan(Behavior::default(), &plan), 0);
+}

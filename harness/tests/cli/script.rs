@@ -1,0 +1,67 @@
+//! Plans for real clusters that wait for conditions, and the assertions that a slow machine cannot
+//! change.
+
+use crate::{Results, finding, transcript};
+use serde_json::Value;
+use std::process::Output;
+
+/// Returns a plan with these `settings` and a scenario. Each line of `steps` has the keys of one
+/// step. Its deadlines only end a hang.
+pub(crate) fn script(settings: &str, steps: &str) -> String {
+    let step = |keys: &str| {
+        let is_timed = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
+        match keys.strip_prefix("wait = '") {
+            Some(rest) if !is_timed(rest) => format!("{{ {keys}, within = '30s' }},\n"),
+            _ => format!("{{ {keys} }},\n"),
+        }
+    };
+    let lines = steps.lines().map(str::trim).filter(|line| !line.is_empty());
+    let steps: String = lines.map(step).collect();
+    format!("{settings}\n[scenario]\nname = 'test'\nsummary = 'a test'\nstep = [\n{steps}]\n")
+}
+
+/// The settings of a small and mostly idle cluster.
+pub(crate) const LIGHT: &str = "rate = 60\nconcurrency = 3\nwarm_up = '0s'\nrecovery_bound = '60s'";
+
+impl Results {
+    /// Writes the plan `text` to a file, and returns its path.
+    pub(crate) fn plan(&self, text: &str) -> String {
+        let path = self.path().join("plan.toml");
+        std::fs::write(&path, text).unwrap();
+        path.to_str().unwrap().to_owned()
+    }
+
+    /// Returns the evidence of each confirmed fault of the latest run.
+    pub(crate) fn proofs(&self) -> Vec<Value> {
+        let record = self.json("course.json");
+        let effects = record["faults"].as_array().unwrap().iter();
+        let effects = effects.map(|fault| &fault["effect"]);
+        let confirmed = effects.filter(|effect| effect["status"] == "installed");
+        confirmed.map(|effect| effect["detail"].clone()).collect()
+    }
+
+    /// Asserts that the latest run found no violation, and that its cluster recovered. Whether
+    /// enough happened in time for exit code 0 depends on the machine.
+    pub(crate) fn assert_no_violation(&self, output: &Output) {
+        let printed = transcript(output);
+        assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
+        for axis in ["consistency", "durability", "progress"] {
+            assert_eq!(self.verdict()[axis]["validity"], "valid", "{printed}");
+        }
+    }
+
+    /// Asserts that the latest run also completed its scenario, with every fault class confirmed.
+    pub(crate) fn assert_survived(&self, output: &Output) {
+        self.assert_no_violation(output);
+        for check in ["faults", "scenario"] {
+            let validity = finding(&self.verdict(), check)["validity"].clone();
+            assert_eq!(validity, "valid", "{}", transcript(output));
+        }
+    }
+}
+
+/// Asserts the exit code of a command.
+#[track_caller]
+pub(crate) fn assert_exit(output: &Output, code: i32) {
+    assert_eq!(output.status.code(), Some(code), "{}", transcript(output));
+}

@@ -1,0 +1,183 @@
+//! A simulated cluster, on which `ordeal run` executes in simulated time and starts no process.
+//!
+//! Everything above the deployment is the real code: the plan, the runner, the workers, the fault
+//! driver, the checks and the reports. A run depends only on its plan and its [`Behavior`].
+
+mod backends;
+mod behavior;
+mod cluster;
+mod consensus;
+mod replica;
+mod scheduler;
+mod system_calls;
+mod target;
+mod world;
+
+pub(crate) use behavior::*;
+
+use crate::{Results, transcript};
+use cluster::SimulatedCluster;
+use ordeal::internal::{Provider, capture, main_on};
+use scheduler::simulate;
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, ExitCode, ExitStatus, Output};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+tests! {
+    threads_wait_in_simulated_time,
+    deadlock_fails_instead_of_hanging,
+    seed_determines_all_evidence,
+}
+
+/// The variable that makes this executable act as `ordeal` on the simulated cluster.
+const VARIABLE: &str = "ORDEAL_SIMULATED";
+
+/// Returns a command like [`crate::ordeal`] whose runs are simulated, for the commands that start
+/// each run as a process. Their plans must name the target `simulated`.
+pub(crate) fn simulated_ordeal(args: &[&str]) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(args).env("NO_COLOR", "1").env(VARIABLE, "1");
+    command
+}
+
+/// Acts as `ordeal` if this process descends from [`simulated_ordeal`].
+pub(crate) fn main_if_requested() -> Option<ExitCode> {
+    std::env::var_os(VARIABLE)?;
+    let args = Vec::from_iter(std::env::args_os());
+    let is_one_run = args[1] == "run" && !args.contains(&"--runs".into());
+    let provider: Arc<dyn Provider> = Arc::new(SimulatedCluster::new(Behavior::default()));
+    let main = move || main_on(&provider, &args);
+    Some(if is_one_run { simulate(main) } else { main() })
+}
+
+impl Results {
+    /// Like [`Results::run`], on a correct simulated cluster.
+    pub(crate) fn simulate(&self, flags: &[&str]) -> Output {
+        self.simulate_with(Behavior::default(), flags)
+    }
+
+    /// Simulates the plan `text`.
+    pub(crate) fn simulate_plan(&self, behavior: Behavior, text: &str) -> Output {
+        self.simulate_with(behavior, &[&self.plan(text)])
+    }
+
+    /// Like [`Results::run`], on a simulated cluster. If the flags name a described target, the
+    /// cluster replaces its programs.
+    pub(crate) fn simulate_with(&self, behavior: Behavior, flags: &[&str]) -> Output {
+        let mut command = self.command(flags);
+        if !flags.contains(&"--target") {
+            command.args(["--target", target::NAME]);
+        }
+        self.simulate_command(behavior, &command)
+    }
+
+    /// Executes the arguments of `command`, which starts one run, on a simulated cluster.
+    pub(crate) fn simulate_command(&self, behavior: Behavior, command: &Command) -> Output {
+        let args = std::iter::once(command.get_program()).chain(command.get_args());
+        let args = Vec::from_iter(args.map(OsString::from));
+        let cluster = SimulatedCluster::new(behavior);
+        let provider: Arc<dyn Provider> = Arc::new(cluster.clone());
+        let (exit, printed) = capture(|| simulate(move || main_on(&provider, &args)));
+        if let Some(world) = cluster.world.get() {
+            let journal = world.lock().unwrap().journal.join("\n");
+            fs::write(self.path().join("journal"), journal).unwrap();
+        }
+        let code = (0..=u8::MAX).find(|code| ExitCode::from(*code) == exit);
+        Output {
+            status: ExitStatus::from_raw(i32::from(code.unwrap()) << 8),
+            stdout: printed.stdout.into(),
+            stderr: printed.stderr.into(),
+        }
+    }
+
+    /// Describes a target for a simulated cluster, and returns its directory. The text `more`
+    /// follows the `[client]` table.
+    pub(crate) fn described(&self, more: &str) -> String {
+        let text = "name = 'kv'\nworkloads = ['register']\nport = 1\ncommand = ['true']\n\
+                    [client]\nprotocol = 2\ncommand = ['true']\nreports_leader = true\n";
+        self.description(&format!("{text}{more}"))
+    }
+
+    /// Writes the `target.toml` with this `text`, and returns its directory.
+    pub(crate) fn description(&self, text: &str) -> String {
+        let directory = self.path().join("described");
+        fs::create_dir_all(&directory).unwrap();
+        fs::write(directory.join("target.toml"), text).unwrap();
+        directory.to_str().unwrap().to_owned()
+    }
+
+    /// Returns the lines that contain one of `words`, of all that the nodes of the last simulated
+    /// run printed. Each starts with its node, and declared commands appear as `n1 ran KEY`.
+    pub(crate) fn journal(&self, words: &[&str]) -> Vec<String> {
+        let text = fs::read_to_string(self.path().join("journal")).unwrap();
+        let lines = text
+            .lines()
+            .filter(|line| words.iter().any(|it| line.contains(it)));
+        lines.map(str::to_owned).collect()
+    }
+}
+
+fn threads_wait_in_simulated_time() {
+    let minutes = |count: u64| Duration::from_secs(60 * count);
+    let woken = simulate(move || {
+        let (start, woken) = (Instant::now(), Mutex::new(Vec::new()));
+        let wake = |name| {
+            woken
+                .lock()
+                .unwrap()
+                .push((name, start.elapsed().as_secs() / 60))
+        };
+        let (_sender, receiver) = channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                std::thread::sleep(minutes(3));
+                wake("sleep");
+            });
+            scope.spawn(|| {
+                let runtime = tokio::runtime::Runtime::new().unwrap();
+                runtime.block_on(async { tokio::time::sleep(minutes(1)).await });
+                wake("tokio");
+            });
+            assert_eq!(
+                receiver.recv_timeout(minutes(2)),
+                Err(RecvTimeoutError::Timeout)
+            );
+            wake("channel");
+        });
+        woken.into_inner().unwrap()
+    });
+    assert_eq!(woken, [("tokio", 1), ("channel", 2), ("sleep", 3)]);
+}
+
+fn deadlock_fails_instead_of_hanging() {
+    let wait = || {
+        let (_sender, receiver) = channel::<()>();
+        receiver.recv()
+    };
+    assert!(std::panic::catch_unwind(|| simulate(wait)).is_err());
+}
+
+fn seed_determines_all_evidence() {
+    let evidence = |seed| {
+        let results = Results::new();
+        let output = results.simulate(&["--time", "6s", "--rate", "40", "--seed", seed]);
+        assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+        let files = [
+            "plan.toml",
+            "history.jsonl",
+            "faults.jsonl",
+            "cluster.jsonl",
+        ];
+        files.map(|file| fs::read_to_string(results.latest(file)).unwrap())
+    };
+    let (first, again, other) = (evidence("11"), evidence("11"), evidence("12"));
+    for ((first, again), other) in first.iter().zip(&again).zip(&other) {
+        let difference = first.lines().zip(again.lines()).find(|(a, b)| a != b);
+        assert_eq!((difference, first.len()), (None, again.len()));
+        assert!(first != other);
+    }
+}
