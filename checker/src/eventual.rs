@@ -16,6 +16,7 @@ mod outcome;
 
 use crate::budget::Budget;
 use crate::history::{Operation, Time};
+use crate::indirect::SortIndirectly;
 use crate::model::{AppendOp, AppendString, CasRegister, Counter, CounterOp, Model};
 use crate::model::{RegisterOp, Set, SetOp};
 use crate::trace::{KeyHistory, Object};
@@ -105,7 +106,7 @@ pub(crate) fn stale_counter_reads(key: &KeyHistory<Counter>) -> usize {
         }
     }
     for changes in [&mut begun, &mut completed] {
-        changes.sort_unstable();
+        changes.sort_indirectly(|one| *one);
         for at in 1..changes.len() {
             changes[at].1 += changes[at - 1].1;
             changes[at].2 += changes[at - 1].2;

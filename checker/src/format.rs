@@ -240,16 +240,16 @@ pub type Line = Result<(usize, Event), FormatError>;
 
 /// Returns an iterator over the events in `input`, which must be uncompressed UTF-8.
 pub fn events<R: BufRead + 'static>(input: R, format: Format) -> Box<dyn Iterator<Item = Line>> {
-    let (mut source, mut reader) = (source(input, format, EVENT_MAX), Reader::default());
+    let (mut source, mut reader) = (
+        source(Box::new(input), format, EVENT_MAX),
+        Reader::default(),
+    );
     Box::new(std::iter::from_fn(move || source.next(&mut reader)))
 }
 
 /// Returns the event stream for `format`. It rejects lines and events over `event_max` bytes.
-fn source<R: BufRead + 'static>(
-    input: R,
-    format: Format,
-    event_max: usize,
-) -> Box<dyn EventStream> {
+fn source(text: Box<dyn BufRead>, format: Format, event_max: usize) -> Box<dyn EventStream> {
+    let input = decoded::input_of(text);
     match format {
         Format::Jsonl => Box::new(json::JsonlEvents::new(input, event_max, false)),
         Format::Edn => Box::new(jepsen::MapEvents::new(edn::Forms::new(input, event_max))),
@@ -270,7 +270,7 @@ mod tests {
             ("{:process 0 :value [", "]}", Format::Edn),
         ] {
             let text = [beginning, &"1,".repeat(600), "1", end].concat();
-            let mut events = source(std::io::Cursor::new(text), format, 4096);
+            let mut events = source(Box::new(std::io::Cursor::new(text)), format, 4096);
             let next = events.next(&mut Reader::default());
             let error = next.unwrap().unwrap_err();
             assert_eq!(
@@ -294,7 +294,8 @@ mod tests {
         ] {
             let text = beginning.to_owned() + &more.repeat(8192);
             let input = std::io::Cursor::new(text.into_bytes());
-            let mut events = source(std::io::BufReader::with_capacity(64, input), format, 4096);
+            let input = Box::new(std::io::BufReader::with_capacity(64, input));
+            let mut events = source(input, format, 4096);
             let next = events.next(&mut Reader::default());
             let error = next.unwrap().unwrap_err();
             assert_eq!(

@@ -1,11 +1,11 @@
 //! A sort and a map that operate on indices, so that their code is compiled only once.
 //!
 //! The standard library's versions are monomorphized for each type and closure, at about 10 kB of
-//! code each, and the file reader is generic over a dozen models. Inner loops use the standard
-//! versions.
+//! code each. Only inner loops use them.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
@@ -64,6 +64,13 @@ fn permute(mut sources: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     }
 }
 
+/// Collects `entries` by insertion. [`BTreeMap::from_iter`] compiles a sort for each caller.
+pub(crate) fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> BTreeMap<K, V> {
+    let mut map = BTreeMap::new();
+    map.extend(entries);
+    map
+}
+
 /// A map whose hash table stores indices, so that it is shared by all value types.
 pub(crate) struct IndirectMap<K, V> {
     indices: FxHashMap<K, usize>,
@@ -71,15 +78,17 @@ pub(crate) struct IndirectMap<K, V> {
     free: Vec<usize>,
 }
 
-impl<K: Ord + Hash, V> IndirectMap<K, V> {
-    pub(crate) fn new() -> Self {
+impl<K, V> Default for IndirectMap<K, V> {
+    fn default() -> Self {
         Self {
             indices: FxHashMap::default(),
             values: Vec::new(),
             free: Vec::new(),
         }
     }
+}
 
+impl<K: Ord + Hash, V> IndirectMap<K, V> {
     /// Returns the keys in ascending order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
         let mut keys = Vec::from_iter(self.indices.keys());
@@ -115,7 +124,7 @@ impl<K: Ord + Hash, V> IndirectMap<K, V> {
             indices,
             mut values,
             ..
-        } = std::mem::replace(self, Self::new());
+        } = std::mem::take(self);
         in_key_order(indices)
             .into_iter()
             .filter_map(|(key, index)| Some((key, values[index].take()?)))
@@ -140,8 +149,6 @@ fn claim<K: Eq + Hash>(indices: &mut FxHashMap<K, usize>, free: &mut Vec<usize>,
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
 
     /// Returns every sequence of six keys in `0..4`, each key paired with its position.
@@ -171,7 +178,7 @@ mod tests {
     #[test]
     fn indirect_map_matches_btree_map() {
         for items in sequences() {
-            let (mut map, mut tree) = (IndirectMap::new(), BTreeMap::new());
+            let (mut map, mut tree) = (IndirectMap::default(), BTreeMap::new());
             for (key, at) in items {
                 match at % 3 {
                     2 => assert_eq!(map.remove(&key), tree.remove(&key)),

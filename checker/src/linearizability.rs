@@ -95,7 +95,7 @@ use rayon::prelude::*;
 use crate::budget::Budget;
 pub use crate::compat::linearizability::*;
 use crate::finding::Validity;
-use crate::history::{History, Operation, OperationId};
+use crate::history::{History, OperationId};
 use crate::model::Model;
 pub(crate) use class::mix;
 pub use evidence::{
@@ -105,6 +105,7 @@ pub(crate) use explain::{Repair, SHOWN_MAX, repair};
 pub(crate) use finding::{KeyContext, KeyReport, explanation, merge, totals};
 pub(crate) use meter::Meter;
 pub use monitor::{Monitor, MonitorError};
+pub(crate) use object::{KeyOperations, ModelledOperations};
 use object::{Modelled, Object};
 pub(crate) use problem::counts;
 use problem::{Answer, Problem};
@@ -242,48 +243,43 @@ fn check_keys<T: Send>(
 }
 
 /// The operations of one key.
-pub(crate) struct KeyHistory<O, R> {
+pub(crate) struct KeyHistory<'a> {
     /// The key as it is displayed, or `None` if the object has no keys.
     pub(crate) key: Option<String>,
-    pub(crate) operations: Vec<Operation<O, R>>,
+    pub(crate) operations: Box<dyn KeyOperations + 'a>,
     /// The same operations, with events that have equal times treated as concurrent. Set if
     /// `operations` breaks such ties by file position, which is known to be the real order only
     /// within one client.
-    pub(crate) loose: Option<Vec<Operation<O, R>>>,
+    pub(crate) loose: Option<Box<dyn KeyOperations + 'a>>,
 }
 
 /// Checks `count` keys like [`check`], but with bounded memory: `key_history` builds the operations
 /// of a key only when it is checked, and only the result of `reduce` is kept.
-pub(crate) fn check_each<M: Model>(
-    model: &M,
+pub(crate) fn check_each<'a>(
     count: usize,
     budget: &Budget,
-    key_history: impl Fn(usize) -> KeyHistory<M::Op, M::Ret> + Sync,
-    reduce: impl Fn(usize, KeyVerdict) -> KeyReport + Sync,
+    key_history: &(dyn Fn(usize) -> KeyHistory<'a> + Sync),
+    reduce: &(dyn Fn(usize, KeyVerdict) -> KeyReport + Sync),
 ) -> Vec<KeyReport> {
     let check_one = |key: usize, meter: &Meter| {
-        let key_history = key_history(key);
-        let operations: Vec<_> = key_history.operations.iter().collect();
-        let object = Modelled::whole_of(model, &operations);
-        let verdict = check_key(key_history.key, &object, meter.clone());
-        let Some(loose) = &key_history.loose else {
-            return verdict;
-        };
-        let loose: Vec<_> = loose.iter().collect();
-        process_order::settle(model, verdict, &loose, meter)
+        let history = key_history(key);
+        let object = history.operations.without(&[]);
+        let verdict = check_key(history.key, &*object, meter.clone());
+        match &history.loose {
+            Some(loose) => process_order::settle(verdict, &**loose, meter),
+            None => verdict,
+        }
     };
-    check_keys(count, budget, &check_one, &reduce)
+    check_keys(count, budget, &check_one, reduce)
 }
 
 /// Returns a linearization of `operations`, if one is found within `budget`.
-pub(crate) fn order_of<M: Model>(
-    model: &M,
-    operations: &[Operation<M::Op, M::Ret>],
+pub(crate) fn order_of(
+    operations: &dyn KeyOperations,
     budget: &Budget,
 ) -> Option<Vec<OperationId>> {
-    let operations: Vec<_> = operations.iter().collect();
-    let object = Modelled::whole_of(model, &operations);
-    let problem = Problem::new(&object);
+    let object = operations.without(&[]);
+    let problem = Problem::new(&*object);
     match portfolio::decide(&problem, &mut Meter::new(*budget, Instant::now())) {
         Answer::Order(order) => Some(problem.ids(&order)),
         _ => None,

@@ -44,15 +44,17 @@
 pub(crate) mod counter;
 pub(crate) mod schedule;
 mod search;
+mod states;
 mod values;
 
 use std::collections::BTreeMap;
 
 use crate::budget::Budget;
-use crate::history::{History, Operation, OperationId};
+use crate::history::{History, Operation, OperationId, Process, Time};
 use crate::linearizability::counts;
-use crate::model::Model;
+use crate::model::{Model, RegisterStep};
 use search::SequentialSearch;
+use states::StateTable;
 
 /// The result of a check for sequential consistency.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,41 +73,62 @@ pub enum Decision {
     },
 }
 
-/// An operation and the index of the object that it accesses.
-pub(crate) struct ObjectOperation<'h, M: Model> {
-    pub(crate) object: u32,
-    pub(crate) operation: &'h Operation<M::Op, M::Ret>,
-}
-
-impl<'h, M: Model> ObjectOperation<'h, M> {
-    /// Returns the request, and the result if the operation succeeded.
-    fn op_and_result(&self) -> (&'h M::Op, Option<&'h M::Ret>) {
-        (self.operation.op(), self.operation.outcome().ok())
-    }
+/// The properties of an operation that the search needs, without the types of its model.
+struct ObjectOperation {
+    /// The index of the operation in the slice that the [`StateTable`] has.
+    index: usize,
+    id: OperationId,
+    /// The index of the object that it accesses.
+    object: u32,
+    process: Process,
+    invoked: Time,
+    has_succeeded: bool,
+    is_read: bool,
+    register_step: Option<RegisterStep>,
 }
 
 /// Searches for a sequentially consistent order of `history`, within `budget`.
 pub fn check<M: Model>(model: &M, history: &History<M::Op, M::Ret>, budget: &Budget) -> Decision {
-    let mut objects: BTreeMap<M::Key, u32> = BTreeMap::new();
-    let operations = history.operations().iter().map(|operation| {
-        let next = u32::try_from(objects.len()).expect("there are fewer than 2^32 keys");
-        let object = *objects.entry(model.key(operation.op())).or_insert(next);
-        ObjectOperation { object, operation }
+    let mut numbers: BTreeMap<M::Key, u32> = BTreeMap::new();
+    let objects = history.operations().iter().map(|operation| {
+        let next = u32::try_from(numbers.len()).expect("there are fewer than 2^32 keys");
+        *numbers.entry(model.key(operation.op())).or_insert(next)
     });
-    let operations: Vec<_> = operations.collect();
-    let initial = vec![model.init(); objects.len()];
-    decide(model, &operations, initial, budget)
+    let objects: Vec<u32> = objects.collect();
+    let initial = &mut std::iter::repeat_n(model.init(), numbers.len());
+    decide(model, history.operations(), &objects, initial, budget)
 }
 
 /// Searches for a sequentially consistent order of `operations`, which must be sorted by invocation
-/// time. `initial` holds the initial state of each object.
+/// time. `objects` has the object of each operation, and `initial` the state of each object.
 pub(crate) fn decide<M: Model>(
     model: &M,
-    operations: &[ObjectOperation<'_, M>],
-    initial: Vec<M::State>,
+    operations: &[Operation<M::Op, M::Ret>],
+    objects: &[u32],
+    initial: &mut dyn Iterator<Item = M::State>,
     budget: &Budget,
 ) -> Decision {
-    let relevant = operations.iter().filter(|one| counts(model, one.operation));
-    let operations: Vec<_> = relevant.collect();
-    SequentialSearch::new(model, &operations, initial, budget).run()
+    let mut relevant = Vec::with_capacity(operations.len());
+    for (index, operation) in operations.iter().enumerate() {
+        let (op, ret) = (operation.op(), operation.outcome().ok());
+        if counts(model, operation) {
+            relevant.push(ObjectOperation {
+                index,
+                id: operation.id(),
+                object: objects[index],
+                process: operation.process(),
+                invoked: operation.invoked(),
+                has_succeeded: ret.is_some(),
+                is_read: model.is_read(op, ret),
+                register_step: model.as_register(op, ret),
+            });
+        }
+    }
+    let mut states = StateTable::new(model, operations);
+    let (mut numbers, mut is_empty) = (Vec::new(), true);
+    for state in initial {
+        is_empty &= state == model.init();
+        numbers.push(states.number(state));
+    }
+    SequentialSearch::new(&mut states, &relevant, numbers, is_empty, budget).run()
 }

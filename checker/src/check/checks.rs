@@ -20,6 +20,7 @@ use super::{CheckOptions, CheckResult, Checker, EventError, EventSink, ModelName
 use crate::anomaly::Scope;
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
+use crate::indirect::IndirectMap;
 use merge::{ObjectResult, merge};
 
 pub(super) use bank::Bank;
@@ -54,7 +55,7 @@ pub(super) struct CheckSink {
     new_check: Box<dyn Fn() -> Box<dyn Check> + Send>,
     checks: BTreeMap<String, Box<dyn Check>>,
     /// The pending invocation of each process, with its event number.
-    pending: BTreeMap<Process, (Event, u64)>,
+    pending: IndirectMap<Process, (Event, u64)>,
     lines: InvocationLines,
     operations: u64,
 }
@@ -79,7 +80,7 @@ impl CheckSink {
         Box::new(CheckSink {
             new_check: Box::new(new_check),
             checks: BTreeMap::new(),
-            pending: BTreeMap::new(),
+            pending: IndirectMap::default(),
             lines: InvocationLines::default(),
             operations: 0,
         })
@@ -136,8 +137,7 @@ impl EventSink for CheckSink {
         let at = file.source.read(line, event);
         self.lines.record(at);
         let result = if event.kind == EventKind::Invoke {
-            self.pending
-                .insert(event.process, (event.clone(), at.event));
+            *self.pending.slot(event.process) = Some((event.clone(), at.event));
             self.invoke(&file.initial, event)
         } else if let Some((invocation, began)) = self.pending.remove(&event.process) {
             self.complete((&invocation, began), (event, at.event))
@@ -159,7 +159,7 @@ impl EventSink for CheckSink {
     }
 
     fn finish(mut self: Box<Self>, file: &mut FileState, _: &Budget) -> CheckResult {
-        for (invocation, began) in std::mem::take(&mut self.pending).into_values() {
+        for (_, (invocation, began)) in self.pending.take_all() {
             let indeterminate = Event {
                 kind: EventKind::Info,
                 value: Value::Null,

@@ -9,7 +9,7 @@
 //! [`Process::INCARNATION`]). It is still the same client, so its next operation comes after all
 //! those that it has seen complete.
 
-use std::collections::BTreeMap;
+use rustc_hash::FxHashMap;
 
 use super::EventError;
 use crate::history::{Event, EventKind, MalformedHistory, Process, Processes, Time};
@@ -20,7 +20,7 @@ use crate::history::{Event, EventKind, MalformedHistory, Process, Processes, Tim
 pub(super) struct ClientStates {
     processes: Processes,
     /// The time of the last event of each process that ended with an indeterminate operation.
-    retired: BTreeMap<Process, Time>,
+    retired: FxHashMap<Process, Time>,
     /// True if some client invoked an operation at the same time as its previous completion.
     is_coarse: bool,
     lines: LineOrder,

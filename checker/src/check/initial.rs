@@ -113,7 +113,9 @@ impl Initial {
             let unquoted = serde_json::from_str::<String>(&key);
             (unquoted.unwrap_or(key), value)
         });
-        self.with(Value::Object(named.collect()))
+        let mut object = Map::new();
+        object.extend(named);
+        self.with(Value::Object(object))
     }
 
     /// Returns the values by key, if they were specified that way.

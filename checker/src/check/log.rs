@@ -21,8 +21,6 @@ mod reading;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-
 use serde_json::json;
 
 use super::clock::EventOrder;
@@ -102,7 +100,9 @@ impl LogSink {
             counts.unexpected = count(facts::UNEXPECTED);
             counts.duplicated = count(facts::DUPLICATE);
         }
-        finding.statistics = BTreeMap::from([("violations".into(), json!(summary.violations))]);
+        finding
+            .statistics
+            .extend([("violations".into(), json!(summary.violations))]);
         finding.anomalies = report.anomalies;
         finding
     }

@@ -1,6 +1,6 @@
 //! Buffers the start of a file to detect its model and conventions, and to sort its events.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use rustc_hash::FxHashMap;
@@ -214,7 +214,7 @@ impl LookAhead {
             return Ok(());
         }
         self.read(lines, LOOK_AHEAD_MAX)?;
-        let mut latest: BTreeMap<Process, Time> = BTreeMap::new();
+        let mut latest: FxHashMap<Process, Time> = FxHashMap::default();
         let keeps_order = |Event { process, time, .. }: &Event| {
             latest
                 .insert(*process, *time)

@@ -1,8 +1,7 @@
 //! Detects mistakes in how a history was recorded that would make its result meaningless: a value,
 //! key or time under another field name, and a number that is written and read as different types.
 
-use std::collections::BTreeMap;
-
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::checker::{has_read_step, is_read};
@@ -142,7 +141,7 @@ pub(super) fn possible_key(
 /// Returns a note about the first result near the start of `events` that is in no invocation, but
 /// looks like a value that is, such as `"7"` or `7.0` for `7`.
 pub(super) fn type_mismatch(events: impl Iterator<Item = StampedEvent>) -> Option<Note> {
-    let mut written: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    let mut written: FxHashMap<String, Vec<Value>> = FxHashMap::default();
     for StampedEvent { line, event, .. } in events.take(LOOK_AHEAD) {
         let mut pending = vec![&event.value];
         while let Some(value) = pending.pop() {

@@ -2,6 +2,7 @@
 
 mod append;
 mod counter;
+mod erased;
 mod lock;
 mod register;
 mod registers;
@@ -19,19 +20,20 @@ use super::reading::InputError;
 use crate::history::{Event, Operation};
 use crate::model::{Describe, Model};
 use crate::trace::{KeyHistory, Object};
+pub(super) use erased::{Call, Encoded, ErasedModel, Request, take};
 
 /// The maximum number of initial values to try as an explanation for a violation.
 const CANDIDATES_MAX: usize = 12;
 
 /// An operation or a result that can be stored in compact form.
-pub(super) trait Packable: Clone + Serialize + DeserializeOwned + Send {}
-impl<T: Clone + Serialize + DeserializeOwned + Send> Packable for T {}
+pub(super) trait Packable: Serialize + DeserializeOwned {}
+impl<T: Serialize + DeserializeOwned> Packable for T {}
 
 /// The operations, with their results, that give an object its initial value.
 pub(super) type Setup<M> = Vec<(<M as Model>::Op, <M as Model>::Ret)>;
 
 /// The reason that an event is not a valid operation of a model.
-pub(super) enum ParseError {
+pub(crate) enum ParseError {
     /// The event's value does not have the form that this text describes.
     Expected(&'static str),
     /// Any other problem. The message must not include a value that may be interned.

@@ -10,6 +10,7 @@ mod sequential;
 mod view;
 
 use std::hash::BuildHasher;
+use std::mem::take;
 
 use rustc_hash::FxBuildHasher;
 
@@ -17,7 +18,7 @@ use super::facts::DuplicateElements;
 use super::file_state::FileState;
 use super::initial::Initial;
 use super::level::Level;
-use super::models::{FileModel, ParseError};
+use super::models::{ErasedModel, ParseError, Request};
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
 use super::source::SourcePosition;
 use super::{CheckResult, EventError, EventSink};
@@ -26,7 +27,6 @@ use crate::finding::Anomaly;
 use crate::history::{Event, EventKind, Process};
 use crate::indirect::IndirectMap;
 use crate::linearizability::facts::CitedOperation;
-use crate::model::{Model, WithNames};
 use failed::FailedOperations;
 use packed::{Invocation, PackedOperations};
 use record::ObjectRecord;
@@ -35,12 +35,25 @@ use record::ObjectRecord;
 const DUPLICATES_MAX: usize = 3;
 
 /// An invocation that has not completed yet.
-struct Pending<O> {
+#[derive(Clone)]
+struct Pending {
     /// A hash of the function name, which avoids copying the string.
     function: u64,
     key: String,
-    invocation: Invocation<O>,
+    process: Process,
+    request: Request,
+    at: SourcePosition,
     is_final: bool,
+}
+
+impl Pending {
+    fn invocation(&self) -> Invocation<'_> {
+        Invocation {
+            process: self.process,
+            call: self.request.call.bytes(),
+            at: self.at,
+        }
+    }
 }
 
 fn is_final(event: &Event) -> bool {
@@ -52,9 +65,8 @@ fn function_hash(event: &Event) -> u64 {
 }
 
 /// A read that returned some elements more than once, which is wrong in any order.
-struct DuplicateRead<O> {
-    key: String,
-    invocation: Invocation<O>,
+struct DuplicateRead {
+    read: Pending,
     completion: SourcePosition,
     /// The first [`DUPLICATES_MAX`] duplicated elements.
     elements: Vec<i64>,
@@ -63,19 +75,19 @@ struct DuplicateRead<O> {
 }
 
 /// The operations of a history that have been read so far.
-pub(super) struct ObjectSink<M: Model> {
-    model: M,
-    keys: IndirectMap<String, PackedOperations<M::Op, M::Ret>>,
-    failed: FailedOperations<M>,
-    pending: IndirectMap<Process, Pending<M::Op>>,
-    duplicate_reads: Vec<DuplicateRead<M::Op>>,
+pub(super) struct ObjectSink {
+    model: &'static dyn ErasedModel,
+    keys: IndirectMap<String, PackedOperations>,
+    failed: FailedOperations,
+    pending: IndirectMap<Process, Pending>,
+    duplicate_reads: Vec<DuplicateRead>,
     /// The event numbers of the invocations whose operations belong to the final phase.
     finals: Vec<u64>,
     /// The level that the functions select if none was requested.
     default_level: Option<Level>,
 }
 
-impl<M: FileModel> EventSink for ObjectSink<M> {
+impl EventSink for ObjectSink {
     fn record(
         &mut self,
         file: &mut FileState,
@@ -85,36 +97,39 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
         if event.kind == EventKind::Invoke {
             return self.invoke(file, line, event);
         }
-        let pending = self.pending.remove(&event.process);
-        let ret = match &pending {
+        let mut pending = self.pending.remove(&event.process);
+        let has_result = match &mut pending {
             Some(pending) => self.parse_result(file, pending, event),
-            None => Ok(None),
+            None => Ok(false),
         };
-        let ret = ret.map_err(|error| event_error(line, event, &error.message(file, event)))?;
+        let has_result =
+            has_result.map_err(|error| event_error(line, event, &error.message(file, event)))?;
         file.clients.complete(line, event)?;
         let at = file.source.read(line, event);
-        let Some(pending) = pending else {
+        let Some(mut pending) = pending else {
             return Ok(());
         };
         match event.kind {
             EventKind::Ok => {
                 if pending.is_final || is_final(event) {
-                    self.finals.push(pending.invocation.at.event);
+                    self.finals.push(pending.at.event);
                 }
                 self.record_duplicates(&pending, event, at);
-                self.store(file, pending, ret.map(|ret| (at, ret)).as_ref());
+                self.store(file, pending, has_result.then_some(at));
             }
             EventKind::Info => self.store(file, pending, None),
-            _ if self.model.is_read(&pending.invocation.op, None) => {}
+            _ if pending.request.is_read => {}
             // Keep a failed write, in case a later read shows that it took effect.
-            _ => self.failed.push(pending.key, &pending.invocation, at),
+            _ => self
+                .failed
+                .push(take(&mut pending.key), pending.invocation(), at),
         }
         Ok(())
     }
 
     fn set_initial(&mut self, initial: &Initial) -> Result<(), InputError> {
         for value in initial.values() {
-            M::setup(value)?;
+            self.model.setup(value)?;
         }
         Ok(())
     }
@@ -128,23 +143,20 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
         for (_, pending) in self.pending.take_all() {
             self.store(file, pending, None);
         }
-        if M::HAS_OWNERS {
+        if self.model.has_owners() {
             file.initial.resolve_holders(&mut file.names);
         }
         file.source.is_clock_unusable |= file.clients.set_back().is_some();
         self.finals.sort_unstable();
         let level = file.level.or(self.default_level);
-        let reads = self.duplicate_reads.iter().filter(|read| {
-            let is_final = self.finals.binary_search(&read.invocation.at.event).is_ok();
+        let reads = self.duplicate_reads.iter().filter(|one| {
+            let is_final = self.finals.binary_search(&one.read.at.event).is_ok();
             is_final || level != Some(Level::Eventual)
         });
         let duplicates = reads.map(|read| self.anomaly(file, read)).collect();
         let record = ObjectRecord {
             keys: self.keys.take_all(),
-            model: WithNames {
-                model: &self.model,
-                names: file.names(),
-            },
+            model: self.model,
             failed: self.failed,
             file,
         };
@@ -152,14 +164,14 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     }
 }
 
-impl<M: FileModel> ObjectSink<M> {
+impl ObjectSink {
     /// Creates an empty sink with one instance of `model` for each key.
-    pub(super) fn boxed(model: M) -> Box<dyn EventSink> {
+    pub(super) fn boxed(model: &'static dyn ErasedModel) -> Box<dyn EventSink> {
         Box::new(ObjectSink {
             model,
-            keys: IndirectMap::new(),
+            keys: IndirectMap::default(),
             failed: FailedOperations::default(),
-            pending: IndirectMap::new(),
+            pending: IndirectMap::default(),
             duplicate_reads: Vec::new(),
             finals: Vec::new(),
             default_level: None,
@@ -173,9 +185,10 @@ impl<M: FileModel> ObjectSink<M> {
         event: &Event,
     ) -> Result<(), EventError> {
         let process = event.process;
-        let op = M::op(event);
-        let op = op.map_err(|error| event_error(line, event, &error.message(file, event)))?;
-        if M::HAS_OWNERS && !file.clients.is_unambiguous(process) {
+        let request = self.model.request(event);
+        let request =
+            request.map_err(|error| event_error(line, event, &error.message(file, event)))?;
+        if self.model.has_owners() && !file.clients.is_unambiguous(process) {
             let (number, limit) = (process.0, Process::INCARNATION);
             let message = format!("lock models need process numbers below {limit}, found {number}");
             return Err(event_error(line, event, &message).into());
@@ -185,70 +198,56 @@ impl<M: FileModel> ObjectSink<M> {
         *self.pending.slot(process) = Some(Pending {
             function: function_hash(event),
             key: key_of(event),
-            invocation: Invocation { process, op, at },
+            process,
+            request,
+            at,
             is_final: is_final(event),
         });
-        self.default_level = self.default_level.or_else(|| M::default_level(event));
+        self.default_level = self
+            .default_level
+            .or_else(|| self.model.default_level(event));
         Ok(())
     }
 
-    /// Checks that the completion `event` matches `pending`, and returns its result if it has one.
+    /// Checks that the completion `event` matches `pending`, and appends its result to the call.
+    /// Returns false if it has none.
     fn parse_result(
         &self,
         file: &FileState,
-        pending: &Pending<M::Op>,
+        pending: &mut Pending,
         event: &Event,
-    ) -> Result<Option<M::Ret>, ParseError> {
-        let op = &pending.invocation.op;
-        let describe = |op| self.model.invocation(op, file.names());
+    ) -> Result<bool, ParseError> {
+        let call = &mut pending.request.call;
         if pending.function != function_hash(event) {
-            return Err(format!("the process's pending invocation is `{}`", describe(op)).into());
+            let invoked = self.model.describe_request(call.bytes(), file.names());
+            return Err(format!("the process's pending invocation is `{invoked}`").into());
         }
         if event.key.is_some() && pending.key != key_of(event) {
             return Err(ANOTHER_KEY.to_owned().into());
         }
-        if event.kind != EventKind::Ok || M::lacks_result(event) {
-            return Ok(None);
-        }
-        // A completion may omit the arguments or replace them with a result. If it does repeat
-        // them, they must match.
-        if !event.value.is_null()
-            && let Ok(repeated) = M::op(event)
-            && repeated != *op
-        {
-            let (repeated, op) = (self.model.invocation(&repeated, file.names()), describe(op));
-            return Err(
-                format!("the completion is `{repeated}`, but the invocation is `{op}`").into(),
-            );
-        }
-        M::ret(op, event).map(Some)
+        Ok(event.kind == EventKind::Ok && self.model.complete(call, event, file.names())?)
     }
 
-    fn store(
-        &mut self,
-        file: &FileState,
-        pending: Pending<M::Op>,
-        end: Option<&(SourcePosition, M::Ret)>,
-    ) {
+    fn store(&mut self, file: &FileState, mut pending: Pending, end: Option<SourcePosition>) {
         // An indeterminate read has no result and no effect. Nor has swapping a value for itself,
         // unless a stale replica can do it.
-        let op = &pending.invocation.op;
         let is_weak = |level: Level| !level.implies(Level::Sequential);
-        let may_rewrite =
-            || file.level.is_some_and(is_weak) && self.model.as_register(op, None).is_some();
-        if end.is_none() && self.model.is_read(op, None) && !may_rewrite() {
+        let may_rewrite = || file.level.is_some_and(is_weak) && pending.request.is_on_register;
+        if end.is_none() && pending.request.is_read && !may_rewrite() {
             return;
         }
-        let packed = self.keys.slot(pending.key).get_or_insert_default();
-        packed.push(&pending.invocation, end);
+        let packed = self
+            .keys
+            .slot(take(&mut pending.key))
+            .get_or_insert_default();
+        packed.push(pending.invocation(), end);
     }
 
-    fn record_duplicates(&mut self, pending: &Pending<M::Op>, event: &Event, at: SourcePosition) {
-        let elements = M::duplicate_elements(event);
+    fn record_duplicates(&mut self, pending: &Pending, event: &Event, at: SourcePosition) {
+        let elements = self.model.duplicate_elements(event);
         if !elements.is_empty() {
             self.duplicate_reads.push(DuplicateRead {
-                key: pending.key.clone(),
-                invocation: pending.invocation.clone(),
+                read: pending.clone(),
                 completion: at,
                 count: elements.len(),
                 elements: elements.iter().take(DUPLICATES_MAX).copied().collect(),
@@ -256,17 +255,17 @@ impl<M: FileModel> ObjectSink<M> {
         }
     }
 
-    fn anomaly(&self, file: &FileState, read: &DuplicateRead<M::Op>) -> Anomaly {
-        let (invocation, names) = (&read.invocation, file.names());
-        let description = self.model.invocation(&invocation.op, names);
-        let location = file.source.location(&invocation.span(read.completion));
+    fn anomaly(&self, file: &FileState, one: &DuplicateRead) -> Anomaly {
+        let (invocation, names) = (one.read.invocation(), file.names());
+        let description = self.model.describe_request(invocation.call, names);
+        let location = file.source.location(&invocation.span(one.completion));
         let facts = DuplicateElements {
             read: CitedOperation::new(names, invocation.process, description, location),
-            elements: read.elements.iter().map(|e| names.value(*e)).collect(),
-            count: read.count,
+            elements: one.elements.iter().map(|e| names.value(*e)).collect(),
+            count: one.count,
         };
         let mut anomaly = Anomaly::new("duplicate-element", &facts)
-            .with_key((file.format_key)(&read.key).filter(|key| !key.is_empty()))
+            .with_key((file.format_key)(&one.read.key).filter(|key| !key.is_empty()))
             .with_events([invocation.at.index]);
         anomaly.lines = vec![invocation.at.line];
         anomaly

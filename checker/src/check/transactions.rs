@@ -1,7 +1,5 @@
 //! Feeds a history file to the transaction checker.
 
-use std::collections::BTreeMap;
-
 use super::clock::EventOrder;
 use super::file_state::FileState;
 use super::initial::Initial;
@@ -12,6 +10,7 @@ use crate::budget::Budget;
 use crate::finding::Validity;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
+use crate::indirect::IndirectMap;
 use crate::transaction::{self, Kind, Level, Name, OutcomeKind, Precedence, Step, TransactionLog};
 
 /// The transactions that have been read from a file so far.
@@ -21,7 +20,7 @@ pub(super) struct Transactions {
     log: TransactionLog,
     /// The pending transaction of each process: its position in the log, the time of its
     /// invocation, and its steps.
-    pending: BTreeMap<Process, (usize, Time, Vec<Step>)>,
+    pending: IndirectMap<Process, (usize, Time, Vec<Step>)>,
     lines: InvocationLines,
     /// The time of the most recent event.
     latest: Time,
@@ -35,7 +34,7 @@ impl Transactions {
             kind,
             level,
             log: TransactionLog::new(kind),
-            pending: BTreeMap::new(),
+            pending: IndirectMap::default(),
             lines: InvocationLines::default(),
             latest: Time(0),
             has_increasing_times: true,
@@ -112,7 +111,7 @@ impl EventSink for Transactions {
             let steps = self.steps(line, event)?;
             file.clients.invoke(line, event)?;
             let rank = self.log.invoke(process, time);
-            self.pending.insert(process, (rank, time, steps));
+            *self.pending.slot(process) = Some((rank, time, steps));
             let at = file.source.read(line, event);
             self.lines.record(at);
             return Ok(());
@@ -153,7 +152,7 @@ impl EventSink for Transactions {
     }
 
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
-        for (rank, since, steps) in std::mem::take(&mut self.pending).into_values() {
+        for (_, (rank, since, steps)) in self.pending.take_all() {
             self.log.complete(rank, since, OutcomeKind::Info, &steps);
         }
         // A complete history names its processes. One that does not is treated as an excerpt of a

@@ -10,6 +10,7 @@ use super::{Anomaly, Finding};
 use crate::budget::Budget;
 use crate::finding::Validity;
 use crate::history::{History, OperationId};
+use crate::indirect::map_of;
 use crate::transaction::facts::Summary;
 use crate::transaction::{Analysis, Kind, Level, Step, analyze, analyze_strict};
 
@@ -117,7 +118,7 @@ impl Serializability {
                 None => summary.to_string(),
             },
             anomalies: anomalies.collect(),
-            statistics: BTreeMap::from([
+            statistics: map_of([
                 ("transactions".into(), json!(self.transactions)),
                 ("dependencies".into(), json!(self.dependencies)),
                 ("states".into(), json!(self.states)),

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::budget::Budget;
 use crate::history::{Operation, Time};
+use crate::indirect::{SortIndirectly, map_of};
 use crate::model::{AppendOp, AppendRet, AppendString, CasRegister, Counter, CounterOp};
 use crate::model::{CounterRet, RegisterOp, RegisterRet, Set, SetOp, SetRet};
 use crate::trace::KeyHistory;
@@ -92,7 +93,7 @@ pub(super) fn set(key: &KeyHistory<Set>, result: &SetRet) -> Explanation {
         return Explanation::Impossible;
     };
     let changed = seen.symmetric_difference(&key.initial);
-    let mut elements = BTreeMap::from_iter(changed.map(|element| (*element, Writes::default())));
+    let mut elements = map_of(changed.map(|element| (*element, Writes::default())));
     for one in &key.operations {
         if let SetOp::Add(element) | SetOp::Remove(element) = one.op() {
             let is_matching = matches!(one.op(), SetOp::Add(_)) == seen.contains(element);
@@ -132,7 +133,7 @@ pub(super) fn counter(
 /// Returns whether some of `amounts` add up to `target`, or `None` if the budget runs out.
 fn is_subset_sum(target: i128, amounts: &mut [i128], budget: &Budget) -> Option<bool> {
     // Bundles of 1, 2, 4, … equal amounts can form every multiple that those amounts can.
-    amounts.sort_unstable_by_key(|amount| (amount.abs(), *amount));
+    amounts.sort_indirectly(|amount| (amount.abs(), *amount));
     let mut bundles = Vec::new();
     for equal in amounts.chunk_by(|a, b| a == b) {
         let (mut left, mut size) = (equal.len() as i128, 1);

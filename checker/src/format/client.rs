@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::diagnosis::PROCESS;
@@ -38,7 +39,7 @@ const ANONYMOUS: &str = "somebody";
 #[derive(Default)]
 pub(super) struct ClientNumbers {
     /// The current number of each process that has had an indeterminate operation.
-    aliases: BTreeMap<u64, u64>,
+    aliases: FxHashMap<u64, u64>,
     named: BTreeMap<String, NamedClient>,
     /// The client names, indexed by process number minus [`Process::NAMED`].
     names: Vec<String>,

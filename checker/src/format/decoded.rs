@@ -84,9 +84,24 @@ impl Encoding {
     }
 }
 
-/// Returns true if `beginning` is long enough to detect an encoding, and is plain text.
-pub(super) fn is_plain(beginning: &[u8]) -> bool {
-    is_enough(beginning) && Encoding::of(beginning).is_none()
+/// The only type that the parsers read from, so that they are compiled once, with the buffer's
+/// methods inlined.
+pub(super) type Input = BufReader<Chunks>;
+
+/// A reader that returns one buffer of its source at a time.
+pub(super) struct Chunks(Box<dyn BufRead>);
+
+impl Read for Chunks {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.0.fill_buf()?.read(buffer)?;
+        self.0.consume(bytes);
+        Ok(bytes)
+    }
+}
+
+/// Wraps `text` for the parsers.
+pub(super) fn input_of(text: Box<dyn BufRead>) -> Input {
+    BufReader::with_capacity(BUFFER, Chunks(text))
 }
 
 /// Decodes all layers of `input` to UTF-8, and buffers enough of it for format detection.

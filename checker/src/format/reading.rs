@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead};
 
-use super::decoded::{BEGINNING, decoded, is_plain};
+use super::decoded::{BEGINNING, decoded, input_of};
 use super::jepsen::{EventStream, Reader, Stamp};
 use super::{EVENT_MAX, FieldSurvey, Format, FormatError, Line, json, source};
 use crate::history::{Event, Process};
@@ -35,20 +35,14 @@ impl EventReader {
     /// # Errors
     /// If the beginning of `input` cannot be read or decoded.
     pub fn open<R: BufRead + 'static>(
-        mut input: R,
+        input: R,
         format: Option<Format>,
     ) -> io::Result<Option<EventReader>> {
-        if is_plain(input.fill_buf()?) {
-            EventReader::of_text(input, format)
-        } else {
-            EventReader::of_text(decoded(Box::new(input))?, format)
-        }
+        EventReader::of(Box::new(input), format)
     }
 
-    fn of_text<R: BufRead + 'static>(
-        mut input: R,
-        format: Option<Format>,
-    ) -> io::Result<Option<EventReader>> {
+    fn of(input: Box<dyn BufRead>, format: Option<Format>) -> io::Result<Option<EventReader>> {
+        let mut input = decoded(input)?;
         let guess = match format {
             Some(_) => format,
             None => guess(input.fill_buf()?),
@@ -58,7 +52,9 @@ impl EventReader {
         };
         let events = match (guess, format) {
             // Jepsen's JSON can start like ordeal's format.
-            (Format::Jsonl, None) => Box::new(json::JsonlEvents::new(input, EVENT_MAX, true)),
+            (Format::Jsonl, None) => {
+                Box::new(json::JsonlEvents::new(input_of(input), EVENT_MAX, true))
+            }
             _ => source(input, guess, EVENT_MAX),
         };
         Ok(Some(EventReader {

@@ -1,9 +1,9 @@
 //! Converts search results to findings and explanations.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
+use rustc_hash::FxHashSet;
 use serde::Serialize;
 use serde_json::json;
 
@@ -136,7 +136,7 @@ pub(crate) fn merge(mut keys: Vec<KeyReport>, facts: &(impl Serialize + Display)
     let mut finding = Finding::new("linearizability", totals.validity, facts);
     finding.property = Some("linearizability".to_owned());
     finding.counts.operations = Some(totals.operations as u64);
-    finding.statistics = BTreeMap::from([
+    finding.statistics.extend([
         ("operations".into(), json!(totals.operations)),
         ("states".into(), json!(states)),
         ("keys".into(), json!(totals.keys)),
@@ -271,7 +271,7 @@ fn witnesses(blamed: &[OperationId], prefix: &Prefix, minimal: &[OperationSummar
     let minimal = minimal.iter().map(|summary| summary.operation);
     let all = blamed.iter().copied().chain(blocked);
     let all = all.chain(prefix.order.last().copied()).chain(minimal);
-    let mut seen = BTreeSet::new();
+    let mut seen = FxHashSet::default();
     let distinct = all.filter(|id| seen.insert(*id));
     distinct.map(|id| id.0 as u64).collect()
 }

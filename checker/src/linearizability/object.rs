@@ -18,7 +18,7 @@ use super::OperationSummary;
 use crate::history::{OperationId, Process, Relaxation, Time};
 use crate::model::{CounterStep, Mark, QueueStep, RegisterStep, SetStep};
 
-pub(crate) use modelled::Modelled;
+pub(crate) use modelled::{Modelled, ModelledOperations};
 pub(crate) use states::{StateTable, States};
 
 /// The index of an operation, and how much of its record is taken into account.
@@ -108,6 +108,12 @@ pub(crate) trait Object: Sync {
     /// Returns a predicate on operations that calls [`Model::helps`](crate::model::Model::helps)
     /// with the results of the operations in `known`.
     fn helps(&self, known: &[u32]) -> Box<dyn Fn(u32) -> bool + '_>;
+}
+
+/// The owner of all operations on one key, and of their model.
+pub(crate) trait KeyOperations {
+    /// Returns the object that has all operations except those at the indices in `removed`.
+    fn without(&self, removed: &[u32]) -> Box<dyn Object + '_>;
 }
 
 /// A numbering of operations in which equal operations share a number.

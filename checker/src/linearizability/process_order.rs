@@ -20,33 +20,31 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::explain;
 use super::meter::Meter;
-use super::object::{Modelled, States};
+use super::object::{KeyOperations, Object, States};
 use super::problem::{Answer, OPEN, Problem};
 use super::{Contradiction, Decision, KeyVerdict, check_key};
 use crate::finding::Validity;
-use crate::history::{Operation, OperationId, Process};
+use crate::history::{OperationId, Process};
 use crate::indirect::SortIndirectly;
-use crate::model::Model;
 
 /// Returns the final verdict for a key, and whether more memory might change it. `strict` is the
 /// result with events in file order. `loose` has the same operations, ordered by timestamps only.
-pub(super) fn settle<M: Model>(
-    model: &M,
+pub(super) fn settle(
     strict: (KeyVerdict, bool),
-    loose: &[&Operation<M::Op, M::Ret>],
+    loose: &dyn KeyOperations,
     meter: &Meter,
 ) -> (KeyVerdict, bool) {
     if strict.0.validity() == Validity::Valid {
         return strict;
     }
-    let object = Modelled::whole_of(model, loose);
-    let found = check_key(strict.0.key.clone(), &object, meter.clone());
+    let object = &*loose.without(&[]);
+    let found = check_key(strict.0.key.clone(), object, meter.clone());
     match &found.0.decision {
         Decision::Invalid(_) => return found,
-        Decision::Valid { order } if keeps_own_order(order, loose) => return found,
+        Decision::Valid { order } if keeps_own_order(order, object) => return found,
         _ => {}
     }
-    let problem = Problem::new(&object);
+    let problem = Problem::new(object);
     let mut meter = meter.clone();
     let decision = match ProcessOrderSearch::new(&problem).run(&mut meter) {
         Answer::Order(order) => Decision::Valid {
@@ -71,14 +69,14 @@ pub(super) fn settle<M: Model>(
 }
 
 /// Returns true if `order` puts each completed operation before the later ones of its process.
-fn keeps_own_order<O, R>(order: &[OperationId], operations: &[&Operation<O, R>]) -> bool {
+fn keeps_own_order(order: &[OperationId], object: &dyn Object) -> bool {
     let mut latest: FxHashMap<Process, OperationId> = FxHashMap::default();
     order.iter().all(|id| {
-        let operation = operations[id.0];
-        let latest = latest.entry(operation.process()).or_insert(*id);
+        let index = u32::try_from(id.0).expect("indices are 32 bits");
+        let latest = latest.entry(object.process(index)).or_insert(*id);
         let is_late = id < latest;
         *latest = (*latest).max(*id);
-        !is_late || operation.returned().is_none()
+        !is_late || object.returned(index).is_none()
     })
 }
 

@@ -23,6 +23,7 @@ use std::time::Instant;
 use rustc_hash::FxHashMap;
 
 use crate::budget::Budget;
+use crate::indirect::SortIndirectly;
 use crate::linearizability::Meter;
 use crate::trace::{Condition, NEVER, Trace};
 use wait::{Nogood, Progress};
@@ -167,7 +168,7 @@ impl<'t> Schedule<'t> {
         for step in &goals {
             clients[trace.steps[*step].client].0.push(*step);
         }
-        goals.sort_by_key(|step| trace.steps[*step].deadline);
+        goals.sort_indirectly(|step| trace.steps[*step].deadline);
         let writes = (0..count).filter_map(|step| Some((trace.target(step)?, step)));
         Schedule {
             trace,

@@ -1,28 +1,27 @@
 //! A depth-first search over the interleavings of all processes.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::states::States;
 use super::values::RemainingValues;
 use super::{Decision, ObjectOperation};
 use crate::budget::Budget;
 use crate::history::{OperationId, Process};
 use crate::linearizability::{Meter, mix};
-use crate::model::Model;
 
 /// An applied operation, with the previous state and register value of its object for undoing it.
-struct AppliedOperation<'h, M: Model> {
+struct AppliedOperation<'h> {
     process: u32,
-    entry: &'h ObjectOperation<'h, M>,
+    entry: &'h ObjectOperation,
     state: u32,
     held: Option<i64>,
 }
 
 /// The operations of one process, in order.
-struct ProcessOperations<'h, M: Model> {
-    all: Vec<&'h ObjectOperation<'h, M>>,
+struct ProcessOperations<'h> {
+    all: Vec<&'h ObjectOperation>,
     /// Set if this is an indeterminate operation that was split off a process that continued. It
     /// holds that process, and the number of its operations that must come first. The later
     /// operations of that process do not wait for this one.
@@ -31,23 +30,20 @@ struct ProcessOperations<'h, M: Model> {
 
 /// Groups `operations` by process. An indeterminate operation that is not the last of its process
 /// becomes a process of its own.
-fn by_process<'h, M: Model>(
-    operations: &[&'h ObjectOperation<'h, M>],
-) -> Vec<ProcessOperations<'h, M>> {
-    let mut numbers: BTreeMap<Process, u32> = BTreeMap::new();
-    let mut processes: Vec<ProcessOperations<'h, M>> = Vec::new();
-    let has_succeeded = |one: &&ObjectOperation<'_, M>| one.operation.outcome().ok().is_some();
+fn by_process<'h>(operations: &'h [ObjectOperation]) -> Vec<ProcessOperations<'h>> {
+    let mut numbers: FxHashMap<Process, u32> = FxHashMap::default();
+    let mut processes: Vec<ProcessOperations<'h>> = Vec::new();
     for one in operations {
         let next = u32::try_from(processes.len()).expect("there are fewer than 2^32 processes");
-        let number = *numbers.entry(one.operation.process()).or_insert(next);
+        let number = *numbers.entry(one.process).or_insert(next);
         if number == next {
             let (all, after) = (Vec::new(), None);
             processes.push(ProcessOperations { all, after });
         }
         let process = &mut processes[number as usize].all;
-        let unknown = process.pop_if(|last| !has_succeeded(last));
+        let unknown = process.pop_if(|last| !last.has_succeeded);
         let applied = u32::try_from(process.len()).expect("there are fewer than 2^32 operations");
-        process.push(*one);
+        process.push(one);
         if let Some(unknown) = unknown {
             let (all, after) = (vec![unknown], Some((number, applied)));
             processes.push(ProcessOperations { all, after });
@@ -65,21 +61,19 @@ struct ProcessChoice {
     remaining: Vec<u32>,
 }
 
-pub(super) struct SequentialSearch<'h, M: Model> {
-    model: &'h M,
+pub(super) struct SequentialSearch<'h> {
+    states: &'h mut dyn States,
     meter: Meter,
     /// The operations of each process.
-    processes: Vec<ProcessOperations<'h, M>>,
+    processes: Vec<ProcessOperations<'h>>,
     /// The number of applied operations of each process.
     reached: Vec<u32>,
     /// The number of successful operations that have not been applied.
     remaining: usize,
-    /// The current state of each object, as an index into `states`.
+    /// The current state of each object, as a number in `states`.
     objects: Vec<u32>,
-    states: Vec<M::State>,
-    numbers: FxHashMap<M::State, u32>,
     values: Option<RemainingValues>,
-    applied: Vec<AppliedOperation<'h, M>>,
+    applied: Vec<AppliedOperation<'h>>,
     /// The process of each operation in the longest order found so far.
     longest: Vec<u32>,
     /// The length of the common prefix of `longest` and `applied`.
@@ -88,41 +82,34 @@ pub(super) struct SequentialSearch<'h, M: Model> {
     configuration: u128,
     /// The configurations from which no valid order exists.
     dead_ends: FxHashSet<u128>,
-    bytes: usize,
 }
 
-impl<'h, M: Model> SequentialSearch<'h, M> {
+impl<'h> SequentialSearch<'h> {
+    /// Creates a search that starts from the state of each object in `objects`. `is_empty` is true
+    /// if all of those are the model's initial state.
     pub(super) fn new(
-        model: &'h M,
-        operations: &[&'h ObjectOperation<'h, M>],
-        initial: Vec<M::State>,
-        budget: &'h Budget,
+        states: &'h mut dyn States,
+        operations: &'h [ObjectOperation],
+        objects: Vec<u32>,
+        is_empty: bool,
+        budget: &Budget,
     ) -> Self {
         let processes = by_process(operations);
-        let known = operations.iter();
-        let known = known.filter(|one| one.operation.outcome().ok().is_some());
-        let mut search = SequentialSearch {
-            model,
+        let values = is_empty.then(|| RemainingValues::of(operations, objects.len()));
+        SequentialSearch {
+            states,
             meter: Meter::new(*budget, Instant::now()),
             reached: vec![0; processes.len()],
             processes,
-            remaining: known.count(),
-            objects: Vec::with_capacity(initial.len()),
-            states: Vec::new(),
-            numbers: FxHashMap::default(),
-            values: RemainingValues::of(model, operations, &initial),
+            remaining: operations.iter().filter(|one| one.has_succeeded).count(),
+            objects,
+            values: values.flatten(),
             applied: Vec::new(),
             longest: Vec::new(),
             shared: 0,
             configuration: 0,
             dead_ends: FxHashSet::default(),
-            bytes: 0,
-        };
-        for state in initial {
-            let number = search.number(state);
-            search.objects.push(number);
         }
-        search
     }
 
     pub(super) fn run(mut self) -> Decision {
@@ -145,7 +132,7 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
                     remaining: self.ready(),
                 });
             }
-            let bytes = self.bytes + 2 * self.dead_ends.capacity() * size_of::<u128>();
+            let bytes = self.states.bytes() + 2 * self.dead_ends.capacity() * size_of::<u128>();
             if !self.meter.visit(bytes) {
                 return Decision::Unknown;
             }
@@ -196,7 +183,7 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
 
     /// Returns the next operation of `process`, unless it has none or must wait for another
     /// process.
-    fn next(&self, process: u32) -> Option<&'h ObjectOperation<'h, M>> {
+    fn next(&self, process: u32) -> Option<&'h ObjectOperation> {
         let reached = self.reached[process as usize] as usize;
         let ProcessOperations { all, after } = &self.processes[process as usize];
         let is_unblocked =
@@ -204,19 +191,15 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         all.get(reached).copied().filter(|_| is_unblocked)
     }
 
-    /// Returns the state of the object after `next`, or `None` if `next` is invalid in this state.
-    fn after(&self, next: &ObjectOperation<'_, M>) -> Option<M::State> {
-        let state = &self.states[self.objects[next.object as usize] as usize];
-        let (op, ret) = next.op_and_result();
-        self.model.step(state, op, ret)
+    fn can_apply(&self, next: &ObjectOperation) -> bool {
+        (self.states).can_apply(self.objects[next.object as usize], next.index)
     }
 
     /// Applies every next operation that is a read and is valid in the current state.
     fn apply_reads(&mut self) {
         for process in (0..).take(self.processes.len()) {
             while let Some(next) = self.next(process) {
-                let (op, ret) = next.op_and_result();
-                if !self.model.is_read(op, ret) || self.after(next).is_none() {
+                if !next.is_read || !self.can_apply(next) {
                     break;
                 }
                 self.step(process);
@@ -229,11 +212,7 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         let all = (0..).take(self.processes.len());
         let ready = all.filter_map(|process| {
             let next = self.next(process)?;
-            let after = self.after(next)?;
-            let before = &self.states[self.objects[next.object as usize] as usize];
-            // An indeterminate operation that changes nothing can be omitted.
-            let is_needed = next.operation.outcome().ok().is_some() || after != *before;
-            is_needed.then_some((next.operation.invoked(), process))
+            self.can_apply(next).then_some((next.invoked, process))
         });
         let mut ready: Vec<_> = ready.collect();
         ready.sort_unstable();
@@ -244,29 +223,14 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
             .collect()
     }
 
-    fn number(&mut self, state: M::State) -> u32 {
-        if let Some(number) = self.numbers.get(&state) {
-            return *number;
-        }
-        let number =
-            u32::try_from(self.states.len()).expect("the budget runs out long before 2^32 states");
-        self.bytes += 2 * (size_of::<M::State>() + self.model.state_bytes(&state));
-        self.states.push(state.clone());
-        self.numbers.insert(state, number);
-        number
-    }
-
     /// Applies the next operation of `process`, which must be valid. Returns false if that
     /// overwrites a value that must still be read and cannot be written again.
     fn step(&mut self, process: u32) -> bool {
         let next = self
             .next(process)
             .expect("the process has a next operation");
-        let state = self
-            .after(next)
-            .expect("the operation is valid in this state");
-        let after = self.number(state);
         let before = self.objects[next.object as usize];
+        let after = self.states.apply(before, next.index);
         let values = self.values.as_ref();
         self.applied.push(AppliedOperation {
             process,
@@ -277,9 +241,8 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         self.toggle(process, self.reached[process as usize]);
         self.reached[process as usize] += 1;
         self.set_state(next.object, after);
-        let (op, ret) = next.op_and_result();
-        self.remaining -= usize::from(ret.is_some());
-        match (&mut self.values, self.model.as_register(op, ret)) {
+        self.remaining -= usize::from(next.has_succeeded);
+        match (&mut self.values, next.register_step) {
             (Some(values), Some(step)) => values.step(next.object, step),
             _ => true,
         }
@@ -303,9 +266,8 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
             self.reached[applied.process as usize] -= 1;
             self.toggle(applied.process, self.reached[applied.process as usize]);
             self.set_state(applied.entry.object, applied.state);
-            let (op, ret) = applied.entry.op_and_result();
-            self.remaining += usize::from(ret.is_some());
-            let step = self.model.as_register(op, ret);
+            self.remaining += usize::from(applied.entry.has_succeeded);
+            let step = applied.entry.register_step;
             if let (Some(values), Some(step)) = (&mut self.values, step) {
                 values.undo(applied.entry.object, step, applied.held);
             }
@@ -330,8 +292,6 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
     /// Returns the applied operations, in order.
     fn order(&self) -> Vec<OperationId> {
         let applied = self.applied.iter();
-        applied
-            .map(|applied| applied.entry.operation.id())
-            .collect()
+        applied.map(|applied| applied.entry.id).collect()
     }
 }

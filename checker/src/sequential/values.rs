@@ -8,7 +8,7 @@
 use rustc_hash::FxHashMap;
 
 use super::ObjectOperation;
-use crate::model::{Model, RegisterStep};
+use crate::model::RegisterStep;
 
 /// The index of a register and one of its values, with `None` for nil.
 type RegisterValue = (u32, Option<i64>);
@@ -45,25 +45,15 @@ fn read_and_written(step: RegisterStep) -> (Option<Option<i64>>, Option<i64>) {
 }
 
 impl RemainingValues {
-    /// Counts the accesses of `operations`. Returns `None` unless all of them are register
-    /// operations and every register is initially nil.
-    pub(super) fn of<M: Model>(
-        model: &M,
-        operations: &[&ObjectOperation<'_, M>],
-        initial: &[M::State],
-    ) -> Option<RemainingValues> {
-        let init = model.init();
-        if initial.iter().any(|state| *state != init) {
-            return None;
-        }
+    /// Counts the accesses of `operations` to `objects` registers that are initially nil. Returns
+    /// `None` unless all of them are register operations.
+    pub(super) fn of(operations: &[ObjectOperation], objects: usize) -> Option<RemainingValues> {
         let mut values = RemainingValues {
             remaining: FxHashMap::default(),
-            held: vec![None; initial.len()],
+            held: vec![None; objects],
         };
         for one in operations {
-            let (op, ret) = one.op_and_result();
-            let step = model.as_register(op, ret)?;
-            values.count(one.object, step, 1);
+            values.count(one.object, one.register_step?, 1);
         }
         Some(values)
     }

@@ -9,6 +9,7 @@ use super::level::Level;
 use super::levels::Levels;
 use super::violations::{Count, Counts};
 use crate::finding::{Anomaly, Finding, Validity};
+use crate::indirect::map_of;
 
 /// The result of checking a history of transactions at every isolation level.
 ///
@@ -70,7 +71,7 @@ impl Analysis {
     fn counts_by_kind(&self, level: Level, select: fn(Count) -> usize) -> BTreeMap<String, usize> {
         let counts = self.counts.iter();
         let counts = counts.map(|(kind, counts)| (kind.clone(), select(counts[level as usize])));
-        counts.filter(|(_, count)| *count > 0).collect()
+        map_of(counts.filter(|(_, count)| *count > 0))
     }
 
     /// Returns the result at `level`, with the anomalies that violate that level. Those that it

@@ -5,6 +5,7 @@
 //! Unlike petgraph's, it needs no backward edges, which matters for the graph of a whole history.
 
 use super::effort::Effort;
+use crate::indirect::SortIndirectly;
 
 /// The mark of a node whose component is known. It is greater than every position.
 const FINISHED: u32 = u32::MAX;
@@ -77,6 +78,6 @@ pub(super) fn components(
         }
     }
     effort.release(bytes);
-    found.sort_unstable();
+    found.sort_indirectly(|component| component[0]);
     Some(found)
 }

@@ -31,6 +31,7 @@ use super::log::OutcomeKind;
 use super::object::{NONE, ObjectHistories};
 use super::reason::Reasons;
 use super::violations::Violations;
+use crate::indirect::SortIndirectly;
 use describe::{classify, evidence};
 
 /// The maximum number of nodes that the search for a shorter cycle visits in one component.
@@ -61,7 +62,7 @@ pub(super) fn find(
     let mut levels: Vec<Level> = levels.iter().collect();
     // The cycles that a requested level forbids come first, in case the time runs out.
     let is_permitted = |level: Level| (Levels::implying(level) & violations.requested).is_empty();
-    levels.sort_by_key(|level| (is_permitted(*level), level.precedence()));
+    levels.sort_indirectly(|level| (is_permitted(*level), level.precedence()));
     for level in levels {
         for component in graph.components(level, effort).into_iter().flatten() {
             search.report(&component, level, violations);
@@ -258,7 +259,7 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                 Some((age.unwrap_or(i64::MAX), node))
             })
             .collect();
-        readers.sort_unstable();
+        readers.sort_indirectly(|one| *one);
         readers.into_iter().map(|(_, reader)| reader).collect()
     }
 

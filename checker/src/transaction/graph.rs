@@ -14,6 +14,7 @@ use super::level::Level;
 use super::object::{NONE, ObjectHistories};
 use super::points::Points;
 use super::reason::Reasons;
+use crate::indirect::SortIndirectly;
 
 /// The largest graph that is copied into petgraph. The copy makes a search up to twice as slow.
 const COPIED_NODES_MAX: usize = 10_000;
@@ -125,11 +126,12 @@ impl Graph {
         graph.extend_with_edges(edges());
         let number = |point: NodeIndex| u32::try_from(point.index()).expect("points are u32");
         let mut found: Vec<Vec<u32>> = Vec::new();
-        for mut component in kosaraju_scc(&graph).into_iter().filter(|it| it.len() > 1) {
+        for component in kosaraju_scc(&graph).into_iter().filter(|it| it.len() > 1) {
+            let mut component = Vec::from_iter(component.into_iter().map(number));
             component.sort_unstable();
-            found.push(component.into_iter().map(number).collect());
+            found.push(component);
         }
-        found.sort_unstable();
+        found.sort_indirectly(|component| component[0]);
         effort.release(bytes);
         effort.check_clock().then_some(found)
     }

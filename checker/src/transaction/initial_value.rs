@@ -19,7 +19,9 @@
 //!   that exists without them also exists with them.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
 
 use super::log::{OutcomeKind, TransactionLog};
 use super::object::{ExternalRead, ObjectHistories, ObjectHistory};
@@ -179,7 +181,7 @@ pub(super) fn disambiguate(
 pub(super) fn without_ambiguous_reads(objects: &ObjectHistories<'_>) -> TransactionLog {
     let affected = objects.all.iter().filter(|one| one.has_ambiguous_initial());
     let affected = affected.map(|one| (one.name, one.ambiguous_values()));
-    let ambiguous: BTreeMap<&Name, BTreeSet<i64>> = affected.collect();
+    let ambiguous: FxHashMap<&Name, BTreeSet<i64>> = affected.collect();
     objects.log.with_steps(|_, mut steps| {
         for step in &mut steps {
             if let Step::Read(name, seen) = step
@@ -200,7 +202,7 @@ fn reserved_value(write: usize) -> i64 {
 /// Rewrites steps so that writes of an initial value are distinct from that value.
 struct Disambiguator<'a, 'h> {
     /// The objects whose initial value was written again.
-    objects: BTreeMap<&'h Name, &'a ObjectHistory<'h>>,
+    objects: FxHashMap<&'h Name, &'a ObjectHistory<'h>>,
     assumption: Assumption,
     /// False once a value of the history has been found in the reserved range.
     is_range_free: Cell<bool>,
@@ -210,7 +212,7 @@ impl Disambiguator<'_, '_> {
     /// Rewrites the `steps` of the transaction at `index`.
     fn steps(&self, index: u32, steps: Vec<Step>) -> Vec<Step> {
         // The writes of this transaction so far, by object.
-        let mut written: BTreeMap<Name, Vec<usize>> = BTreeMap::new();
+        let mut written: FxHashMap<Name, Vec<usize>> = FxHashMap::default();
         let rewrite = steps.into_iter().map(|step| {
             let Some(object) = self.objects.get(step.name()) else {
                 return step;
@@ -302,7 +304,7 @@ impl ObjectHistory<'_> {
     /// Rewrites a read of a list. Of several equal elements, the first is the initial one and the
     /// others were appended.
     fn rewrite_list(&self, seen: &Elements) -> Elements {
-        let mut occurrences: BTreeMap<i64, usize> = BTreeMap::new();
+        let mut occurrences: FxHashMap<i64, usize> = FxHashMap::default();
         let rewrite = seen.iter().map(|value| {
             let nth = occurrences.entry(value).or_default();
             let appended = nth.checked_sub(1);

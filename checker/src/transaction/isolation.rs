@@ -13,6 +13,7 @@ use super::order_search::find_unordered;
 use super::peel::peel;
 use super::violations::Violations;
 use super::weak_levels::{self, LevelViolation};
+use crate::indirect::SortIndirectly;
 
 /// The limit on states for a level that was not requested: this many for each transaction, plus
 /// [`OPTIONAL_STATES`].
@@ -68,7 +69,7 @@ impl LevelTests {
         for level in levels.iter().rev() {
             self.test(objects, level, effort, violations);
         }
-        self.failed.sort_by_key(|(level, _)| *level);
+        self.failed.sort_indirectly(|(level, _)| *level);
         for (level, (kind, indices, evidence)) in self.failed {
             if !violations.violated.contains(level) {
                 violations.push_at(kind, level, |_| (indices, *evidence));

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::versions::{Version, Versions};
 use super::{Elements, InitialContents, Kind, Name, Step};
 use crate::history::{History, Outcome, Process, Time};
+use crate::indirect::SortIndirectly;
 
 /// Transactions and their outcomes. [`TransactionLog::finish`] sorts them by invocation time.
 pub(crate) struct TransactionLog {
@@ -193,7 +194,7 @@ impl TransactionLog {
 
     fn sort(&mut self) {
         self.entries
-            .sort_by_key(|entry| (entry.invoked, entry.rank));
+            .sort_indirectly(|entry| (entry.invoked, entry.rank));
     }
 
     /// Replaces all times with sequence numbers that reflect the order of logging. If `has_times`

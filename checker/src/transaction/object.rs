@@ -19,6 +19,7 @@ use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog
 use super::versions::{Version, Versions};
 use super::violations::Violations;
 use super::{Elements, Kind, Name};
+use crate::indirect::SortIndirectly;
 use internal::OwnAccesses;
 
 /// The sentinel for a missing index.
@@ -254,7 +255,7 @@ impl<'h> ObjectHistory<'h> {
         by_value.sort_by_key(|at| self.value(*at));
         let is_same = |pair: &[u32]| self.value(pair[0]) == self.value(pair[1]);
         if by_value.windows(2).any(is_same) {
-            by_value.sort_by_key(|at| (self.value(*at), !self.has_failed(*at)));
+            by_value.sort_indirectly(|at| (self.value(*at), !self.has_failed(*at)));
             let is_twice = |pair: &[u32]| is_same(pair) && !self.has_failed(pair[0]);
             self.is_ambiguous = by_value.windows(2).any(is_twice);
         }

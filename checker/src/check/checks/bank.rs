@@ -22,6 +22,7 @@ use crate::anomaly::facts::{Amount, Client, ObjectSummary, Violation};
 use crate::check::reading::{InputError, integer};
 use crate::finding::Counts;
 use crate::history::{Event, EventKind, Process};
+use crate::indirect::map_of;
 
 /// Balances by account.
 type Accounts = BTreeMap<String, i64>;
@@ -108,9 +109,10 @@ impl Check for Bank {
                 });
             return Ok(());
         }
-        let accounts = balances.into_iter();
-        let accounts = accounts.map(|(name, balance)| Ok((name, integer(balance)?)));
-        let accounts = accounts.collect::<Result<Accounts, InputError>>()?;
+        let mut accounts = Accounts::new();
+        for (name, balance) in balances {
+            accounts.insert(name, integer(balance)?);
+        }
         self.read(operation.invocation.process, operation.began, accounts);
         Ok(())
     }
@@ -149,11 +151,11 @@ fn balances(value: &Value) -> Option<BTreeMap<String, &Value>> {
     Some(match value {
         Value::Object(accounts) => {
             let accounts = accounts.iter();
-            accounts.map(|(name, one)| (name.clone(), one)).collect()
+            map_of(accounts.map(|(name, one)| (name.clone(), one)))
         }
         Value::Array(accounts) => {
             let accounts = accounts.iter().enumerate();
-            accounts.map(|(at, one)| (at.to_string(), one)).collect()
+            map_of(accounts.map(|(at, one)| (at.to_string(), one)))
         }
         _ => return None,
     })

@@ -13,6 +13,7 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
@@ -28,7 +29,7 @@ use crate::transaction::{self, Elements, Step};
 #[derive(Default)]
 pub(in crate::check) struct LongFork {
     /// For each register, the value of its write and the time of that write's invocation.
-    written: BTreeMap<String, (i64, Time)>,
+    written: FxHashMap<String, (i64, Time)>,
     /// The reads of values whose write had not yet appeared in the file.
     unwritten: Vec<UnwrittenRead>,
     groups: BTreeMap<Vec<String>, Vec<GroupRead>>,

@@ -23,6 +23,7 @@ use crate::anomaly::facts::{
 use crate::check::reading::{InputError, list_or_nil};
 use crate::finding::Counts;
 use crate::history::{Event, EventKind, Process, Time};
+use crate::indirect::SortIndirectly;
 
 const LOST: &str = "lost-element";
 const UNEXPECTED: &str = "unexpected-element";
@@ -155,7 +156,7 @@ impl TotalQueue {
         }
         // Indeterminate dequeues may explain some of these, but not which ones, so all are listed.
         summary.lost = lost.len();
-        lost.sort_unstable_by_key(|(enqueue, json)| (ended(enqueue), *json));
+        lost.sort_indirectly(|(enqueue, json)| (ended(enqueue), *json));
         for (enqueue, json) in lost {
             let (enqueue, element) = (enqueue.clone(), parse_element(json));
             let began = enqueue.as_ref().map(|enqueue| enqueue.began);

@@ -8,6 +8,7 @@ use crate::anomaly::facts::Client;
 use crate::check::file_state::FileState;
 use crate::finding::Anomaly;
 use crate::history::Position;
+use crate::indirect::SortIndirectly;
 
 /// The maximum number of anomalies of each kind that are listed.
 const LISTED_MAX: u64 = 1_000;
@@ -58,7 +59,7 @@ impl<'h> Analysis<'h> {
             }
         }
         for log in &mut analysis.logs {
-            log.sort_by_key(|id| history.record(*id).offset);
+            log.sort_indirectly(|id| history.record(*id).offset);
             for id in log {
                 let fate = &mut analysis.fates[history.record(*id).message as usize];
                 fate.record.get_or_insert(*id);

@@ -11,6 +11,7 @@ use super::analysis::{Analysis, Report};
 use super::facts::LogViolation;
 use super::history::{Action, Id};
 use crate::anomaly::Scope;
+use crate::indirect::SortIndirectly;
 
 /// The operations on the committed offset of one key.
 #[derive(Default)]
@@ -91,7 +92,7 @@ impl KeyCommits {
             .filter_map(|(id, read)| Some((*id, (*read)?)));
         let mut bounds = Vec::from_iter(read.filter(|(id, offset)| is_expected(*id, offset)));
         bounds.extend(&self.acknowledged);
-        bounds.sort_by_key(|(id, _)| analysis.end(*id));
+        bounds.sort_indirectly(|(id, _)| analysis.end(*id));
         bounds.dedup_by(|next, kept| next.1 <= kept.1);
         for &(id, read) in &self.reads {
             if let Some(read) = read.filter(|read| !is_expected(id, read)) {

@@ -4,6 +4,7 @@
 use super::analysis::{Analysis, Report};
 use super::facts::LogViolation;
 use super::history::Id;
+use crate::indirect::SortIndirectly;
 
 pub(super) fn check(analysis: &Analysis<'_>, report: &mut Report<'_>) {
     for (key, log) in (0..).zip(&analysis.logs) {
@@ -16,7 +17,7 @@ pub(super) fn check(analysis: &Analysis<'_>, report: &mut Report<'_>) {
 fn check_offsets(analysis: &Analysis<'_>, report: &mut Report<'_>, key: Id, log: &[Id]) {
     // The operation that began later comes first, since its result shows the anomaly.
     let ordered = |mut records: [Id; 2]| {
-        records.sort_by_key(|record| std::cmp::Reverse(analysis.witness(*record)));
+        records.sort_indirectly(|record| std::cmp::Reverse(analysis.witness(*record)));
         (records, records.map(|record| analysis.witness(record)))
     };
     for records in log.chunk_by(|one, next| analysis.offset(*one) == analysis.offset(*next)) {

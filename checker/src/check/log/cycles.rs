@@ -17,6 +17,7 @@ use rustc_hash::FxHashMap;
 use super::analysis::{Analysis, Report};
 use super::facts::{Dependency, LogViolation};
 use super::history::{Action, Id};
+use crate::indirect::SortIndirectly;
 
 /// The maximum number of cycles that are reported. Each takes linear time.
 const CYCLES_MAX: usize = 8;
@@ -72,7 +73,7 @@ impl<'a> Graph<'a> {
             }
             operations = id + 1;
         }
-        completed.sort_by_key(|id| analysis.end(*id));
+        completed.sort_indirectly(|id| analysis.end(*id));
         Graph {
             analysis,
             is_done: vec![false; previous.len() + completed.len()],

@@ -9,6 +9,7 @@ use super::analysis::{Analysis, Report};
 use super::facts::LogViolation;
 use super::history::{Action, Id, Start};
 use crate::anomaly::Scope;
+use crate::indirect::SortIndirectly;
 
 /// Reports lost and unseen messages, and counts those that no read could have shown to be lost.
 pub(super) fn find_lost(analysis: &Analysis<'_>, report: &mut Report<'_>) {
@@ -79,7 +80,7 @@ pub(super) fn find_stale(analysis: &Analysis<'_>, report: &mut Report<'_>) {
         known[message.key as usize].extend(fate.proof.filter(|_| is_kept).map(|by| (id, by)));
     }
     for messages in &mut known {
-        messages.sort_by_key(|(_, proof)| analysis.end(*proof));
+        messages.sort_indirectly(|(_, proof)| analysis.end(*proof));
     }
     for (read, operation) in history.all() {
         let batches = history.batches_of(operation).iter();

@@ -8,7 +8,6 @@
 //! ```
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 use serde_json::Value;
@@ -67,7 +66,7 @@ pub(super) struct LogReader {
     /// The ids of the messages of each key.
     message_ids: Vec<FxHashMap<Value, Id>>,
     record_ids: FxHashMap<Record, Id>,
-    pending: BTreeMap<Process, Pending>,
+    pending: FxHashMap<Process, Pending>,
 }
 
 /// An operation in flight.

@@ -1,7 +1,8 @@
 //! Parses transactions on registers that are checked as one object.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use rustc_hash::FxHashSet;
 use serde_json::{Value, json};
 
 use super::{FileModel, ParseError, Setup};
@@ -61,7 +62,7 @@ impl FileModel for Registers {
     }
 
     fn candidates(all: &[Operation<Self::Op, Self::Ret>]) -> Vec<Value> {
-        let mut written = BTreeSet::new();
+        let mut written = FxHashSet::default();
         for op in all.iter().flat_map(Operation::op) {
             if let RegistersOp::Write(name, value) = op {
                 written.insert((*name, *value));

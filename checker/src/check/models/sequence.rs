@@ -6,6 +6,7 @@ use super::{FileModel, ParseError, Setup, distinct};
 use crate::check::initial;
 use crate::check::reading::{InputError, integer, integer_or_nil};
 use crate::history::{Event, Operation, Time};
+use crate::indirect::SortIndirectly;
 use crate::model::{FifoQueue, SequenceOp, SequenceRet, Stack};
 
 /// The error for a drain, which is not atomic and so cannot be linearized as one operation.
@@ -71,7 +72,7 @@ fn taken(all: &[Operation<SequenceOp, SequenceRet>], is_reversed: bool) -> Vec<V
         _ => None,
     });
     let mut preexisting: Vec<(Time, i64)> = preexisting.collect();
-    preexisting.sort_unstable();
+    preexisting.sort_indirectly(|one| *one);
     if is_reversed {
         preexisting.reverse();
     }

@@ -10,21 +10,19 @@ use std::time::Instant;
 use serde_json::Value;
 
 use super::packed::{OrderBy, PackedOperations, setup_duration};
-use super::record::{ObjectRecord, Ops, setup};
+use super::record::ObjectRecord;
 use crate::budget::Budget;
 use crate::check::CheckResult;
 use crate::check::facts::ObjectTotals;
-use crate::check::initial::Initial;
-use crate::check::models::FileModel;
+use crate::check::models::{Call, Encoded};
 use crate::check::source::locate;
 use crate::finding::{Anomaly, Validity};
-use crate::history::{Operation, OperationId};
+use crate::history::OperationId;
 use crate::linearizability::facts::{CitedOperation, Locator};
 use crate::linearizability::{
     Contradiction, Decision, KeyContext, KeyHistory, KeyReport, KeyVerdict, Meter,
-    OperationSummary, Repair, check_each, explanation, merge, order_of, repair, totals,
+    OperationSummary, Repair, check_each, explanation, merge, repair, totals,
 };
-use crate::model::{Model, RegisterStep};
 
 /// The budget for testing one possible cause of a violation.
 pub(super) const HYPOTHESIS_BUDGET: Budget = Budget {
@@ -38,10 +36,12 @@ pub(super) const HYPOTHESIS_BUDGET: Budget = Budget {
 pub(super) const LONG_HISTORY: usize = 50_000;
 
 /// One key while it is being checked.
-struct KeyCase<'o, M: FileModel> {
-    record: &'o ObjectRecord<'o, M>,
+struct KeyCase<'o> {
+    record: &'o ObjectRecord<'o>,
     key: &'o str,
-    packed: &'o PackedOperations<M::Op, M::Ret>,
+    packed: &'o PackedOperations,
+    /// The operations that set up the key's initial value.
+    setup: Vec<Call>,
     by: OrderBy,
     /// The weaker order in which a violation must be confirmed, if there is one.
     loose: Option<OrderBy>,
@@ -49,35 +49,29 @@ struct KeyCase<'o, M: FileModel> {
     meter: &'o Meter,
 }
 
-impl<M: FileModel> KeyCase<'_, M> {
-    /// Decodes the key's operations, preceded by those that set up its value in `initial`.
-    fn operations(&self, initial: &Initial, by: OrderBy) -> Ops<M> {
-        self.packed.operations(by, setup::<M>(initial, self.key))
+impl<'o> KeyCase<'o> {
+    /// Unpacks the key's operations, preceded by those that set up its initial value.
+    fn operations(&self, by: OrderBy) -> Vec<Encoded<'_>> {
+        self.packed.operations(by, &self.setup)
     }
 
-    /// Returns the number of operations that set up the key's initial value.
-    fn setup_len(&self) -> usize {
-        setup::<M>(&self.record.file.initial, self.key).len()
-    }
-
-    fn history(&self) -> KeyHistory<M::Op, M::Ret> {
-        let initial = &self.record.file.initial;
+    fn history(&self) -> KeyHistory<'o> {
+        let record = self.record;
+        let loose = |by| record.decode(&record.by_client(self.operations(by)));
         KeyHistory {
-            key: (self.record.file.format_key)(self.key),
-            operations: self.operations(initial, self.by),
-            loose: self
-                .loose
-                .map(|by| self.record.by_client(self.operations(initial, by))),
+            key: (record.file.format_key)(self.key),
+            operations: record.decode(&self.operations(self.by)),
+            loose: self.loose.map(loose),
         }
     }
 
     /// Builds the key's report. For a violation, also returns an initial value that explains it.
     fn report(&self, verdict: &KeyVerdict) -> (KeyReport, Option<Value>) {
-        let (file, model) = (self.record.file, &self.record.model);
-        let setup_len = self.setup_len();
+        let (file, model) = (self.record.file, self.record.model);
+        let setup_len = self.setup.len();
         // A valid key is not decoded again.
         let spans = LazyCell::new(|| self.packed.spans(self.by, setup_len));
-        let operations = LazyCell::new(|| self.operations(&file.initial, self.by));
+        let operations = LazyCell::new(|| self.operations(self.by));
         let (failed, initial, repair) = match &verdict.decision {
             Decision::Invalid(contradiction) => (
                 self.explaining_failures(&operations, contradiction),
@@ -98,11 +92,7 @@ impl<M: FileModel> KeyCase<'_, M> {
                 .position(|op| op.returned() == Some(time))?;
             file.source.moment(&spans[index])
         };
-        let is_read = |id: OperationId| {
-            let operation = &operations[id.0];
-            let step = model.as_register(operation.op(), operation.outcome().ok());
-            matches!(step, Some(RegisterStep::Read(_)))
-        };
+        let is_read = |id: OperationId| model.is_register_read(&operations[id.0]);
         let mut report = verdict.report(&KeyContext {
             locator: Locator {
                 names: file.names(),
@@ -122,59 +112,50 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// Returns a smallest set of operations without which the key is linearizable.
-    fn repair(&self, operations: &Ops<M>, contradiction: &Contradiction) -> Option<Repair> {
-        let (model, fixed) = (&self.record.model, self.setup_len());
+    fn repair(&self, operations: &[Encoded<'_>], contradiction: &Contradiction) -> Option<Repair> {
+        let (record, fixed) = (self.record, self.setup.len());
+        let repair =
+            |all: &[Encoded<'_>]| repair(&*record.decode(all), fixed, contradiction, self.meter);
         let Some(loose) = self.loose else {
-            return repair(model, operations, fixed, contradiction, self.meter);
+            return repair(operations);
         };
         // An arbitrary order of ties could add innocent operations to the repair, and the loose
         // order omits the order of each client. So search in the latter, and confirm in the former.
-        let loose = self.operations(&self.record.file.initial, loose);
-        let found = repair(model, &loose, fixed, contradiction, self.meter)?;
-        let mut rest = operations.clone();
+        let found = repair(&self.operations(loose))?;
+        let mut rest = operations.to_vec();
         rest.retain(|kept| {
             found
                 .operations
                 .iter()
                 .all(|one| one.operation != kept.id())
         });
-        order_of(model, &rest, &HYPOTHESIS_BUDGET).map(|_| found)
+        record.order_of(rest, &HYPOTHESIS_BUDGET).map(|_| found)
     }
 
     /// Returns the operations recorded as failed that would resolve `contradiction` if they had
     /// taken effect.
     fn explaining_failures(
         &self,
-        all: &Ops<M>,
+        all: &[Encoded<'_>],
         contradiction: &Contradiction,
     ) -> Vec<CitedOperation> {
-        let is_involved = |operation: &&Operation<_, _>| {
+        let is_involved = |operation: &&Encoded<'_>| {
             let mut minimal = contradiction.minimal.iter();
             minimal.any(|summary| summary.operation == operation.id())
         };
-        let involved: Ops<M> = all.iter().filter(is_involved).cloned().collect();
-        let history = if all.len() <= LONG_HISTORY {
-            &all[..]
-        } else {
-            &[]
-        };
-        let timing = (self.by, setup_duration(self.setup_len()));
+        let involved: Vec<_> = all.iter().filter(is_involved).cloned().collect();
+        let history = if all.len() <= LONG_HISTORY { all } else { &[] };
+        let timing = (self.by, setup_duration(self.setup.len()));
         let ObjectRecord {
             failed,
             model,
             file,
             ..
         } = self.record;
-        let found = failed.witnesses(
-            model,
-            self.key,
-            &involved,
-            history,
-            timing,
-            &HYPOTHESIS_BUDGET,
-        );
+        let search = |all: Vec<Encoded<'_>>| self.record.order_of(all, &HYPOTHESIS_BUDGET);
+        let found = failed.witnesses(self.key, &involved, history, timing, &search);
         let cited = found.iter().map(|(operation, span)| {
-            let description = model.describe_invocation(operation.op());
+            let description = model.describe_request(operation.op(), file.names());
             let location = file.source.location(span);
             CitedOperation::new(file.names(), operation.process(), description, location)
         });
@@ -182,7 +163,7 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// Returns an initial value that makes the key linearizable, unless the user specified one.
-    fn explaining_initial(&self, operations: &Ops<M>) -> Option<Value> {
+    fn explaining_initial(&self, operations: &[Encoded<'_>]) -> Option<Value> {
         let initial = &self.record.file.initial;
         if !initial.is_unspecified() || !self.record.file.suggests_initial {
             return None;
@@ -195,18 +176,19 @@ impl<M: FileModel> KeyCase<'_, M> {
         // Allow only enough states for an order that needs little backtracking.
         let mut budget = HYPOTHESIS_BUDGET;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
-        let mut candidates = M::candidates(operations).into_iter().take(attempts);
-        candidates.find(|value| {
-            let operations = self.operations(&initial.with(value.clone()), self.by);
-            order_of(&self.record.model, &operations, &budget).is_some()
+        let candidates = self.record.model.candidates(operations);
+        candidates.into_iter().take(attempts).find(|value| {
+            let setup = self.record.setup(&initial.with(value.clone()), self.key);
+            let operations = self.packed.operations(self.by, &setup);
+            self.record.order_of(operations, &budget).is_some()
         })
     }
 }
 
 /// Checks every key for linearizability with events in the order `by`, confirming violations in the
 /// order `loose` if there is one. Adds the anomalies in `duplicates` to the result.
-pub(super) fn check_keys<M: FileModel>(
-    record: &ObjectRecord<'_, M>,
+pub(super) fn check_keys(
+    record: &ObjectRecord<'_>,
     duplicates: Vec<Anomaly>,
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
@@ -216,21 +198,21 @@ pub(super) fn check_keys<M: FileModel>(
         record,
         key: &record.keys[index].0,
         packed: &record.keys[index].1,
+        setup: record.setup(&record.file.initial, &record.keys[index].0),
         by,
         loose,
         meter: &meter,
     };
     let initials = Mutex::new(BTreeMap::new());
     let reports = check_each(
-        &record.model,
         record.keys.len(),
         budget,
-        |index| case(index).history(),
-        |index, verdict| {
+        &|index| case(index).history(),
+        &|index, verdict| {
             let (report, initial) = case(index).report(&verdict);
             if let Some(initial) = initial {
                 let mut initials = initials.lock().expect("inserting does not panic");
-                initials.insert(case(index).key.to_owned(), initial);
+                initials.insert(record.keys[index].0.clone(), initial);
             }
             report
         },

@@ -5,13 +5,10 @@
 //! read. Naming that write points the user to the bug in the client.
 
 use super::packed::{Invocation, OrderBy, PackedOperations};
-use crate::budget::Budget;
-use crate::check::models::FileModel;
+use crate::check::models::Encoded;
 use crate::check::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId};
 use crate::indirect::{IndirectMap, SortIndirectly};
-use crate::linearizability::order_of;
-use crate::model::{Model, WithNames};
 
 /// The maximum number of failed operations to keep.
 const KEPT_MAX: usize = 100_000;
@@ -22,44 +19,32 @@ const REPORTED_MAX: usize = 2;
 const TRIED_MAX: usize = 16;
 
 /// The failed operations that could have changed the state, by key.
-pub(super) struct FailedOperations<M: Model> {
-    keys: IndirectMap<String, KeyFailures<M>>,
+#[derive(Default)]
+pub(super) struct FailedOperations {
+    keys: IndirectMap<String, KeyFailures>,
     count: usize,
 }
 
-struct KeyFailures<M: Model> {
-    operations: PackedOperations<M::Op, M::Ret>,
+#[derive(Default)]
+struct KeyFailures {
+    operations: PackedOperations,
     spans: Vec<SourceSpan>,
 }
 
 /// A failed operation that would explain a violation, and its position in the file.
-type FailureWitness<M> = (Operation<<M as Model>::Op, <M as Model>::Ret>, SourceSpan);
+type FailureWitness<'a> = (Encoded<'a>, SourceSpan);
 
-impl<M: Model> Default for FailedOperations<M> {
-    fn default() -> Self {
-        FailedOperations {
-            keys: IndirectMap::new(),
-            count: 0,
-        }
-    }
-}
+/// A function that returns a linearization of its argument, if it finds one.
+type Search<'s> = dyn Fn(Vec<Encoded<'_>>) -> Option<Vec<OperationId>> + 's;
 
-impl<M: FileModel> FailedOperations<M> {
+impl FailedOperations {
     /// Stores an operation on `key` that failed at the position `end`.
-    pub(super) fn push(
-        &mut self,
-        key: String,
-        invocation: &Invocation<M::Op>,
-        end: SourcePosition,
-    ) {
+    pub(super) fn push(&mut self, key: String, invocation: Invocation<'_>, end: SourcePosition) {
         if self.count == KEPT_MAX {
             return;
         }
         self.count += 1;
-        let key = self.keys.slot(key).get_or_insert_with(|| KeyFailures {
-            operations: PackedOperations::default(),
-            spans: Vec::new(),
-        });
+        let key = self.keys.slot(key).get_or_insert_default();
         key.operations.push(invocation, None);
         key.spans.push(invocation.span(end));
     }
@@ -70,22 +55,21 @@ impl<M: FileModel> FailedOperations<M> {
     /// The second step is needed because a failed operation may depend on one outside the
     /// contradiction, as a compare-and-set depends on a write. Times in both slices are `delay`
     /// later than in the file.
-    pub(super) fn witnesses(
-        &self,
-        model: &WithNames<'_, M>,
+    pub(super) fn witnesses<'a>(
+        &'a self,
         key: &str,
-        contradiction: &[Operation<M::Op, M::Ret>],
-        history: &[Operation<M::Op, M::Ret>],
+        contradiction: &[Encoded<'a>],
+        history: &[Encoded<'a>],
         (by, delay): (OrderBy, u64),
-        budget: &Budget,
-    ) -> Vec<FailureWitness<M>> {
+        search: &Search<'_>,
+    ) -> Vec<FailureWitness<'a>> {
         let Some(failed) = self.keys.get(key) else {
             return Vec::new();
         };
         let end = contradiction.iter().filter_map(Operation::returned).max();
         let mut failures = failed.operations.delayed(by, delay);
         failures.retain(|one| Some(one.invoked()) <= end);
-        let needed = failed.required(&failures, model, contradiction, budget);
+        let needed = failed.required(&failures, contradiction, search);
         if !needed.is_empty() {
             return needed;
         }
@@ -94,25 +78,24 @@ impl<M: FileModel> FailedOperations<M> {
         failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
         failures.truncate(TRIED_MAX);
         // Each failed operation is optional, so if all together do not explain it, none does alone.
-        let needed = failed.required(&failures, model, history, budget);
+        let needed = failed.required(&failures, history, search);
         if needed.len() < 2 {
             return needed;
         }
-        let alone = |one| failed.required(one, model, history, budget).pop();
+        let alone = |one| failed.required(one, history, search).pop();
         Vec::from_iter(failures.chunks(1).find_map(alone))
     }
 }
 
-impl<M: FileModel> KeyFailures<M> {
+impl KeyFailures {
     /// Searches for a valid order of `contradiction` with `failures` added as indeterminate
     /// operations, and returns the failures that the order uses.
-    fn required(
+    fn required<'a>(
         &self,
-        failures: &[Operation<M::Op, M::Ret>],
-        model: &WithNames<'_, M>,
-        contradiction: &[Operation<M::Op, M::Ret>],
-        budget: &Budget,
-    ) -> Vec<FailureWitness<M>> {
+        failures: &[Encoded<'a>],
+        contradiction: &[Encoded<'a>],
+        search: &Search<'_>,
+    ) -> Vec<FailureWitness<'a>> {
         if failures.is_empty() {
             return Vec::new();
         }
@@ -124,7 +107,7 @@ impl<M: FileModel> KeyFailures<M> {
         for (rank, operation) in operations.iter_mut().enumerate() {
             operation.renumber(OperationId(rank));
         }
-        let order = order_of(model, &operations, budget).unwrap_or_default();
+        let order = search(operations.clone()).unwrap_or_default();
         let witnesses = order.into_iter().filter_map(|id| {
             let began = all[id.0].1?;
             let span = *self.spans.iter().find(|span| span.begin.event == began)?;

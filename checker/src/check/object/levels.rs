@@ -10,9 +10,10 @@ mod session;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use serde_json::json;
+use serde_json::{Map, json};
 
-use super::view::{Cited, Objects};
+use super::record::ObjectRecord;
+use super::view::Cited;
 use crate::budget::Budget;
 use crate::check::CheckResult;
 use crate::check::clock::EventOrder;
@@ -36,7 +37,7 @@ const UNREQUESTED_MAX: usize = 2_000;
 const ANOMALIES_MAX: usize = 8;
 
 pub(super) struct Levels<'a> {
-    objects: &'a dyn Objects,
+    objects: &'a ObjectRecord<'a>,
     /// The event numbers of the invocations in the final phase, in ascending order.
     finals: &'a [u64],
     /// The level that gets the full budget, or `None` if no level was requested.
@@ -54,7 +55,7 @@ pub(super) struct Levels<'a> {
 
 impl<'a> Levels<'a> {
     pub(super) fn new(
-        objects: &'a dyn Objects,
+        objects: &'a ObjectRecord<'a>,
         finals: &'a [u64],
         level: Option<Level>,
         budget: &'a Budget,
@@ -126,8 +127,8 @@ impl<'a> Levels<'a> {
     }
 
     fn build_trace(&self, object: &dyn Fn(usize) -> Option<Object>) -> Option<Trace> {
-        let client = |process| self.objects.file().clients.client(process);
-        Trace::new(self.objects.keys(), object, &client, self.budget)
+        let client = |process| self.objects.file.clients.client(process);
+        Trace::new(self.objects.keys.len(), object, &client, self.budget)
     }
 
     /// Decodes a key if the objects are counters.
@@ -144,7 +145,7 @@ impl<'a> Levels<'a> {
     }
 
     fn validity(&self, level: Level) -> Validity {
-        let file = self.objects.file();
+        let file = self.objects.file;
         let is_order_certain = file.order != EventOrder::Disputed
             && (file.clients.set_back().is_none() || file.clients.are_lines_in_order());
         match level {
@@ -175,7 +176,7 @@ impl<'a> Levels<'a> {
             return permitted;
         }
         let of_counter = |key| Some(stale_counter_reads(&self.counter(key)?));
-        let of_counters = || (0..self.objects.keys()).map_while(of_counter).sum();
+        let of_counters = || (0..self.objects.keys.len()).map_while(of_counter).sum();
         let stale = self.trace().map_or_else(of_counters, Trace::stale_reads);
         permitted.insert(Kind::StaleRead, stale);
         for (level, _, kind) in GUARANTEES {
@@ -208,8 +209,13 @@ impl<'a> Levels<'a> {
         statistics.insert("level".into(), json!(level));
         statistics.insert("strongest_level".into(), json!(strongest.first()));
         if let Some(permitted) = permitted {
-            let counts = permitted.iter().map(|(kind, n)| (kind.name(), json!(n)));
-            statistics.insert("permitted".into(), counts.collect());
+            let mut counts = Map::new();
+            counts.extend(
+                permitted
+                    .iter()
+                    .map(|(kind, n)| (kind.name().into(), json!(n))),
+            );
+            statistics.insert("permitted".into(), counts.into());
         }
     }
 
@@ -222,16 +228,16 @@ impl<'a> Levels<'a> {
         let mut finding = Finding::with_details(property.clone(), validity, details);
         finding.property = Some(property);
         finding.counts.operations = Some(self.operations() as u64);
-        finding.statistics = BTreeMap::from([
+        finding.statistics.extend([
             ("operations".into(), json!(self.operations())),
-            ("keys".into(), json!(self.objects.keys())),
+            ("keys".into(), json!(self.objects.keys.len())),
         ]);
         finding
     }
 
     fn result(&self, finding: Finding) -> CheckResult {
         CheckResult {
-            events: self.objects.file().source.events(),
+            events: self.objects.file.source.events(),
             finding,
             explanation: None,
         }

@@ -8,11 +8,10 @@ use super::sequential;
 use crate::budget::Budget;
 use crate::check::clock::EventOrder;
 use crate::check::level::Level;
-use crate::check::models::FileModel;
 use crate::check::{CheckResult, dispute};
 use crate::finding::{Anomaly, Validity};
 
-impl<M: FileModel> ObjectRecord<'_, M> {
+impl ObjectRecord<'_> {
     /// Returns the order to check in first. If that order breaks ties that the file does not, also
     /// returns the weaker order that a violation must be confirmed in.
     pub(super) fn order(&self) -> (OrderBy, Option<OrderBy>) {

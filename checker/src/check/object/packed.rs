@@ -10,24 +10,23 @@
 //! and indeterminate reads are not stored here. Memory use is therefore the encoded history plus
 //! the search state of the keys that are being checked.
 
-use std::marker::PhantomData;
-
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::check::models::{Call, Encoded, take};
 use crate::check::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::{SortIndirectly, sort_nearly_sorted};
 
-/// An invocation and its position in the file.
-#[derive(Clone)]
-pub(super) struct Invocation<O> {
+/// An operation and the position of its invocation in the file.
+#[derive(Clone, Copy)]
+pub(super) struct Invocation<'a> {
     pub(super) process: Process,
-    pub(super) op: O,
+    /// The bytes of its [`Call`].
+    pub(super) call: &'a [u8],
     pub(super) at: SourcePosition,
 }
 
-impl<O> Invocation<O> {
+impl Invocation<'_> {
     /// Returns the span from this invocation to its completion at `end`.
     pub(super) fn span(&self, end: SourcePosition) -> SourceSpan {
         let (begin, end) = (self.at, Some(end));
@@ -36,85 +35,74 @@ impl<O> Invocation<O> {
 }
 
 /// The encoded operations of one key.
-#[derive(Debug)]
-pub(super) struct PackedOperations<O, R> {
+#[derive(Debug, Default)]
+pub(super) struct PackedOperations {
     bytes: Vec<u8>,
     count: usize,
     /// The position of the last invocation, which the next one is encoded relative to.
     last: SourcePosition,
-    kind: PhantomData<fn() -> (O, R)>,
 }
 
-/// The encoding of one operation. `invoked` and `line` are differences from the previous
-/// invocation. `event` and `index` usually advance as much as `line` does, so only the remaining
-/// difference is stored.
+/// The start of an encoded operation. A [`PackedCompletion`] follows if it succeeded, and then its
+/// [`Call`].
+///
+/// `invoked` and `line` are differences from the previous invocation. `event` and `index` usually
+/// advance as much as `line` does, so only the remaining difference is stored.
 #[derive(Serialize, Deserialize)]
-struct PackedRecord<O, R> {
+struct PackedInvocation {
+    /// Twice the length of the call, plus one if the operation succeeded.
+    size: usize,
     process: u64,
-    op: O,
     invoked: i64,
     line: i64,
     event: i64,
     index: i64,
-    completion: Option<PackedCompletion<R>>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct PackedCompletion<R> {
+struct PackedCompletion {
     took: u64,
     line: i64,
     event: i64,
-    ret: R,
 }
 
-impl<O, R> Default for PackedOperations<O, R> {
-    fn default() -> Self {
-        PackedOperations {
-            bytes: Vec::new(),
-            count: 0,
-            last: SourcePosition::default(),
-            kind: PhantomData,
-        }
-    }
-}
-
-impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
+impl PackedOperations {
     /// Appends an operation. If `end` is `None`, the operation is indeterminate.
-    pub(super) fn push(&mut self, invocation: &Invocation<O>, end: Option<&(SourcePosition, R)>) {
+    pub(super) fn push(&mut self, invocation: Invocation<'_>, end: Option<SourcePosition>) {
         let begin = invocation.at;
         let last = std::mem::replace(&mut self.last, begin);
         let (line, event) = (delta(begin.line, last.line), delta(begin.event, last.event));
-        let record = PackedRecord {
+        self.count += 1;
+        self.encode(&PackedInvocation {
+            size: 2 * invocation.call.len() + usize::from(end.is_some()),
             process: invocation.process.0,
-            op: &invocation.op,
             invoked: delta(begin.time.0, last.time.0),
             line,
             event: event.wrapping_sub(line),
             index: delta(begin.index, last.index).wrapping_sub(event),
-            completion: end.map(|(end, ret)| {
-                let line = delta(end.line, begin.line);
-                PackedCompletion {
-                    took: end.time.0.wrapping_sub(begin.time.0),
-                    line,
-                    event: delta(end.event, begin.event).wrapping_sub(line),
-                    ret,
-                }
-            }),
-        };
-        self.count += 1;
-        let mut short = [0; 64];
-        let long;
-        let bytes = if let Ok(bytes) = postcard::to_slice(&record, &mut short) {
-            &*bytes
-        } else {
-            long = postcard::to_extend(&record, Vec::new());
-            long.as_ref()
-                .expect("postcard can encode integers, strings and lists")
-        };
+        });
+        if let Some(end) = end {
+            let line = delta(end.line, begin.line);
+            self.encode(&PackedCompletion {
+                took: end.time.0.wrapping_sub(begin.time.0),
+                line,
+                event: delta(end.event, begin.event).wrapping_sub(line),
+            });
+        }
+        self.extend(invocation.call);
+    }
+
+    fn encode(&mut self, integers: &impl Serialize) {
+        let mut buffer = [0; 64];
+        let bytes = postcard::to_slice(integers, &mut buffer);
+        self.extend(bytes.expect("six integers take at most 60 bytes"));
+    }
+
+    fn extend(&mut self, bytes: &[u8]) {
         if self.bytes.capacity() - self.bytes.len() < bytes.len() {
             // Grow by an eighth, because doubling could leave half of the memory unused.
-            self.bytes
-                .reserve_exact(bytes.len().max(self.bytes.len() / 8));
+            let more = bytes.len().max(self.bytes.len() / 8).max(16);
+            self.bytes.reserve_exact(more);
         }
         self.bytes.extend_from_slice(bytes);
     }
@@ -137,17 +125,23 @@ pub(super) enum OrderBy {
     TimeThenPosition,
 }
 
-impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
-    /// Decodes the operations and numbers them in invocation order. The setup operations in
+impl PackedOperations {
+    /// Unpacks the operations and numbers them in invocation order. The setup operations in
     /// `before` come first, without overlap.
-    pub(super) fn operations(&self, by: OrderBy, before: Vec<(O, R)>) -> Vec<Operation<O, R>> {
+    pub(super) fn operations<'a>(&'a self, by: OrderBy, before: &'a [Call]) -> Vec<Encoded<'a>> {
         let mut operations = self.delayed(by, setup_duration(before.len()));
         sort_nearly_sorted(&mut operations, |operation| {
             (operation.invoked(), operation.id())
         });
-        let first = (0..).zip(before).map(|(rank, (op, ret))| {
-            let (invoked, completion) = (Time(2 * rank), Some((Time(2 * rank + 1), ret)));
-            Operation::new(OperationId(0), Process::INITIAL, op, invoked, completion)
+        let first = (0..).zip(before).map(|(rank, call)| {
+            let (invoked, completion) = (Time(2 * rank), Some((Time(2 * rank + 1), ())));
+            Operation::new(
+                OperationId(0),
+                Process::INITIAL,
+                call.bytes(),
+                invoked,
+                completion,
+            )
         });
         let recorded = operations.len();
         operations.extend(first);
@@ -158,9 +152,9 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         operations
     }
 
-    /// Decodes the operations in storage order, adding `delay` to their times. The id of each is
+    /// Unpacks the operations in storage order, adding `delay` to their times. The id of each is
     /// the number of its invocation in the file.
-    pub(super) fn delayed(&self, by: OrderBy, delay: u64) -> Vec<Operation<O, R>> {
+    pub(super) fn delayed(&self, by: OrderBy, delay: u64) -> Vec<Encoded<'_>> {
         let moments = match by {
             OrderBy::TimeThenPosition => self.moments(),
             OrderBy::Time | OrderBy::Position => Vec::new(),
@@ -170,30 +164,26 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
                 OrderBy::Time => at.time.0,
                 OrderBy::Position => at.event,
                 OrderBy::TimeThenPosition => {
-                    moments.partition_point(|one| *one < (at.time, at.event)) as u64
+                    moments.partition_point(|one| *one < (at.time.0, at.event)) as u64
                 }
             }))
         };
         let mut operations = Vec::with_capacity(self.count);
-        self.for_each_record(|SourceSpan { begin, end }, record| {
-            let ret = record.completion.map(|completion| completion.ret);
-            let completion = end.map(moment).zip(ret);
-            let id = OperationId(
-                usize::try_from(begin.event).expect("the number of events fits in usize"),
-            );
-            let (process, invoked) = (Process(record.process), moment(begin));
-            operations.push(Operation::new(id, process, record.op, invoked, completion));
-        });
+        for (Invocation { process, call, at }, end) in self.records() {
+            let id = usize::try_from(at.event).expect("the number of events fits in usize");
+            let (id, completion) = (OperationId(id), end.map(|end| (moment(end), ())));
+            operations.push(Operation::new(id, process, call, moment(at), completion));
+        }
         operations
     }
 
     /// Returns the time and event number of every invocation and completion, sorted.
-    fn moments(&self) -> Vec<(Time, u64)> {
+    fn moments(&self) -> Vec<(u64, u64)> {
         let mut moments = Vec::with_capacity(2 * self.count);
-        self.for_each_record(|SourceSpan { begin, end }, _| {
-            moments.push((begin.time, begin.event));
-            moments.extend(end.map(|end| (end.time, end.event)));
-        });
+        for (Invocation { at, .. }, end) in self.records() {
+            moments.push((at.time.0, at.event));
+            moments.extend(end.map(|end| (end.time.0, end.event)));
+        }
         moments.sort_unstable();
         moments
     }
@@ -202,7 +192,9 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
     /// `before` setup operations.
     pub(super) fn spans(&self, by: OrderBy, before: usize) -> Vec<SourceSpan> {
         let mut spans: Vec<SourceSpan> = Vec::with_capacity(before + self.count);
-        self.for_each_record(|span, _| spans.push(span));
+        spans.extend(
+            (self.records()).map(|(Invocation { at, .. }, end)| SourceSpan { begin: at, end }),
+        );
         spans.sort_indirectly(|span| match by {
             OrderBy::Position => (Time(0), span.begin.event),
             OrderBy::Time | OrderBy::TimeThenPosition => (span.begin.time, span.begin.event),
@@ -211,32 +203,40 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         spans
     }
 
-    fn for_each_record(&self, mut visit: impl FnMut(SourceSpan, PackedRecord<O, R>)) {
+    /// Returns the number of operations.
+    pub(super) fn len(&self) -> usize {
+        self.count
+    }
+
+    /// Returns the arguments of each call of [`Self::push`].
+    fn records(&self) -> impl Iterator<Item = (Invocation<'_>, Option<SourcePosition>)> {
         let mut left = self.bytes.as_slice();
-        let mut begin = SourcePosition::default();
-        for _ in 0..self.count {
-            let (record, rest): (PackedRecord<O, R>, _) =
-                postcard::take_from_bytes(left).expect("the bytes were encoded by `push`");
-            left = rest;
+        let mut at = SourcePosition::default();
+        (0..self.count).map(move |_| {
+            let record: PackedInvocation = take(&mut left);
             let event = record.event.wrapping_add(record.line);
             let index = record.index.wrapping_add(event);
-            begin = SourcePosition {
-                line: begin.line.wrapping_add_signed(record.line),
-                event: begin.event.wrapping_add_signed(event),
-                index: begin.index.wrapping_add_signed(index),
-                time: Time(begin.time.0.wrapping_add_signed(record.invoked)),
+            at = SourcePosition {
+                line: at.line.wrapping_add_signed(record.line),
+                event: at.event.wrapping_add_signed(event),
+                index: at.index.wrapping_add_signed(index),
+                time: Time(at.time.0.wrapping_add_signed(record.invoked)),
             };
-            let end = record.completion.as_ref().map(|end| {
+            let end = (record.size % 2 == 1).then(|| {
+                let end: PackedCompletion = take(&mut left);
                 let event = end.event.wrapping_add(end.line);
                 SourcePosition {
-                    line: begin.line.wrapping_add_signed(end.line),
-                    event: begin.event.wrapping_add_signed(event),
-                    index: begin.index,
-                    time: Time(begin.time.0.wrapping_add(end.took)),
+                    line: at.line.wrapping_add_signed(end.line),
+                    event: at.event.wrapping_add_signed(event),
+                    index: at.index,
+                    time: Time(at.time.0.wrapping_add(end.took)),
                 }
             });
-            visit(SourceSpan { begin, end }, record);
-        }
+            let (call, rest) = left.split_at(record.size / 2);
+            left = rest;
+            let process = Process(record.process);
+            (Invocation { process, call, at }, end)
+        })
     }
 }
 
@@ -259,26 +259,45 @@ mod tests {
         }
     }
 
+    /// Appends `op`, which succeeded if it has a `completion`.
+    fn push(
+        packed: &mut PackedOperations,
+        (process, at, op): (u64, SourcePosition, RegisterOp),
+        completion: Option<(SourcePosition, RegisterRet)>,
+    ) {
+        let mut call = Call::default();
+        call.append(&op);
+        completion.inspect(|(_, ret)| call.append(ret));
+        let (process, call) = (Process(process), call.bytes());
+        packed.push(Invocation { process, call, at }, completion.unzip().0);
+    }
+
     #[test]
     fn operations_round_trip_in_invocation_order() {
-        let mut packed: PackedOperations<RegisterOp, RegisterRet> = PackedOperations::default();
-        let invocation = |process, invoked, line, op| Invocation {
-            process: Process(process),
-            op,
-            at: at(line, invoked),
-        };
+        let mut packed = PackedOperations::default();
         let cas = RegisterOp::Cas {
             expect: None,
             new: i64::MIN,
         };
-        packed.push(&invocation(u64::MAX, u64::MAX - 1, 900, cas), None);
+        push(&mut packed, (u64::MAX, at(900, u64::MAX - 1), cas), None);
         let completion = (at(40, u64::MAX), RegisterRet::Value(Some(-1)));
-        packed.push(&invocation(0, 5, 30, RegisterOp::Read), Some(&completion));
-        packed.push(&invocation(7, 5, 20, RegisterOp::Write(3)), None);
-        let operations = packed.operations(OrderBy::Time, Vec::new());
+        push(
+            &mut packed,
+            (0, at(30, 5), RegisterOp::Read),
+            Some(completion),
+        );
+        push(&mut packed, (7, at(20, 5), RegisterOp::Write(3)), None);
+        let operations = packed.operations(OrderBy::Time, &[]);
         let decoded: Vec<_> = operations
             .iter()
-            .map(|op| (op.id().0, op.process().0, op.invoked().0, *op.op()))
+            .map(|op| {
+                (
+                    op.id().0,
+                    op.process().0,
+                    op.invoked().0,
+                    take(&mut &**op.op()),
+                )
+            })
             .collect();
         assert_eq!(
             decoded,
@@ -289,8 +308,8 @@ mod tests {
             ]
         );
         assert_eq!(operations[1].returned(), Some(Time(u64::MAX)));
-        let seen = operations[1].outcome().ok();
-        assert_eq!(seen, Some(&RegisterRet::Value(Some(-1))));
+        let (_, seen): (RegisterOp, RegisterRet) = take(&mut &**operations[1].op());
+        assert_eq!(seen, RegisterRet::Value(Some(-1)));
         assert!(operations[2].outcome().is_info());
         let spans = packed.spans(OrderBy::Time, 0);
         assert_eq!(spans[1].begin, at(30, 5));
@@ -304,16 +323,13 @@ mod tests {
 
     #[test]
     fn operation_takes_under_twenty_bytes() {
-        let mut packed: PackedOperations<RegisterOp, RegisterRet> = PackedOperations::default();
+        let mut packed = PackedOperations::default();
         for number in 0..10_000_u64 {
             let invoked = 1_000_000_000 + number * 50_000;
-            let invocation = Invocation {
-                process: Process(number % 10),
-                op: RegisterOp::Write(i64::try_from(number).expect("the number is small")),
-                at: at(number * 40, invoked),
-            };
+            let op = RegisterOp::Write(i64::try_from(number).expect("the number is small"));
+            let invocation = (number % 10, at(number * 40, invoked), op);
             let completion = (at(number * 40 + 20, invoked + 40_000), RegisterRet::Written);
-            packed.push(&invocation, Some(&completion));
+            push(&mut packed, invocation, Some(completion));
         }
         assert!(packed.bytes.len() < 20 * 10_000, "{}", packed.bytes.len());
         assert!(packed.bytes.capacity() < packed.bytes.len() * 5 / 4);

@@ -6,36 +6,49 @@ use serde_json::Value;
 
 use super::failed::FailedOperations;
 use super::packed::PackedOperations;
+use crate::budget::Budget;
 use crate::check::facts::InitialHint;
 use crate::check::file_state::FileState;
 use crate::check::initial::Initial;
-use crate::check::models::{FileModel, Setup};
-use crate::history::{Operation, Process};
-use crate::model::{Model, WithNames};
-
-pub(super) type Ops<M> = Vec<Operation<<M as Model>::Op, <M as Model>::Ret>>;
+use crate::check::models::{Call, Encoded, ErasedModel};
+use crate::history::{OperationId, Process};
+use crate::linearizability::{KeyOperations, order_of};
 
 /// A key and its operations.
-pub(super) type KeyOperations<M> = (
-    String,
-    PackedOperations<<M as Model>::Op, <M as Model>::Ret>,
-);
+pub(super) type PackedKey = (String, PackedOperations);
 
 /// A model, the operations on each key, and the file that they were read from.
-pub(super) struct ObjectRecord<'f, M: Model> {
-    pub(super) model: WithNames<'f, M>,
-    pub(super) keys: Vec<KeyOperations<M>>,
-    pub(super) failed: FailedOperations<M>,
+pub(super) struct ObjectRecord<'f> {
+    pub(super) model: &'f dyn ErasedModel,
+    pub(super) keys: Vec<PackedKey>,
+    pub(super) failed: FailedOperations,
     pub(super) file: &'f FileState,
 }
 
-/// Returns the operations that give `key` its initial value.
-pub(super) fn setup<M: FileModel>(initial: &Initial, key: &str) -> Setup<M> {
-    let setup = initial.get(key).and_then(|value| M::setup(value).ok());
-    setup.unwrap_or_default()
-}
+impl ObjectRecord<'_> {
+    /// Returns the operations that give `key` its value in `initial`.
+    pub(super) fn setup(&self, initial: &Initial, key: &str) -> Vec<Call> {
+        let setup = initial
+            .get(key)
+            .and_then(|value| self.model.setup(value).ok());
+        setup.unwrap_or_default()
+    }
 
-impl<M: FileModel> ObjectRecord<'_, M> {
+    pub(super) fn decode(&self, operations: &[Encoded<'_>]) -> Box<dyn KeyOperations + '_> {
+        self.model.decode(operations, self.file.names())
+    }
+
+    /// Returns a linearization of `operations`, if one is found within `budget`.
+    pub(super) fn order_of(
+        &self,
+        operations: Vec<Encoded<'_>>,
+        budget: &Budget,
+    ) -> Option<Vec<OperationId>> {
+        let decoded = self.decode(&operations);
+        drop(operations);
+        order_of(&*decoded, budget)
+    }
+
     /// Builds the hint that the initial `values` explain some of the `keys_invalid` invalid keys.
     pub(super) fn initial_hint(
         &self,
@@ -54,7 +67,7 @@ impl<M: FileModel> ObjectRecord<'_, M> {
 
     /// Replaces the interned values and client numbers in an initial value with their originals.
     fn restore(&self, value: &mut Value) {
-        if !M::HAS_OWNERS {
+        if !self.model.has_owners() {
             return self.file.values.restore(value);
         }
         let holder = match value {
@@ -69,7 +82,7 @@ impl<M: FileModel> ObjectRecord<'_, M> {
     }
 
     /// Gives each operation the original process number of its client.
-    pub(super) fn by_client(&self, mut operations: Ops<M>) -> Ops<M> {
+    pub(super) fn by_client<'a>(&self, mut operations: Vec<Encoded<'a>>) -> Vec<Encoded<'a>> {
         for operation in &mut operations {
             operation.reassign(self.file.clients.client(operation.process()));
         }

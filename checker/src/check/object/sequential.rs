@@ -11,19 +11,18 @@ use serde_json::json;
 
 use super::case::{HYPOTHESIS_BUDGET, LONG_HISTORY};
 use super::packed::OrderBy;
-use super::record::{KeyOperations, ObjectRecord, setup};
+use super::record::{ObjectRecord, PackedKey};
 use crate::budget::Budget;
 use crate::check::CheckResult;
 use crate::check::facts::{InitialHint, Nonsequential, ObjectTotals, Sequential};
 use crate::check::initial::Initial;
-use crate::check::models::FileModel;
+use crate::check::models::Encoded;
 use crate::check::source::SourceSpan;
 use crate::finding::{Anomaly, Finding, Validity};
-use crate::history::{Operation, OperationId, Process};
-use crate::indirect::SortIndirectly;
+use crate::history::{OperationId, Process};
+use crate::indirect::{SortIndirectly, map_of};
 use crate::linearizability::facts::CitedOperation;
-use crate::model::Model;
-use crate::sequential::{Decision, ObjectOperation, decide};
+use crate::sequential::Decision;
 
 /// The divisor of the state budget for the preliminary search of each key alone. It keeps those
 /// searches cheap; the search of all keys together still gets the full budget.
@@ -32,15 +31,15 @@ const KEY_SHARES: u64 = 16;
 const BLOCKED_MAX: usize = 8;
 
 /// An operation with the index of its key and its position in the file.
-struct KeyedOperation<M: Model> {
-    operation: Operation<M::Op, M::Ret>,
+struct KeyedOperation<'a> {
+    operation: Encoded<'a>,
     key: u32,
     span: SourceSpan,
 }
 
 /// Checks `record` for sequential consistency, given the result of its linearizability check.
-pub(super) fn check<M: FileModel>(
-    record: &ObjectRecord<'_, M>,
+pub(super) fn check(
+    record: &ObjectRecord<'_>,
     linearizability: &ObjectTotals,
     budget: &Budget,
 ) -> CheckResult {
@@ -58,7 +57,7 @@ pub(super) fn check<M: FileModel>(
     finding.property = Some("sequential consistency".to_owned());
     finding.counts.operations = Some(totals.operations as u64);
     finding.anomalies.extend(anomaly);
-    finding.statistics = BTreeMap::from([
+    finding.statistics.extend([
         ("operations".into(), json!(totals.operations)),
         ("keys".into(), json!(totals.keys)),
         ("level".into(), json!("sequential")),
@@ -71,7 +70,7 @@ pub(super) fn check<M: FileModel>(
 }
 
 /// Searches all keys together, without explaining the result.
-pub(super) fn validity<M: FileModel>(record: &ObjectRecord<'_, M>, budget: &Budget) -> Validity {
+pub(super) fn validity(record: &ObjectRecord<'_>, budget: &Budget) -> Validity {
     match search(record, &record.keys, &record.file.initial, budget).0 {
         Decision::Valid { .. } => Validity::Valid,
         Decision::Unknown => Validity::Unknown,
@@ -79,21 +78,9 @@ pub(super) fn validity<M: FileModel>(record: &ObjectRecord<'_, M>, budget: &Budg
     }
 }
 
-/// Returns the state that `initial` gives to `key`.
-pub(super) fn initial_state<M: FileModel>(
-    record: &ObjectRecord<'_, M>,
-    initial: &Initial,
-    key: &str,
-) -> M::State {
-    let (model, setup) = (&record.model, setup::<M>(initial, key));
-    setup.iter().fold(model.init(), |state, (op, ret)| {
-        model.step(&state, op, Some(ret)).unwrap_or(state)
-    })
-}
-
 /// Searches each key alone, and then all keys together unless one of them is invalid.
-fn search_keys<M: FileModel>(
-    record: &ObjectRecord<'_, M>,
+fn search_keys(
+    record: &ObjectRecord<'_>,
     linearizability: &ObjectTotals,
     budget: &Budget,
 ) -> (Validity, Sequential, Option<Anomaly>) {
@@ -130,35 +117,38 @@ fn search_keys<M: FileModel>(
 }
 
 /// Looks for an initial value that makes a history with a single key sequentially consistent.
-fn explaining_initial<M: FileModel>(record: &ObjectRecord<'_, M>) -> Option<InitialHint> {
+fn explaining_initial(record: &ObjectRecord<'_>) -> Option<InitialHint> {
     let keys @ [(key, packed)] = &record.keys[..] else {
         return None;
     };
-    let operations = packed.operations(OrderBy::Position, Vec::new());
+    let operations = packed.operations(OrderBy::Position, &[]);
     if !record.file.initial.is_unspecified() || operations.len() > LONG_HISTORY {
         return None;
     }
-    let value = M::candidates(&operations).into_iter().find(|value| {
-        let initial = record.file.initial.with(value.clone());
-        let (decision, _) = search(record, keys, &initial, &HYPOTHESIS_BUDGET);
-        matches!(decision, Decision::Valid { .. })
-    })?;
-    Some(record.initial_hint(BTreeMap::from([(key.clone(), value)]), 1))
+    let value = record
+        .model
+        .candidates(&operations)
+        .into_iter()
+        .find(|value| {
+            let initial = record.file.initial.with(value.clone());
+            let (decision, _) = search(record, keys, &initial, &HYPOTHESIS_BUDGET);
+            matches!(decision, Decision::Valid { .. })
+        })?;
+    Some(record.initial_hint(map_of([(key.clone(), value)]), 1))
 }
 
 /// Searches for a sequentially consistent order of the operations on `keys`, starting from
 /// `initial`. Also returns those operations, in file order.
-fn search<M: FileModel>(
-    record: &ObjectRecord<'_, M>,
-    keys: &[KeyOperations<M>],
+fn search<'a>(
+    record: &ObjectRecord<'_>,
+    keys: &'a [PackedKey],
     initial: &Initial,
     budget: &Budget,
-) -> (Decision, Vec<KeyedOperation<M>>) {
-    let model = &record.model;
-    let (mut all, mut states) = (Vec::new(), Vec::with_capacity(keys.len()));
+) -> (Decision, Vec<KeyedOperation<'a>>) {
+    let (mut all, mut setups) = (Vec::new(), Vec::with_capacity(keys.len()));
     for (index, (key, packed)) in (0..).zip(keys) {
-        states.push(initial_state(record, initial, key));
-        let operations = packed.operations(OrderBy::Position, Vec::new());
+        setups.push(record.setup(initial, key));
+        let operations = packed.operations(OrderBy::Position, &[]);
         let operations = record.by_client(operations).into_iter();
         let spans = packed.spans(OrderBy::Position, 0);
         all.extend(
@@ -175,36 +165,36 @@ fn search<M: FileModel>(
     for (index, keyed) in all.iter_mut().enumerate() {
         keyed.operation.renumber(OperationId(index));
     }
-    let operations = all.iter().map(|keyed| ObjectOperation {
-        object: keyed.key,
-        operation: &keyed.operation,
-    });
-    let operations: Vec<_> = operations.collect();
-    (decide(model, &operations, states, budget), all)
+    let keyed = all.iter().map(|keyed| (keyed.operation.clone(), keyed.key));
+    let (operations, objects): (Vec<_>, Vec<_>) = keyed.unzip();
+    (
+        record
+            .model
+            .sequential(&operations, &objects, &setups, budget),
+        all,
+    )
 }
 
 /// Builds the anomaly from each client's first completed operation that is not in `prefix`, the
 /// longest valid order of `operations`.
-fn anomaly<M: FileModel>(
-    record: &ObjectRecord<'_, M>,
-    operations: &[KeyedOperation<M>],
+fn anomaly(
+    record: &ObjectRecord<'_>,
+    operations: &[KeyedOperation<'_>],
     prefix: &[OperationId],
 ) -> Anomaly {
     let mut is_ordered = vec![false; operations.len()];
     prefix.iter().for_each(|id| is_ordered[id.0] = true);
-    let mut blocked: BTreeMap<Process, &KeyedOperation<M>> = BTreeMap::new();
+    let mut blocked: BTreeMap<Process, &KeyedOperation<'_>> = BTreeMap::new();
     for (keyed, is_ordered) in operations.iter().zip(is_ordered) {
         if keyed.operation.outcome().ok().is_some() && !is_ordered {
             blocked.entry(keyed.operation.process()).or_insert(keyed);
         }
     }
     let cited = blocked.iter().take(BLOCKED_MAX).map(|(process, keyed)| {
-        let operation = &keyed.operation;
-        let description = record
-            .model
-            .describe(operation.op(), operation.outcome().ok());
+        let names = record.file.names();
+        let description = record.model.describe_operation(&keyed.operation, names);
         let location = record.file.source.location(&keyed.span);
-        CitedOperation::new(record.file.names(), *process, description, location)
+        CitedOperation::new(names, *process, description, location)
     });
     let facts = Nonsequential {
         ordered: prefix.len(),

@@ -14,10 +14,10 @@
 //! `:client`, `:node`, `:term`, `:log-index`, `:phase`, `:swapped` and `:empty`. Reading the export
 //! back therefore loses nothing.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::Write;
 
+use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use crate::format::steps::{canonical_name, is_keyed_steps, is_steps};
@@ -56,7 +56,7 @@ pub fn write_edn<'e>(
 #[derive(Debug, Default)]
 pub struct EdnLines {
     /// The key and value of each process's pending invocation.
-    pending: BTreeMap<Process, (Option<Value>, Value)>,
+    pending: FxHashMap<Process, (Option<Value>, Value)>,
     /// Whether the history has set operations, so that a list returned by a read is a set.
     has_sets: bool,
     /// Whether the history is known to have no sets, so that a read of an empty list is a plain

@@ -18,13 +18,12 @@
 use std::cmp::Reverse;
 
 use super::{ExplanationBudget, contradiction};
-use crate::history::{Operation, OperationId, Time};
+use crate::history::{OperationId, Time};
 use crate::indirect::SortIndirectly;
 use crate::linearizability::meter::Meter;
-use crate::linearizability::object::{Modelled, Object};
+use crate::linearizability::object::{KeyOperations, Object};
 use crate::linearizability::problem::{Answer, Problem};
 use crate::linearizability::{Contradiction, OperationSummary, portfolio};
-use crate::model::Model;
 
 /// The maximum number of operations in a repair.
 const SIZE_MAX: usize = 32;
@@ -51,21 +50,37 @@ pub(crate) struct Repair {
 ///
 /// Among repairs of equal size, the search prefers blocked operations, then reads, then later
 /// operations.
-pub(crate) fn repair<M: Model>(
-    model: &M,
-    operations: &[Operation<M::Op, M::Ret>],
+pub(crate) fn repair(
+    operations: &dyn KeyOperations,
     fixed: usize,
     first: &Contradiction,
     meter: &Meter,
 ) -> Option<Repair> {
     let budget = ExplanationBudget::after(meter);
-    let all = Vec::from_iter(operations);
-    let check_without = |removed: &[u32]| {
-        let kept = (0..).zip(&all).filter(|(at, _)| !removed.contains(at));
-        let kept = Vec::from_iter(kept.map(|(_, operation)| *operation));
-        check(&Modelled::whole_of(model, &kept), &budget)
+    let object = &*operations.without(&[]);
+    let mut hitting = HittingSets {
+        conflicts: vec![Conflict::new(object, fixed, &[], first)],
+        size: 1,
+        steps: 0,
     };
-    search(&Modelled::new(model, &all), fixed, first, &check_without)
+    for _ in 0..CHECKS_MAX {
+        let removed = hitting.smallest()?;
+        match check(&*operations.without(&removed), &budget) {
+            Remainder::Valid => {
+                let is_exact = hitting.conflicts.iter().all(|conflict| conflict.is_proven);
+                return Some(Repair {
+                    is_smallest: is_exact || removed.len() == 1,
+                    operations: removed.iter().map(|at| object.summary(*at)).collect(),
+                });
+            }
+            Remainder::Invalid(found) => {
+                let conflict = Conflict::new(object, fixed, &removed, &found);
+                hitting.conflicts.push(conflict);
+            }
+            Remainder::Unknown => return None,
+        }
+    }
+    None
 }
 
 /// The result of checking a history without some operations.
@@ -93,37 +108,6 @@ fn check(object: &dyn Object, budget: &ExplanationBudget) -> Remainder {
     }
 }
 
-fn search(
-    object: &dyn Object,
-    fixed: usize,
-    first: &Contradiction,
-    check_without: &dyn Fn(&[u32]) -> Remainder,
-) -> Option<Repair> {
-    let mut hitting = HittingSets {
-        conflicts: vec![Conflict::new(object, fixed, &[], first)],
-        size: 1,
-        steps: 0,
-    };
-    for _ in 0..CHECKS_MAX {
-        let removed = hitting.smallest()?;
-        match check_without(&removed) {
-            Remainder::Valid => {
-                let is_exact = hitting.conflicts.iter().all(|conflict| conflict.is_proven);
-                return Some(Repair {
-                    is_smallest: is_exact || removed.len() == 1,
-                    operations: removed.iter().map(|at| object.summary(*at)).collect(),
-                });
-            }
-            Remainder::Invalid(found) => {
-                let conflict = Conflict::new(object, fixed, &removed, &found);
-                hitting.conflicts.push(conflict);
-            }
-            Remainder::Unknown => return None,
-        }
-    }
-    None
-}
-
 /// A constraint on repairs: one that includes all of `given` also includes one of `members`.
 struct Conflict {
     given: Vec<u32>,
@@ -147,7 +131,7 @@ impl Conflict {
         let is_complete = |returned: Option<Time>| returned.is_some_and(|at| at <= found.until);
         involved.retain(|one| is_complete(one.returned));
         let mut ids: Vec<OperationId> = involved.iter().map(|one| one.operation).collect();
-        ids.sort_unstable();
+        ids.sort_indirectly(|one| *one);
         let mut members = Vec::from_iter((0..object.count()).skip(fixed));
         members.retain(|at| ids.binary_search(&object.id(*at)).is_ok());
         members.shrink_to_fit();

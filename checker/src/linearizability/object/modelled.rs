@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{ClassNumbers, Fact, Object, Replay, StateTable, States, number};
+use super::{ClassNumbers, Fact, KeyOperations, Object, Replay, StateTable, States, number};
 use crate::history::{Operation, OperationId, Outcome, Process, Relaxation, Time};
 use crate::linearizability::OperationSummary;
 use crate::model::{CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep};
@@ -17,6 +17,24 @@ pub(crate) struct Modelled<'a, M: Model> {
     relaxed: Option<Relaxed<'a, M>>,
     /// A function that merges the states that these operations cannot distinguish.
     folding: Option<Folding<'a, M::State>>,
+}
+
+/// The implementation of [`KeyOperations`] for any [`Model`].
+pub(crate) struct ModelledOperations<M: Model> {
+    pub(crate) model: M,
+    pub(crate) operations: Vec<Operation<M::Op, M::Ret>>,
+}
+
+impl<M: Model> KeyOperations for ModelledOperations<M> {
+    fn without(&self, removed: &[u32]) -> Box<dyn Object + '_> {
+        let mut kept = Vec::with_capacity(self.operations.len());
+        for (at, operation) in (0..).zip(&self.operations) {
+            if !removed.contains(&at) {
+                kept.push(operation);
+            }
+        }
+        Box::new(Modelled::whole_of(&self.model, kept))
+    }
 }
 
 /// The information that is taken into account for each operation, if some of it is ignored.
@@ -56,12 +74,17 @@ impl<'a, M: Model> Modelled<'a, M> {
 
     /// Creates an object from the complete history of a key, which allows equivalent states to be
     /// merged.
-    pub(crate) fn whole_of(model: &'a M, operations: &'a [&'a Operation<M::Op, M::Ret>]) -> Self {
-        let all = operations.iter();
-        let mut all = all.map(|one| (one.op(), one.outcome().ok()));
+    pub(crate) fn whole_of(
+        model: &'a M,
+        operations: impl Into<Cow<'a, [&'a Operation<M::Op, M::Ret>]>>,
+    ) -> Self {
+        let operations = operations.into();
+        let all = &mut operations.iter().map(|one| (one.op(), one.outcome().ok()));
         Modelled {
-            folding: model.folding(&mut all),
-            ..Modelled::new(model, operations)
+            folding: model.folding(all),
+            model,
+            operations,
+            relaxed: None,
         }
     }
 

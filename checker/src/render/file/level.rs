@@ -8,6 +8,7 @@ use crate::check::facts::level::{
     Citation, Eventual, InvalidFinalRead, InvalidRead, Kind, Leveled, Observed, ReadCause,
     Regression, Sessions, Unorderable,
 };
+use crate::indirect::SortIndirectly;
 use crate::render::{counted, grouped};
 
 /// Joins `items`, of which there are `count` in all: `a, b and 3 others`.
@@ -167,7 +168,7 @@ impl Display for Unorderable {
             counted(self.count, "operation")
         )?;
         let mut conflict = Vec::from_iter(&self.conflict);
-        conflict.sort_by_key(|one| (&one.operation.client, one.operation.location.event));
+        conflict.sort_indirectly(|one| (&one.operation.client, one.operation.location.event));
         conflict.iter().try_for_each(|one| write!(f, "\n{one}"))?;
         match self.count - conflict.len() {
             0 => Ok(()),

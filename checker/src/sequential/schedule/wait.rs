@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use super::{Mode, NEVER, Schedule};
+use crate::indirect::SortIndirectly;
 use crate::trace::Condition;
 
 /// The number of earlier writes of a register that are reconsidered for a read, if writes respect
@@ -166,7 +167,7 @@ impl<'t> Schedule<'t> {
             },
         };
         awaited.reverse();
-        awaited.sort_by_key(|other| steps[*other].is_certain);
+        awaited.sort_indirectly(|other| steps[*other].is_certain);
         awaited
     }
 
@@ -229,7 +230,7 @@ impl<'t> Schedule<'t> {
         steps.sort_unstable();
         steps.dedup();
         choices.retain(|choice| !self.is_forced(*choice));
-        choices.sort_unstable();
+        choices.sort_indirectly(|one| *one);
         choices.dedup();
         let writes = choices.iter().map(|(write, _)| *write);
         Nogood {

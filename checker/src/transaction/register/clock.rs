@@ -30,6 +30,7 @@ use super::super::object::ObjectHistory;
 use super::super::reason::Reasons;
 use super::{ValueOrigin, origin_of, writers};
 use crate::history::Time;
+use crate::indirect::SortIndirectly;
 
 /// The maximum number of writers that a transaction is connected to directly, because the shared
 /// chain of gates would create a self-loop. A correct history has few such writers.
@@ -48,7 +49,7 @@ pub(super) fn edges(object: &ObjectHistory<'_>, committed: &[bool], edges: &mut 
         .filter(is_acknowledged)
         .copied()
         .collect();
-    by_completion.sort_by_key(|index| log.returned(*index));
+    by_completion.sort_indirectly(|index| log.returned(*index));
     let before = CompletedWriters::chain(by_completion, edges);
     let after = LaterWriters::chain(by_invocation, edges);
     for read in &object.reads {

@@ -33,7 +33,7 @@ impl Levels<'_> {
             let object = self.objects.object(key)?;
             Some((key, eventual::check(&object, &is_final, budget)?))
         };
-        let keys = (0..self.objects.keys()).take_while(|_| !self.finals.is_empty());
+        let keys = (0..self.objects.keys.len()).take_while(|_| !self.finals.is_empty());
         (self.convergence).get_or_init(|| keys.filter_map(check).collect())
     }
 
@@ -66,11 +66,11 @@ impl Levels<'_> {
             Validity::Valid => Eventual::Converged {
                 final_reads,
                 keys: all.len(),
-                keys_unread: self.objects.keys() - all.len(),
+                keys_unread: self.objects.keys.len() - all.len(),
                 convergence,
             },
             Validity::Invalid => Eventual::Diverged {
-                keys: self.objects.keys(),
+                keys: self.objects.keys.len(),
                 keys_invalid: invalid().count(),
             },
             Validity::Unknown if all.is_empty() => Eventual::NoFinalReads,

@@ -65,7 +65,8 @@ impl Levels<'_> {
 
     /// Returns a read of a counter that went back, and the previous operation of its process.
     fn regression(&self) -> Option<[Origin; 2]> {
-        let mut counters = (0..self.objects.keys()).map_while(|at| Some((at, self.counter(at)?)));
+        let mut counters =
+            (0..self.objects.keys.len()).map_while(|at| Some((at, self.counter(at)?)));
         counters.find_map(|(key, history)| {
             Some(counter::regression(&history)?.map(|event| Origin { key, event }))
         })
@@ -123,7 +124,7 @@ impl Levels<'_> {
             Validity::Valid if self.is_linearizable() => Sequential::Linearizable(Totals {
                 validity,
                 operations,
-                keys: self.objects.keys(),
+                keys: self.objects.keys.len(),
                 keys_invalid: 0,
                 keys_unknown: 0,
                 undecided: None,
