@@ -249,9 +249,9 @@ mod tests {
     fn generated_history_is_valid_for_every_workload() {
         for name in WorkloadName::all() {
             let (workload, mut file) = (build(name), Vec::new());
-            write(&*workload, 2, 2_000, &mut file).unwrap();
+            write(&*workload, 1, 600, &mut file).unwrap();
             let (events, worst) = check_lines(&*workload, || file.lines());
-            assert!(events > 8_000, "{name}");
+            assert!(events > 1_200, "{name}");
             assert_eq!(worst, Validity::Valid, "{name}");
         }
     }

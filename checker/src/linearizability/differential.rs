@@ -26,8 +26,8 @@ use crate::budget::Budget;
 use crate::history::{History, HistoryBuilder, Operation, Process};
 use crate::model::Model;
 use support::generator::{HistoryGenerator, NAMES, Visit, random_history, visit};
-pub(super) use support::seeds;
 use support::{exhaustive, exhaustive_on};
+pub(super) use support::{seeds, size};
 
 /// For each algorithm, the number of valid and invalid verdicts.
 type AlgorithmCounts = BTreeMap<&'static str, [u64; 2]>;
@@ -239,7 +239,7 @@ impl Visit for AlgorithmCounts {
         M::Op: Clone,
         M::Ret: Clone,
     {
-        for seed in seeds(0..500) {
+        for seed in seeds(0..1_000) {
             let history = random_history(generator, seed);
             let mut keys: BTreeMap<M::Key, Vec<_>> = BTreeMap::new();
             for operation in history.operations() {

@@ -1,5 +1,5 @@
-//! Tests against third-party histories with known results. They are skipped unless the histories
-//! are in `../shared/histories` or in the directory that `ORDEAL_HISTORIES` names.
+//! Tests against third-party histories with known results. They need the directory that
+//! `ORDEAL_HISTORIES` names.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -77,7 +77,7 @@ fn expected(directory: &Path) -> Vec<(PathBuf, bool)> {
 #[test]
 #[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_histories_get_their_expected_result() {
-    let directory = crate::support::files::directory().expect("ORDEAL_HISTORIES is a directory");
+    let directory = crate::support::files::directory();
     let mut wrong = Vec::new();
     for (path, is_valid) in expected(&directory) {
         let validity = validity_of(&path, model_of(&path));
@@ -96,7 +96,7 @@ fn known_histories_get_their_expected_result() {
 #[test]
 #[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn known_violations_have_minimal_explanations() {
-    let directory = crate::support::files::directory().expect("ORDEAL_HISTORIES is a directory");
+    let directory = crate::support::files::directory();
     let mut explained = 0;
     for (path, is_valid) in expected(&directory) {
         let is_searched = ["etcd-logs", "kv", "knossos"]
@@ -166,7 +166,7 @@ fn register_of(path: &Path) -> RegisterHistory {
 #[test]
 #[ignore = "needs the third-party histories in ORDEAL_HISTORIES"]
 fn every_operation_of_a_known_contradiction_is_necessary() {
-    let directory = crate::support::files::directory().expect("ORDEAL_HISTORIES is a directory");
+    let directory = crate::support::files::directory();
     let search = |history: &RegisterHistory| {
         let verdict = check(&CasRegister, history, &Budget::default());
         assert_ne!(verdict.validity(), Validity::Unknown);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::support::generator::{HistoryGenerator, Visit, long_history, visit};
-use crate::support::{Random, RegisterHistory, is_thorough};
+use crate::support::{Random, RegisterHistory, size};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::linearizability::check;
@@ -93,7 +93,7 @@ fn take_effect(state: &mut Option<i64>, op: RegisterOp) -> RegisterRet {
 }
 
 fn decided(load: &RegisterLoad, expected: Validity) {
-    for seed in 0..20 {
+    for seed in 0..size(5, 20) {
         let verdict = check(&CasRegister, &load.history(seed), &Budget::states(500_000));
         assert_eq!(
             verdict.validity(),
@@ -196,7 +196,7 @@ impl Visit for BudgetedVerdicts {
         M::Op: Clone,
         M::Ret: Clone,
     {
-        for seed in 0..12 {
+        for seed in 0..size(4, 12) {
             let history = long_history(generator, seed, 60, 8);
             let operations = history.len() as u64;
             for states_max in [1, 10, 100, 1_000, 10_000] {
@@ -329,10 +329,10 @@ where
         builder.finish()
     }
 
-    /// Asserts that `histories` histories (2 unless `ORDEAL_SEEDS=all`) are each found valid within
-    /// `states` configurations.
+    /// Asserts that `histories` histories (one unless `ORDEAL_SEEDS=all`) are each found valid
+    /// within `states` configurations.
     fn decided_within(&self, histories: u64, states: u64) {
-        let histories = if is_thorough() { histories } else { 2 };
+        let histories = size(1, histories);
         for seed in 0..histories {
             let budget = Budget::states(states + 1);
             let verdict = check(&self.model, &self.history(seed), &budget);

@@ -1,7 +1,6 @@
 //! Compares the checker with exhaustive search on many small random register histories.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use crate::support::{Random, assert_minimal, exhaustive, seeds};
 use ordeal_checker::budget::Budget;
@@ -171,16 +170,12 @@ fn verdicts_agree_with_exhaustive_search_on_random_histories() {
         start: from,
         end: to,
     } = seeds(0..40_000);
-    let started = Instant::now();
     let mut seen = [0_u64; 3];
     for seed in from..to {
         seen[agrees(seed) as usize] += 1;
     }
     let [valid, unknown, invalid] = seen;
-    let rate = u128::from(to - from) * 1000 / started.elapsed().as_millis().max(1);
-    println!(
-        "seeds {from}..{to}: {valid} valid, {invalid} invalid, no disagreement; {rate} a second"
-    );
+    println!("seeds {from}..{to}: {valid} valid, {invalid} invalid, no disagreement");
     assert_eq!(unknown, 0, "small histories must always be decided");
     let few = (to - from) / 8;
     assert!(

@@ -259,7 +259,7 @@ fn explanations_are_true_of_their_histories() {
     for name in NAMES {
         let mut check_all = CheckEveryExplanation {
             name,
-            seeds: seeds(0..500),
+            seeds: seeds(0..2_000),
             violations: 0,
             early: 0,
             late: 0,

@@ -159,7 +159,7 @@ fn real_files() -> &'static [Vec<u8>] {
     static FILES: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
     FILES.get_or_init(|| {
         let samples = SAMPLES.iter().map(|sample| sample.as_bytes().to_vec());
-        let known = crate::support::files::all().into_iter().map(|path| {
+        let known = crate::support::files::all_if_set().into_iter().map(|path| {
             let mut bytes = std::fs::read(path).unwrap();
             bytes.truncate(4_000);
             bytes

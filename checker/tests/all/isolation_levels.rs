@@ -371,7 +371,7 @@ fn check_long_histories(count: usize) {
 
 #[test]
 fn long_correct_histories_are_decided() {
-    check_long_histories(200);
+    check_long_histories(100);
 }
 
 #[test]

@@ -3,8 +3,6 @@
 //! The order of a valid verdict is replayed through the model. The contradiction of an invalid
 //! verdict is verified, also by exhaustive search, to be sufficient and minimal.
 
-use std::time::Instant;
-
 use crate::support::generator::{HistoryGenerator, NAMES, Visit, random_history, visit};
 use crate::support::{assert_minimal, exhaustive, replays, seeds};
 use ordeal_checker::budget::Budget;
@@ -60,12 +58,11 @@ impl Visit for VerdictCounts {
 #[test]
 fn every_model_agrees_with_exhaustive_search() {
     for name in NAMES {
-        let (started, mut counts) = (Instant::now(), VerdictCounts::default());
+        let mut counts = VerdictCounts::default();
         visit(name, &mut counts);
         let (valid, invalid) = (counts.valid, counts.invalid);
         let all = valid + invalid;
-        let rate = u128::from(all) * 1000 / started.elapsed().as_millis().max(1);
-        println!("{name}: {valid} valid, {invalid} invalid, no disagreement; {rate} a second");
+        println!("{name}: {valid} valid, {invalid} invalid, no disagreement");
         // Guard against a sample that has almost only one verdict.
         assert!(valid * 40 > all, "{name}: only {valid} of {all} are valid");
         assert!(

@@ -1,6 +1,6 @@
 //! Compares [`Monitor`] with [`check`] on every prefix of random histories.
 
-use crate::support::{Random, is_thorough, seeds};
+use crate::support::{Random, seeds, size};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
@@ -207,7 +207,7 @@ fn violation_is_reported_as_soon_as_it_is_certain() {
 
 #[test]
 fn long_history_reports_a_violation_before_the_end() {
-    let length = if is_thorough() { 4_000 } else { 1_000 };
+    let length = size(400, 4_000);
     for clients in [1, 3, 10] {
         let mut events = events(&registers(), 1, [length, clients, u64::MAX]);
         let middle = events.len() / 2;

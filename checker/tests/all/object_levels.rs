@@ -15,7 +15,7 @@ use ordeal_checker::history::{Event, EventKind};
 use serde_json::{Value, json};
 
 use crate::history_file::{check_at, check_text, edn};
-use crate::support::{Random, is_thorough, seeds};
+use crate::support::{Random, seeds, size};
 use log::Load;
 use script::{check, checker};
 
@@ -43,9 +43,9 @@ const LOAD: Load = Load {
     is_roaming: false,
 };
 
-/// Returns the seeds of 10,000 histories in the full tests, and of 200 in the quick ones.
+/// Returns the seeds of 10,000 histories in the full tests, and of 50 in the quick ones.
 fn histories() -> std::ops::Range<u64> {
-    seeds(0..if is_thorough() { 10_000 } else { 2_000 })
+    seeds(0..size(2_000, 10_000))
 }
 
 fn model_of(seed: u64) -> ModelName {
@@ -149,7 +149,7 @@ fn check_run(load: Load, seed: u64, level: Level, extra: &[Event]) -> Finding {
 
 #[test]
 fn runs_with_local_reads_are_sequential() {
-    for seed in seeds(0..40) {
+    for seed in seeds(0..160) {
         let load = Load {
             has_deletes: seed % 4 == 1,
             model: EVENTUAL_MODELS[usize::try_from(seed % 4).unwrap().saturating_sub(1)],

@@ -157,7 +157,7 @@ impl Visit for Oracles {
         M::Op: Clone,
         M::Ret: Clone,
     {
-        for seed in seeds(0..1_000) {
+        for seed in seeds(0..2_000) {
             let history = random_history(generator, seed);
             let is_valid = is_valid(&generator.model, &history);
             let keys = by_key(&generator.model, &history);

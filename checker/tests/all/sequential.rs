@@ -120,7 +120,7 @@ fn replays(model: &PerKey<u8, CasRegister>, history: &Registers, order: &[usize]
 fn sequential_check_matches_exhaustive_search() {
     let model = PerKey::new(CasRegister);
     let mut counts = [0; 2];
-    for seed in seeds(0..20_000) {
+    for seed in seeds(0..40_000) {
         let history = history(seed);
         let is_valid = exhaustive(&model, &history, &mut Vec::new());
         counts[usize::from(is_valid)] += 1;

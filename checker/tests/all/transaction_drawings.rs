@@ -114,7 +114,10 @@ fn invalid_diagrams_report_their_anomaly() {
 
 #[test]
 fn finds_anomalies_among_unrelated_transactions() {
-    let others = crate::many::large(2_000, crate::many::Fault::Nothing);
+    let others = crate::many::large(
+        crate::support::size(200, 2_000),
+        crate::many::Fault::Nothing,
+    );
     for (name, path) in diagrams("list-append", ".bad.txt") {
         let planted = history(&path);
         let alone = check_strict(Kind::ListAppend, &planted, &Budget::default());

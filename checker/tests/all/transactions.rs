@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::history_file::{check_bytes, edn};
 use crate::many::{Fault, Transactions, append, invocation, large, read};
+use crate::support::size;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, ModelName};
 use ordeal_checker::finding::{Finding, Validity};
@@ -41,7 +42,7 @@ fn finds_single_anomaly_in_large_history() {
         (Fault::Skew, &["G-single"]),
         (Fault::Stale, &["G-single-realtime"]),
     ] {
-        assert_eq!(kinds(&large(20_000, fault)), expected);
+        assert_eq!(kinds(&large(size(2_000, 20_000), fault)), expected);
     }
 }
 
@@ -230,7 +231,7 @@ fn register_write_in_list_history_is_undecided() {
 
 #[test]
 fn unread_appends_need_linearly_many_edges() {
-    let many = 20_000;
+    let many = size(2_000, 20_000);
     let mut all = Vec::new();
     for at in 0_u64..many {
         all.push((at, 10 * many, vec![append(1, at.cast_signed())]));

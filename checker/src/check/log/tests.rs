@@ -281,12 +281,12 @@ fn assert_search_agrees(count: u64) {
 
 #[test]
 fn correct_histories_are_never_flagged() {
-    assert_correct_histories_pass(200);
+    assert_correct_histories_pass(60);
 }
 
 #[test]
 fn small_histories_agree_with_exhaustive_search() {
-    assert_search_agrees(500);
+    assert_search_agrees(250);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Compares the queue algorithm with exact search.
 
-use super::super::differential::seeds;
+use super::super::differential::{seeds, size};
 use super::super::monitor_check::{
     OutcomeCounts, Random, SimulatedSystem, outcome, random_history, verified_outcome,
 };
@@ -79,7 +79,11 @@ fn queue_algorithm_agrees_with_exact_search() {
 
 #[test]
 fn long_history_is_decided_without_search() {
-    let outcome = |honest| outcome(&FifoQueue, decide, &generate(1, 100_000, 30, honest));
+    let count = size(10_000, 100_000);
+    let outcome = |honest| outcome(&FifoQueue, decide, &generate(1, count, 30, honest));
     assert!(matches!(outcome(u64::MAX), MonitorOutcome::Order(_)));
-    assert!(matches!(outcome(50_000), MonitorOutcome::Contradiction(_)));
+    assert!(matches!(
+        outcome(count / 2),
+        MonitorOutcome::Contradiction(_)
+    ));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::differential::seeds;
+use super::super::differential::{seeds, size};
 use super::super::monitor_check::{
     OutcomeCounts, Random, SimulatedSystem, outcome, random_history, verified_outcome,
 };
@@ -141,15 +141,16 @@ fn long_history_is_decided_without_search() {
     };
     for mix in [OperationMix([4, 1, 3, 0]), MEMBERSHIP] {
         assert!(matches!(
-            outcome(mix, 100_000, 30, u64::MAX),
+            outcome(mix, size(10_000, 100_000), 30, u64::MAX),
             MonitorOutcome::Order(_)
         ));
     }
+    let count = size(600, 2_000);
     // With more clients, more reads can be on either side of an element's lifetime.
     for (mix, clients) in [(GROWING, 30), (CHANGING, 4)] {
         let (right, wrong) = (
-            outcome(mix, 2_000, clients, u64::MAX),
-            outcome(mix, 2_000, clients, 1_000),
+            outcome(mix, count, clients, u64::MAX),
+            outcome(mix, count, clients, count / 2),
         );
         assert!(matches!(right, MonitorOutcome::Order(_)), "{:?}", mix.0);
         assert!(

@@ -1,18 +1,25 @@
 //! Finds the optional directory of third-party histories with known results.
-#![allow(dead_code, clippy::unwrap_used)]
 
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Returns the directory that `ORDEAL_HISTORIES` names, or else `../shared/histories`, if it
-/// exists.
-pub(crate) fn directory() -> Option<PathBuf> {
-    let named = env::var_os("ORDEAL_HISTORIES").map(PathBuf::from);
-    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    named
-        .or(Some(default))
-        .filter(|directory| directory.is_dir())
+const VARIABLE: &str = "ORDEAL_HISTORIES";
+
+/// Returns the directory that `ORDEAL_HISTORIES` names, and fails the test if there is none.
+pub(crate) fn directory() -> PathBuf {
+    let directory = PathBuf::from(env::var_os(VARIABLE).unwrap_or_default());
+    assert!(
+        directory.is_dir(),
+        "this test needs the third-party histories: set {VARIABLE} to the absolute path of their \
+         directory, found {directory:?}"
+    );
+    directory
+}
+
+/// Returns [`all`] if `ORDEAL_HISTORIES` is set, and nothing otherwise.
+pub(crate) fn all_if_set() -> Vec<PathBuf> {
+    env::var_os(VARIABLE).map_or_else(Vec::new, |_| all())
 }
 
 /// Returns the entries of `directory`, sorted by name.
@@ -28,9 +35,9 @@ pub(crate) fn within(directory: &Path) -> Vec<PathBuf> {
 /// The extensions of history files. The directory also has notes, results and archives.
 const EXTENSIONS: [&str; 5] = ["edn", "json", "jsonl", "log", "txt"];
 
-/// Returns every history file, recursively, or nothing if the directory does not exist.
+/// Returns every history file in [`directory`], recursively.
 pub(crate) fn all() -> Vec<PathBuf> {
-    let mut directories: Vec<PathBuf> = directory().into_iter().collect();
+    let mut directories = vec![directory()];
     let mut files = Vec::new();
     while let Some(directory) = directories.pop() {
         for path in within(&directory) {

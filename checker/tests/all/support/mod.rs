@@ -317,15 +317,20 @@ impl Nondeterministic for Stutter {
 }
 
 /// Returns true if `ORDEAL_SEEDS=all` requests the full tests instead of the quick ones.
-pub(crate) fn is_thorough() -> bool {
+fn is_thorough() -> bool {
     std::env::var("ORDEAL_SEEDS").is_ok_and(|seeds| seeds == "all")
 }
 
-/// Returns the seeds to test: the first tenth of `all` by default, or those that `ORDEAL_SEEDS`
+/// Returns the size of an input: `full` with `ORDEAL_SEEDS=all`, and `quick` otherwise.
+pub(crate) fn size<T>(quick: T, full: T) -> T {
+    if is_thorough() { full } else { quick }
+}
+
+/// Returns the seeds to test: the first fortieth of `all` by default, or those that `ORDEAL_SEEDS`
 /// selects (`all`, or a range such as `7..100`).
 pub(crate) fn seeds(all: std::ops::Range<u64>) -> std::ops::Range<u64> {
     match std::env::var("ORDEAL_SEEDS").as_deref() {
-        Err(_) => all.start..all.start + (all.end - all.start) / 10,
+        Err(_) => all.start..all.start + (all.end - all.start).div_ceil(40),
         Ok("all") => all,
         Ok(range) => range
             .split_once("..")

@@ -1,10 +1,8 @@
 //! Runs the workloads with Zipf key lifetimes and deletes against a simulated system; see
 //! `generated.rs` for the method.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[allow(dead_code, reason = "shared with generated.rs")]
-mod run;
-
+use crate::run::{Run, WORKERS};
+use crate::subject::seeds;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::catalogue::Misbehavior;
@@ -13,18 +11,10 @@ use ordeal_workloads::mix::{KeyLifetimes, RequestSettings};
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, Mix, WorkloadName};
-use run::{Run, WORKERS};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 const WITH_DELETES: [WorkloadName; 2] = [WorkloadName::REGISTER, WorkloadName::SET];
-
-/// Returns the seeds to test: 50 by default, or 10,000 with `ORDEAL_SEEDS=all`.
-fn seeds() -> Range<u64> {
-    let is_thorough = std::env::var("ORDEAL_SEEDS").is_ok_and(|seeds| seeds == "all");
-    0..if is_thorough { 10_000 } else { 50 }
-}
 
 fn settings() -> RequestSettings {
     let settings = RequestSettings::default().with_key_lifetimes(KeyLifetimes::Zipf);
@@ -76,7 +66,10 @@ fn correct_system_is_never_flagged() {
                 unknown += u64::from(validity == Validity::Unknown);
             }
         }
-        assert!(unknown * 10 < seeds().end, "{name}: {unknown} unknown");
+        assert!(
+            unknown * 10 < seeds().count() as u64,
+            "{name}: {unknown} unknown"
+        );
     }
 }
 
@@ -237,7 +230,10 @@ fn resurrection_is_always_a_durability_violation() {
                 count += 1;
             }
         }
-        assert!(count * 4 > seeds().end, "{name}: only {count} cases");
+        assert!(
+            count * 4 > seeds().count() as u64,
+            "{name}: only {count} cases"
+        );
     }
     insta::assert_snapshot!(messages.join("\n"));
 }

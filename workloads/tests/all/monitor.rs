@@ -1,7 +1,7 @@
 //! Tests that monitors stop a run early if it has a violation, and never otherwise.
 
-use super::run::{Run, WORKERS};
-use super::{SEARCH_TEST_STEP, Subject, mix_of_all, run_check, seeds, subjects};
+use crate::run::{Run, WORKERS};
+use crate::subject::{SEARCH_TEST_STEP, Subject, mix_of_all, run_check, seeds, subjects};
 use ordeal_checker::check::Level;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Process, Time};
@@ -145,10 +145,10 @@ fn correct_run_never_stops() {
                 .iter()
                 .filter(|it| it.kind == EventKind::Info)
                 .count();
-            // Each seed tests the default level and a fifth of the others.
+            // Each seed tests the default level and half of the others.
             for levels in all[..1]
                 .iter()
-                .chain(all.iter().skip(1 + turn % 5).step_by(5))
+                .chain(all.iter().skip(1 + turn % 2).step_by(2))
             {
                 let stop = subject.stop(levels, &events);
                 assert_eq!(stop, None, "{}, seed {seed}, {levels:?}", subject.label);

@@ -1,6 +1,5 @@
 //! Keeps the documentation consistent with the workload specs. `INSTA_UPDATE=always` regenerates
 //! it.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
@@ -29,7 +28,7 @@ fn assert_generated(path: &str, name: &str, text: &str) {
     assert!(
         current == text,
         "{path} is out of date; regenerate it with `INSTA_UPDATE=always cargo test -p \
-         ordeal-workloads --test documented`"
+         ordeal-workloads --test all documented`"
     );
 }
 
@@ -43,7 +42,8 @@ fn generated_documentation_is_current() {
 
 #[test]
 fn clean_campaign_includes_every_workload() {
-    let campaign: toml::Table = toml::from_str(include_str!("../../results/clean.toml")).unwrap();
+    let campaign: toml::Table =
+        toml::from_str(include_str!("../../../results/clean.toml")).unwrap();
     let listed = campaign["workloads"].as_array().unwrap();
     // The campaign runs on the bundled node, which has no logs.
     for name in WorkloadName::all().filter(|name| !name.is_mix() && name.as_str() != "log") {
@@ -111,7 +111,7 @@ fn examples_and_probes_agree_with_the_reference_model() {
 
 #[test]
 fn documented_mixes_are_valid() {
-    let manual = include_str!("../../docs/workloads.md");
+    let manual = include_str!("../../../docs/workloads.md");
     let blocks = manual.split("```toml\n").skip(1);
     let mixes = blocks.map(|block| {
         let text = block.split("\n```").next().unwrap();

@@ -5,106 +5,16 @@
 //!
 //! An injected misbehavior must be detected in its documented category, unless it was harmless: an
 //! exhaustive search then has to find an order in which a correct system gives the same responses.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod monitor;
-mod run;
-mod search;
-
+use crate::run::{Run, WORKERS};
+use crate::search::{self, Scope, SearchResult};
+use crate::subject::{SEARCH_TEST_STEP, Subject, explicit_seeds, seeds, subjects};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
 use ordeal_workloads::catalogue::Misbehavior;
-use ordeal_workloads::check::{DEFAULT_BUDGET, HistoryCheck};
-use ordeal_workloads::workload::Workload;
-use ordeal_workloads::{Axis, Mix, WorkloadName};
-use run::{Run, WORKERS};
-use search::{Scope, SearchResult};
-use serde_json::{Value, json};
+use ordeal_workloads::{Axis, WorkloadName};
+use serde_json::Value;
 use std::collections::BTreeSet;
-use std::ops::Range;
-
-/// Returns the seeds to test: 50 by default, 10,000 with `ORDEAL_SEEDS=all`, or an explicit range.
-fn seeds() -> Range<u64> {
-    let is_thorough = std::env::var("ORDEAL_SEEDS").is_ok_and(|seeds| seeds == "all");
-    explicit_seeds().unwrap_or(0..if is_thorough { 10_000 } else { 50 })
-}
-
-fn explicit_seeds() -> Option<Range<u64>> {
-    let range = std::env::var("ORDEAL_SEEDS")
-        .ok()
-        .filter(|seeds| seeds != "all")?;
-    let (from, to) = range
-        .split_once("..")
-        .expect("ORDEAL_SEEDS must be `all` or FROM..TO");
-    Some(from.parse().unwrap()..to.parse().unwrap())
-}
-
-/// The search itself is tested on one seed in this many.
-const SEARCH_TEST_STEP: usize = 10;
-
-/// A workload under test, with its label for failure messages.
-struct Subject {
-    label: String,
-    name: WorkloadName,
-    workload: Box<dyn Workload>,
-}
-
-/// Returns every workload, and a mix of as many workloads as can be combined.
-fn subjects() -> impl Iterator<Item = Subject> {
-    let all = WorkloadName::all().map(|name| Subject {
-        label: name.to_string(),
-        name,
-        workload: name.build(WORKERS),
-    });
-    all.chain([Subject {
-        label: "mixed of all".into(),
-        name: WorkloadName::MIXED,
-        workload: mix_of_all(WorkloadName::REGISTER).build(WORKERS),
-    }])
-}
-
-/// Returns a mix of `first` and as many other workloads as can be combined with it.
-fn mix_of_all(first: WorkloadName) -> Mix {
-    let mut mix = json!({"shares": {first.as_str(): 1}, "keys": 2});
-    for name in WorkloadName::all() {
-        let mut more = mix.clone();
-        more["shares"][name.as_str()] = json!(1);
-        if serde_json::from_value::<Mix>(more.clone()).is_ok() {
-            mix = more;
-        }
-    }
-    // The largest component is undecided, instead of excused, if it gets too few requests.
-    mix["shares"][first.as_str()] = json!(2);
-    serde_json::from_value(mix).unwrap()
-}
-
-impl Subject {
-    fn run(&self, seed: u64, misbehavior: Option<Misbehavior>) -> Run<'_> {
-        Run::new((self.name, &*self.workload), seed, misbehavior)
-    }
-
-    fn check(&self, events: &[Event]) -> Vec<(Axis, Validity, String)> {
-        let checks = self.workload.checks();
-        checks
-            .iter()
-            .map(|check| run_check(check, events))
-            .collect()
-    }
-
-    fn is_flagged(&self, events: &[Event], on: Axis) -> bool {
-        let checks = self.workload.checks().into_iter();
-        let mut checks = checks.filter(|check| check.axis() == on);
-        checks.any(|check| run_check(&check, events).1 == Validity::Invalid)
-    }
-}
-
-fn run_check(check: &HistoryCheck, events: &[Event]) -> (Axis, Validity, String) {
-    let results = check.run(events, &DEFAULT_BUDGET);
-    let finding = results
-        .expect("the workload accepts its own history")
-        .finding;
-    (check.axis(), finding.validity, finding.details.to_string())
-}
 
 fn json_lines(events: &[Event]) -> String {
     let lines = events
