@@ -38,7 +38,7 @@ mod grpc;
 #[path = "load/http.rs"]
 mod http;
 #[allow(dead_code, reason = "the cluster tests use the rest of this module")]
-#[path = "../tests/cluster/process.rs"]
+#[path = "../tests/node/cluster/process.rs"]
 mod process;
 #[path = "etcd/table.rs"]
 mod table;

@@ -25,7 +25,7 @@ mod client;
 mod grpc;
 #[path = "load/http.rs"]
 mod http;
-#[path = "../tests/cluster/process.rs"]
+#[path = "../tests/node/cluster/process.rs"]
 mod process;
 
 use std::net::SocketAddr;

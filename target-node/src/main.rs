@@ -33,24 +33,3 @@ fn main() -> ExitCode {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn accepts_an_optional_node_subcommand() {
-        let flags = [
-            "--id=1",
-            "--cluster=c",
-            "--listen-client=127.0.0.1:0",
-            "--data-dir=/tmp/n1",
-            "--peer=1=127.0.0.1:1",
-        ];
-        for first in [&["target-node"][..], &["target-node", "node"]] {
-            let line = first.iter().chain(&flags).map(OsString::from).collect();
-            let parsed = Cli::try_parse_from(strip_subcommand(line));
-            assert!(parsed.is_ok(), "{:?}", parsed.err());
-        }
-    }
-}

@@ -1,0 +1,5 @@
+//! The tests that need no sandbox, and so run under libtest.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod injector;
+mod planner;

@@ -1,0 +1,513 @@
+//! Tests the simulated disks through the kernel, with the system calls that databases use.
+#![allow(
+    unsafe_code,
+    reason = "mapping a file has no safe wrapper that writes to it"
+)]
+
+mod damage;
+mod differential;
+mod durable;
+mod filesystem;
+mod real;
+mod sequence;
+mod special;
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File, OpenOptions},
+    io::{self, Read, Seek, SeekFrom, Write},
+    os::{
+        fd::AsRawFd,
+        unix::fs::{FileExt, OpenOptionsExt, symlink},
+    },
+    path::PathBuf,
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use damage::{
+    bit_flips_can_be_repaired, repaired_disk_keeps_writes_whose_fsync_failed,
+    restore_rolls_back_to_the_checkpoint, truncation_can_be_repaired,
+    wiped_disk_is_empty_and_writable,
+};
+use differential::model_keeps_what_ext4_keeps;
+use durable::{node_sync_calls_make_data_durable, only_fsync_variants_make_data_durable};
+use filesystem::simulated_disk_behaves_like_tmpfs;
+use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
+use ordeal_nemesis::{
+    DiskFaultKind, Keep, Node,
+    disk::{Directories, DiskError, Disks, FuseDisks},
+    sandbox::Sandbox,
+};
+use real::{
+    killed_sandbox_releases_its_loop_device, mounts_ext4_and_waits,
+    real_file_systems_lose_power_and_fail_fsyncs,
+};
+use special::{
+    capacity_is_configurable, failed_fsync_is_reported_to_every_descriptor,
+    supports_sockets_fifos_attributes_and_unnamed_files,
+};
+use tempfile::TempDir;
+
+use crate::{cases, runner::Case, support};
+
+pub(crate) fn cases() -> Vec<Case> {
+    cases![
+        OnDisks simulated_disk_behaves_like_tmpfs,
+        OnDisks supports_mmap_flock_fallocate_and_direct_io,
+        OnDisks power_loss_drops_exactly_the_unsynced_bytes,
+        OnDisks only_fsync_variants_make_data_durable,
+        OnDisks rename_survives_only_after_a_sync,
+        OnDisks strict_mode_loses_unsynced_directory_entries,
+        OnDisks partial_survival_is_determined_by_the_seed,
+        OnDisks open_file_returns_eio_after_a_power_loss,
+        OnDisks reads_fail_until_healed,
+        OnDisks writes_fail_until_healed,
+        OnDisks failed_fsync_is_reported_to_every_descriptor,
+        OnDisks node_sync_calls_make_data_durable,
+        OnDisks supports_sockets_fifos_attributes_and_unnamed_files,
+        OnDisks capacity_is_configurable,
+        OnDisks real_file_systems_lose_power_and_fail_fsyncs,
+        OnDisks model_keeps_what_ext4_keeps,
+        Outside killed_sandbox_releases_its_loop_device,
+        Program mounts_ext4_and_waits,
+        OnDisks full_disk_rejects_allocations_until_healed,
+        OnDisks fsync_is_slower_until_healed,
+        OnDisks interrupted_slow_fsync_persists_nothing,
+        OnDisks lying_fsync_persists_nothing,
+        OnDisks bit_flips_can_be_repaired,
+        OnDisks truncation_can_be_repaired,
+        OnDisks restore_rolls_back_to_the_checkpoint,
+        OnDisks wiped_disk_is_empty_and_writable,
+        OnDisks repaired_disk_keeps_writes_whose_fsync_failed,
+        OnDisks mount_fails_without_a_fuse_device,
+        OnDisks unload_copies_files_to_the_real_directory,
+        Outside mount_is_invisible_to_the_host,
+        Program mounts_and_waits,
+    ]
+}
+
+const N1: Node = Node(1);
+
+struct Fixture {
+    disks: FuseDisks,
+    path: PathBuf,
+    _directory: TempDir,
+}
+
+fn fixture(sandbox: &Sandbox) -> Fixture {
+    fixture_with(sandbox, Directories::Journalled)
+}
+
+fn fixture_with(sandbox: &Sandbox, directories: Directories) -> Fixture {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("data");
+    fs::create_dir(&path).unwrap();
+    let paths = BTreeMap::from([(N1, path.clone())]);
+    Fixture {
+        disks: FuseDisks::mount(sandbox, paths, directories).unwrap(),
+        path,
+        _directory: directory,
+    }
+}
+
+impl Fixture {
+    fn at(&self, name: &str) -> PathBuf {
+        self.path.join(name)
+    }
+
+    fn synced(&self, name: &str, bytes: &[u8]) -> File {
+        let mut file = File::create(self.at(name)).unwrap();
+        file.write_all(bytes).unwrap();
+        file.sync_all().unwrap();
+        file
+    }
+
+    fn names(&self) -> Vec<String> {
+        let mut names: Vec<String> = fs::read_dir(&self.path)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
+        names.sort();
+        names
+    }
+}
+
+fn errno(result: io::Result<impl Sized>) -> Option<i32> {
+    result.err().and_then(|error| error.raw_os_error())
+}
+
+// ---------------------------------------------------------------- a file system
+
+fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(fixture.at("db"))
+        .unwrap();
+    fallocate(&file, FallocateFlags::empty(), 0, 64 << 20).unwrap();
+    assert_eq!(file.metadata().unwrap().len(), 64 << 20);
+    // SAFETY: this is a new 8 KiB mapping of a longer file, and it is not used after the munmap
+    // below.
+    let map = unsafe {
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        let fd = file.as_raw_fd();
+        let map = libc::mmap(
+            std::ptr::null_mut(),
+            8192,
+            protection,
+            libc::MAP_SHARED,
+            fd,
+            0,
+        );
+        assert_ne!(map, libc::MAP_FAILED, "{}", io::Error::last_os_error());
+        std::slice::from_raw_parts_mut(map.cast::<u8>(), 8192)
+    };
+    file.write_all_at(b"written", 100).unwrap();
+    assert_eq!(&map[100..107], b"written");
+    map[5000] = 42;
+    file.sync_all().unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, 5000).unwrap();
+    assert_eq!(byte, [42]);
+    // SAFETY: this is exactly the mapping created above, and it is not used afterward.
+    assert_eq!(unsafe { libc::munmap(map.as_mut_ptr().cast(), 8192) }, 0);
+
+    let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).unwrap();
+    let other = File::open(fixture.at("db")).unwrap();
+    let refused = Flock::lock(other, FlockArg::LockExclusiveNonblock);
+    assert_eq!(refused.unwrap_err().1, nix::errno::Errno::EWOULDBLOCK);
+
+    let direct = OpenOptions::new()
+        .read(true)
+        .custom_flags(OFlag::O_DIRECT.bits())
+        .open(fixture.at("db"))
+        .unwrap();
+    let mut buffer = vec![0; 3 * 4096];
+    let from = buffer.as_ptr().align_offset(4096);
+    let read = direct.read_at(&mut buffer[from..from + 8192], 0).unwrap();
+    assert_eq!((read, buffer[from + 5000]), (8192, 42));
+    drop(lock);
+    drop(direct);
+    // Data written through a mapping is durable after an fsync.
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fs::read(fixture.at("db")).unwrap()[5000], 42);
+}
+
+// ---------------------------------------------------------------- power
+
+fn power_loss_drops_exactly_the_unsynced_bytes(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
+    file.write_all(b" unsynced").unwrap();
+    fs::write(fixture.at("new"), "never synced").unwrap();
+    drop(file);
+    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["log"]);
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
+    assert_eq!((lost.files, lost.bytes, lost.names), (2, 9 + 12, 1));
+    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!((lost.files, lost.bytes, lost.names), (0, 0, 0));
+}
+
+fn rename_survives_only_after_a_sync(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    fixture.synced("old", b"old");
+    fixture.synced("new", b"new");
+    fs::rename(fixture.at("new"), fixture.at("old")).unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["new", "old"]);
+    assert_eq!(fs::read(fixture.at("old")).unwrap(), b"old");
+    fs::rename(fixture.at("new"), fixture.at("old")).unwrap();
+    File::open(&fixture.path).unwrap().sync_all().unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["old"]);
+    assert_eq!(fs::read(fixture.at("old")).unwrap(), b"new");
+}
+
+fn strict_mode_loses_unsynced_directory_entries(sandbox: &Sandbox) {
+    let fixture = fixture_with(sandbox, Directories::Strict);
+    fixture.synced("lost", b"bytes");
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), [""; 0]);
+    fixture.synced("kept", b"bytes");
+    File::open(&fixture.path).unwrap().sync_all().unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fixture.names(), ["kept"]);
+}
+
+fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    // Allocate the buffers first, because the kernel may split a write whose source pages are not
+    // resident.
+    let [old, z, y] = [b'.', b'Z', b'Y'].map(|byte| vec![byte; 4096]);
+    // Returns one letter per sector: the byte with which the sector is filled.
+    let tear = |seed, keep| {
+        let file = fixture.synced("log", &[&old[..], &old].concat());
+        file.write_all_at(&z, 0).unwrap();
+        file.write_all_at(&y, 4096).unwrap();
+        drop(file);
+        let _ = fixture.disks.lose_power(N1, keep, seed).unwrap();
+        let read = fs::read(fixture.at("log")).unwrap();
+        assert_eq!(read.len(), 8192);
+        let letter = |sector: &[u8]| {
+            assert!(
+                sector.iter().all(|byte| *byte == sector[0]),
+                "each sector is written atomically"
+            );
+            char::from(sector[0])
+        };
+        read.chunks(512).map(letter).collect::<String>()
+    };
+    let all = |keep| (0..8).map(|seed| tear(seed, keep)).collect::<Vec<_>>();
+    let torn = all(Keep::Torn);
+    assert_eq!(torn, all(Keep::Torn));
+    let is_torn = |letters: &String| letters[..8].contains('.') && letters[..8].contains('Z');
+    assert!(
+        torn.iter().any(is_torn),
+        "one of eight power losses tears a write: {torn:?}"
+    );
+    let some = all(Keep::Some);
+    assert!(!some.iter().any(is_torn), "no write is torn: {some:?}");
+    assert!(
+        some.iter().any(|letters| letters.starts_with('Z')),
+        "{some:?}"
+    );
+    assert!(
+        some.iter().any(|letters| letters.starts_with('.')),
+        "{some:?}"
+    );
+}
+
+fn open_file_returns_eio_after_a_power_loss(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(errno(file.write_all(b"late")), Some(libc::EIO));
+    assert_eq!(errno(file.sync_all()), Some(libc::EIO));
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
+}
+
+// ---------------------------------------------------------------- disk faults
+
+/// Runs `during` while `kind` is active. Returns the number of requests that hit the fault.
+fn with_fault(fixture: &Fixture, kind: DiskFaultKind, during: impl FnOnce()) -> u64 {
+    let id = fixture.disks.install(N1, kind).unwrap();
+    assert_eq!(fixture.disks.met(id).unwrap(), 0);
+    during();
+    let hits = fixture.disks.met(id).unwrap();
+    assert_eq!(fixture.disks.heal(id).unwrap(), hits);
+    assert_eq!(fixture.disks.ailments(), []);
+    let twice = fixture.disks.heal(id).unwrap_err();
+    assert!(matches!(twice, DiskError::NoSuchAilment(_)));
+    hits
+}
+
+fn reads_fail_until_healed(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let _open = fixture.synced("log", b"bytes");
+    assert_eq!(
+        fs::read(fixture.at("log")).unwrap(),
+        b"bytes",
+        "this read fills the page cache"
+    );
+    let hits = with_fault(&fixture, DiskFaultKind::ReadError, || {
+        assert_eq!(errno(fs::read(fixture.at("log"))), Some(libc::EIO));
+        fs::write(fixture.at("other"), "can be written").unwrap();
+    });
+    assert!(hits > 0);
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
+}
+
+fn writes_fail_until_healed(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"bytes");
+    let hits = with_fault(&fixture, DiskFaultKind::WriteError, || {
+        assert_eq!(errno(file.write_all(b"more")), Some(libc::EIO));
+    });
+    assert!(hits > 0);
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
+    file.write_all(b" more").unwrap();
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes more");
+}
+
+fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"bytes");
+    let hits = with_fault(&fixture, DiskFaultKind::Full, || {
+        assert_eq!(errno(file.write_all(b"more")), Some(libc::ENOSPC));
+        assert_eq!(errno(fs::create_dir(fixture.at("d"))), Some(libc::ENOSPC));
+        let grown = fallocate(&file, FallocateFlags::empty(), 0, 9999);
+        assert_eq!(grown.unwrap_err(), nix::errno::Errno::ENOSPC);
+        file.write_all_at(b"BYTES", 0).unwrap();
+    });
+    assert_eq!(hits, 3);
+    file.seek(SeekFrom::End(0)).unwrap();
+    file.write_all(b" more").unwrap();
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"BYTES more");
+}
+
+fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"bytes");
+    let slow = DiskFaultKind::SlowFsync(Duration::from_millis(50));
+    let hits = with_fault(&fixture, slow, || {
+        for _ in 0..3 {
+            file.write_all(b"x").unwrap();
+            let began = Instant::now();
+            file.sync_all().unwrap();
+            assert!(began.elapsed() >= Duration::from_millis(50));
+        }
+    });
+    assert_eq!(hits, 3);
+    // The heal releases a delayed fsync immediately.
+    let id = fixture
+        .disks
+        .install(N1, DiskFaultKind::SlowFsync(Duration::from_secs(2)))
+        .unwrap();
+    let began = Instant::now();
+    std::thread::scope(|scope| {
+        let waits = scope.spawn(|| file.sync_all().unwrap());
+        support::eventually("the fsync is delayed", || {
+            fixture.disks.met(id).unwrap() == 1
+        });
+        fixture.disks.heal(id).unwrap();
+        waits.join().unwrap();
+    });
+    assert!(began.elapsed() < Duration::from_millis(1500));
+}
+
+fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
+    for (is_killed, left) in [(true, "synced"), (false, "synced and more")] {
+        let fixture = fixture(sandbox);
+        fixture
+            .synced("log", b"synced")
+            .write_all(b" and more")
+            .unwrap();
+        let slow = DiskFaultKind::SlowFsync(Duration::from_secs(2));
+        let id = fixture.disks.install(N1, slow).unwrap();
+        let mut sync = Command::new("sync").arg(fixture.at("log")).spawn().unwrap();
+        support::eventually("the fsync is delayed", || {
+            fixture.disks.met(id).unwrap() == 1
+        });
+        if is_killed {
+            sync.kill().unwrap();
+        }
+        fixture.disks.heal(id).unwrap();
+        sync.wait().unwrap();
+        fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+        assert_eq!(fs::read_to_string(fixture.at("log")).unwrap(), left);
+    }
+}
+
+fn lying_fsync_persists_nothing(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    let mut file = fixture.synced("log", b"synced");
+    let hits = with_fault(&fixture, DiskFaultKind::LyingFsync, || {
+        file.write_all(b" lied").unwrap();
+        file.sync_all().unwrap();
+    });
+    assert_eq!(hits, 1);
+    drop(file);
+    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
+    assert_eq!(lost.bytes, 5);
+    let mut file = OpenOptions::new()
+        .append(true)
+        .open(fixture.at("log"))
+        .unwrap();
+    file.write_all(b" honest").unwrap();
+    file.sync_all().unwrap();
+    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced honest");
+}
+
+// ---------------------------------------------------------------- mounts
+
+fn mount_fails_without_a_fuse_device(sandbox: &Sandbox) {
+    use nix::mount::{MsFlags, mount};
+    let none = None::<&str>;
+    mount(Some("/dev/null"), "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let paths = BTreeMap::from([(N1, directory.path().to_owned())]);
+    // The device can be opened but is not FUSE, so the mount call fails.
+    let result = FuseDisks::mount(sandbox, paths.clone(), Directories::Journalled);
+    assert!(matches!(result, Err(DiskError::Call { call: "mount", .. })));
+    let flags = MsFlags::empty();
+    mount(Some("tmpfs"), "/dev", Some("tmpfs"), flags, none).unwrap();
+    let result = FuseDisks::mount(sandbox, paths, Directories::Journalled);
+    let Err(DiskError::Fuse { source, .. }) = result else {
+        panic!("expected DiskError::Fuse")
+    };
+    assert_eq!(source.kind(), io::ErrorKind::NotFound);
+}
+
+fn unload_copies_files_to_the_real_directory(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox);
+    fs::create_dir(fixture.at("d")).unwrap();
+    drop(fixture.synced("d/a", b"synced"));
+    fs::write(fixture.at("b"), "not synced").unwrap();
+    symlink("b", fixture.at("s")).unwrap();
+    fixture.disks.unload().unwrap();
+    let mounts = fs::read_to_string("/proc/self/mounts").unwrap();
+    assert!(!mounts.contains("ordeal"), "{mounts}");
+    assert_eq!(fixture.names(), ["b", "d", "s"]);
+    assert_eq!(fs::read(fixture.at("d/a")).unwrap(), b"synced");
+    assert_eq!(fs::read(fixture.at("s")).unwrap(), b"not synced");
+}
+
+/// Mounts a disk, prints `mounted`, and keeps writing to it until killed.
+fn mounts_and_waits(_: &[String]) {
+    let sandbox = &ordeal_nemesis::sandbox::enter().unwrap();
+    if !support::has_disks(sandbox) {
+        return;
+    }
+    let directory = PathBuf::from(std::env::var("ORDEAL_TEST_DIRECTORY").unwrap());
+    let paths = BTreeMap::from([(N1, directory.clone())]);
+    let _disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).unwrap();
+    fs::write(directory.join("inside"), "seen by the sandbox only").unwrap();
+    println!("mounted");
+    // Write from a child process. A thread of the serving process that is killed during a request
+    // would wait forever for the reply.
+    let busy = "while :; do echo busy >busy && sync busy; done";
+    let mut writer = Command::new("sh");
+    writer.args(["-c", busy]).current_dir(&directory);
+    let _ = writer.status().unwrap();
+}
+
+fn mount_is_invisible_to_the_host() {
+    let directory = tempfile::tempdir().unwrap();
+    let before = fs::read_to_string("/proc/self/mounts").unwrap();
+    let mut child = support::case("mounts_and_waits")
+        .env("ORDEAL_TEST_DIRECTORY", directory.path())
+        .stdout(std::process::Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut prefix = [0; 8];
+    child
+        .stdout
+        .as_mut()
+        .unwrap()
+        .read_exact(&mut prefix)
+        .unwrap();
+    if &prefix == b"lacking:" {
+        let mut why = String::new();
+        let mut rest = child.stdout.take().unwrap();
+        rest.read_to_string(&mut why).unwrap();
+        child.wait().unwrap();
+        return support::lacks("fuse", why.trim());
+    }
+    assert_eq!(&prefix, b"mounted\n");
+    assert_eq!(
+        fs::read_dir(directory.path()).unwrap().count(),
+        0,
+        "the host does not see the mount's contents"
+    );
+    assert_eq!(fs::read_to_string("/proc/self/mounts").unwrap(), before);
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(fs::read_to_string("/proc/self/mounts").unwrap(), before);
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+}

@@ -1,0 +1,200 @@
+//! Tests what happens if another process deletes rules while a fault is active. The heal must
+//! remove the rest and report the interference, and later faults must work.
+
+use std::{
+    collections::BTreeSet,
+    process::Command,
+    sync::{Arc, Mutex},
+    time::Instant,
+};
+
+use ordeal_nemesis::{
+    Edge, Effect, Grudge, Node, Schedule,
+    backend::FaultBackends,
+    injector::{FaultEvent, Injector, Stop, Timeouts},
+    network::{Iptables, IptablesOptions, Network, NetworkError, PacketSeed, PartitionId, Variant},
+    sandbox::Sandbox,
+    schedule::PlannedFault,
+};
+
+use super::partial_install::NoObserver;
+use crate::support::{self, probes::Probes};
+
+pub(crate) fn deleted_rules_are_reported_with_nft(sandbox: &Sandbox) {
+    disturbed(sandbox, Variant::Nft);
+}
+
+pub(crate) fn deleted_rules_are_reported_with_legacy(sandbox: &Sandbox) {
+    disturbed(sandbox, Variant::Legacy);
+}
+
+fn disturbed(sandbox: &Sandbox, variant: Variant) {
+    let options = IptablesOptions {
+        variant,
+        ..IptablesOptions::default()
+    };
+    let network = match Iptables::create(sandbox, 3, &options) {
+        Ok(network) => Arc::new(network),
+        Err(error) => return support::lacks(&variant.to_string(), error),
+    };
+    let disturbed = Disturbed {
+        probes: Mutex::new(Probes::new(&*network)),
+        network,
+        variant,
+    };
+    disturbed.partition_with_deleted_rules();
+    disturbed.packet_fault_with_deleted_rules();
+    disturbed.deleted_jump_disturbs_all_faults();
+    disturbed.injector_reports_an_indeterminate_effect();
+}
+
+struct Disturbed {
+    network: Arc<Iptables>,
+    variant: Variant,
+    probes: Mutex<Probes>,
+}
+
+fn isolate() -> Grudge {
+    Grudge::isolate(Node(1), 3)
+}
+
+impl Disturbed {
+    /// Runs `iptables` with `args` in the namespace of n1, as an unrelated process would.
+    fn tamper(&self, args: &str) -> String {
+        let path = std::env::var("PATH").unwrap_or_default();
+        let mut command = Command::new(self.variant.to_string());
+        command.env("PATH", format!("{path}:/usr/local/sbin:/usr/sbin:/sbin"));
+        command.env("XTABLES_LOCKFILE", "/proc/self/ns/net");
+        command.args(args.split(' '));
+        self.network.namespace(Node(1)).contain(&mut command);
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{args}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn assert_blocked(&self, grudge: &Grudge, when: &str) {
+        self.probes.lock().unwrap().assert_blocked(grudge, when);
+    }
+
+    /// Asserts that a heal removed the fault and reported interference on n1.
+    fn assert_disturbed<T: std::fmt::Debug>(&self, healed: Result<T, NetworkError>, when: &str) {
+        let error = healed.expect_err(when);
+        assert!(
+            matches!(&error, NetworkError::Disturbed { at, .. } if at == "n1"),
+            "{when}: {error}"
+        );
+        assert_eq!(self.network.cuts(), [], "{when}");
+        assert_eq!(self.network.shapings(), [], "{when}");
+        let rules = self.tamper("-S");
+        let is_fault = |line: &str| line.contains("ORDEAL-") && line.contains(char::is_numeric);
+        let fault_rules = rules.lines().filter(|line| !line.contains("--mark 0x1"));
+        let left: Vec<&str> = fault_rules.filter(|line| is_fault(line)).collect();
+        assert_eq!(left, [""; 0], "{when}");
+    }
+
+    fn assert_works(&self, when: &str) {
+        self.assert_blocked(&Grudge::default(), when);
+        let cut = self.network.cut(&isolate()).unwrap();
+        self.assert_blocked(&isolate(), when);
+        // The edges between n1 and the two other nodes, in both directions.
+        assert_eq!(self.network.heal(cut).unwrap().total(), 4, "{when}");
+        self.assert_blocked(&Grudge::default(), when);
+    }
+
+    fn partition_with_deleted_rules(&self) {
+        let ways: [&[&str]; 5] = [
+            &["-F"],
+            &["-F", "-X"],
+            &["-D INPUT -j ORDEAL-IN"],
+            &["-D ORDEAL-CUT -j ORDEAL-ID"],
+            &["-F ORDEAL-ID"],
+        ];
+        for way in ways {
+            let cut = self.network.cut(&isolate()).unwrap();
+            self.assert_blocked(&isolate(), "before the interference");
+            let PartitionId(id) = cut;
+            for args in way {
+                self.tamper(&args.replace("ID", &id.to_string()));
+            }
+            let when = format!("after {way:?}");
+            self.assert_disturbed(self.network.heal(cut), &when);
+            let again = self.network.heal(cut).unwrap_err();
+            assert!(matches!(again, NetworkError::NoSuchCut(_)), "{again}");
+            self.assert_works(&when);
+        }
+    }
+
+    fn packet_fault_with_deleted_rules(&self) {
+        let edges: BTreeSet<Edge> = isolate().edges().collect();
+        for way in ["-F", "-D OUTPUT -j ORDEAL-OUT"] {
+            let seed = PacketSeed { seed: 1, fault: 1 };
+            let shaping = "loss 100%".parse().unwrap();
+            let shaping = self.network.shape(&edges, &shaping, seed).unwrap();
+            self.assert_blocked(&isolate(), "before the interference");
+            self.tamper(way);
+            self.assert_disturbed(self.network.unshape(shaping), way);
+            self.assert_works(way);
+        }
+    }
+
+    fn deleted_jump_disturbs_all_faults(&self) {
+        let both = [(); 2].map(|()| self.network.cut(&isolate()).unwrap());
+        self.tamper("-D INPUT -j ORDEAL-IN");
+        let [first, second] = both.map(|cut| self.network.heal(cut));
+        assert!(
+            matches!(first, Err(NetworkError::Disturbed { .. })),
+            "{first:?}"
+        );
+        self.assert_disturbed(second, "the second partition was bypassed too");
+        self.assert_works("after both");
+    }
+
+    fn injector_reports_an_indeterminate_effect(&self) {
+        let planned = PlannedFault {
+            id: 1,
+            at_ms: 0,
+            for_ms: 400,
+            fault: "isolate n1".parse().unwrap(),
+        };
+        let backends = FaultBackends {
+            network: Some(self.network.clone()),
+            ..FaultBackends::default()
+        };
+        let (began, stop, events) = (Instant::now(), Stop::new(), Mutex::new(Vec::new()));
+        let injector = Injector {
+            nodes: 3,
+            spares: 0,
+            levers: &backends,
+            observer: &NoObserver,
+            clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
+            sink: &|event: FaultEvent| events.lock().unwrap().push(event.message),
+            stop: &stop,
+            seed: 1,
+            patience: Timeouts::default(),
+        };
+        let schedule = Schedule {
+            faults: vec![planned],
+        };
+        let records = std::thread::scope(|scope| {
+            let running = scope.spawn(|| injector.run(&schedule));
+            support::eventually("the partition is installed", || {
+                !self.network.cuts().is_empty()
+            });
+            // This call blocks until the installation has finished.
+            let _ = self.network.dropped(self.network.cuts()[0]);
+            self.assert_blocked(&isolate(), "while the partition is active");
+            self.tamper("-F");
+            running.join().unwrap()
+        });
+        let [record] = &records[..] else {
+            panic!("{records:?}")
+        };
+        let Effect::Indeterminate(why) = &record.effect else {
+            panic!("{record:?}")
+        };
+        assert!(record.healed, "{record:?}");
+        let last = events.lock().unwrap().last().cloned();
+        assert_eq!(last.as_ref(), Some(why), "no leftover fault is reported");
+        self.assert_works("after the run");
+    }
+}

@@ -1,0 +1,556 @@
+//! Tests starting and signaling node processes, and verifies each effect independently through
+//! `/proc`.
+
+mod tree;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    io::ErrorKind,
+    net::TcpListener,
+    path::Path,
+    sync::mpsc,
+    time::{Duration, Instant},
+};
+
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use ordeal_nemesis::{
+    Node,
+    network::{Switch, SwitchOptions},
+    process::{
+        Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State, UnexpectedExit,
+    },
+    sandbox::Sandbox,
+};
+use tempfile::TempDir;
+use tree::*;
+
+use crate::{cases, runner::Case, support};
+
+pub(crate) fn cases() -> Vec<Case> {
+    cases![
+        Inside kill_reaps_and_restart_gets_a_new_pid,
+        Inside pause_and_resume_affect_every_thread,
+        Inside paused_process_can_be_killed,
+        Inside stop_allows_a_graceful_exit,
+        Inside stop_kills_a_process_that_ignores_sigterm,
+        Inside unexpected_exit_is_reported_with_its_panic,
+        Inside crash_during_stop_is_an_unexpected_exit,
+        Inside kill_includes_child_processes,
+        Inside faults_reach_detached_descendants,
+        Inside faults_work_after_the_main_thread_exits,
+        Inside wrapped_server_gets_exactly_one_sigterm,
+        Inside wrapped_server_that_ignores_sigterm_is_killed,
+        Inside kill_prevents_a_supervisor_from_respawning,
+        Inside kill_does_not_wake_the_children,
+        Inside daemon_keeps_the_node_alive,
+        Inside children_of_a_failed_root_are_killed,
+        Inside memory_limit_reaches_a_wrapped_server,
+        Inside restarted_server_keeps_its_memory_limit,
+        Inside allocation_failure_before_a_long_dump_explains_the_exit,
+        Inside allocation_failure_of_a_respawned_server_is_reported,
+        Inside clock_skew_reaches_every_process,
+        Inside clock_skew_works_with_the_seccomp_disk_backend,
+        Inside process_inherits_no_signals_or_descriptors,
+        Inside start_error_names_the_missing_file,
+        Inside operations_in_the_wrong_state_are_rejected,
+        Inside dropping_the_processes_kills_them,
+        Program sleeps,
+        Program has_threads,
+        Program exits_on_sigterm,
+        Program ignores_sigterm,
+        Program panics,
+        Program aborts_on_sigterm,
+        Program has_a_child,
+        Program has_detached_children,
+        Program works,
+        Program loses_its_main_thread,
+        Program counts_sigterms,
+        Program listens,
+        Program allocates,
+        Program supervises,
+        Program prints_the_time,
+        Program prints_its_environment,
+    ]
+}
+
+// ---------------------------------------------------------------- programs
+
+fn sleeps(_: &[String]) {
+    println!("ready");
+    loop {
+        std::thread::park();
+    }
+}
+
+fn has_threads(args: &[String]) {
+    for _ in 0..4 {
+        std::thread::spawn(|| sleeps(&[]));
+    }
+    sleeps(args);
+}
+
+/// Waits for SIGTERM, then runs `then`.
+fn on_sigterm(then: impl FnOnce()) {
+    let term: SigSet = [Signal::SIGTERM].into_iter().collect();
+    term.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
+    println!("ready");
+    term.wait().unwrap();
+    then();
+}
+
+fn exits_on_sigterm(_: &[String]) {
+    on_sigterm(|| println!("goodbye"));
+}
+
+fn ignores_sigterm(args: &[String]) {
+    on_sigterm(|| sleeps(&[]));
+    sleeps(args);
+}
+
+fn aborts_on_sigterm(_: &[String]) {
+    on_sigterm(|| std::process::abort());
+}
+
+fn panics(_: &[String]) {
+    println!("about to fail");
+    panic!("the log is corrupt");
+}
+
+fn has_a_child(args: &[String]) {
+    let mut child = support::case("sleeps").spawn().unwrap();
+    println!("child {}", child.id());
+    sleeps(args);
+    child.wait().unwrap();
+}
+
+/// Starts a child in its own session, as `setsid -w` does, and a grandchild whose parent has
+/// exited.
+fn has_detached_children(args: &[String]) {
+    let shell = |script: &str| {
+        let mut command = std::process::Command::new("setsid");
+        command.args(["sh", "-c", script]);
+        command.env("PROGRAM", std::env::current_exe().unwrap());
+        command
+    };
+    let mut child = shell("exec $PROGRAM --case works").spawn().unwrap();
+    let orphan = shell("$PROGRAM --case works & true")
+        .spawn()
+        .unwrap()
+        .wait();
+    assert!(orphan.unwrap().success());
+    sleeps(args);
+    child.wait().unwrap();
+}
+
+fn works(_: &[String]) {
+    println!("worker {}", std::process::id());
+    loop {
+        std::hint::spin_loop();
+    }
+}
+
+fn prints_its_environment(args: &[String]) {
+    println!("args {args:?}");
+    println!("env {:?}", std::env::var("ORDEAL_TEST").unwrap());
+    println!("cwd {}", std::env::current_dir().unwrap().display());
+    println!(
+        "mask {:?}",
+        SigSet::thread_get_mask()
+            .unwrap()
+            .iter()
+            .collect::<Vec<_>>()
+    );
+    let status = fs::read_to_string("/proc/self/status").unwrap();
+    let ignored = status
+        .lines()
+        .find_map(|line| line.strip_prefix("SigIgn:\t"))
+        .unwrap();
+    let ignored = u64::from_str_radix(ignored, 16).unwrap();
+    // Signals 32 and 33 are reserved by the C library and cannot be changed.
+    let known = (1..=64).filter(|number| !(32..=33).contains(number));
+    let ignored: Vec<u32> = known
+        .filter(|number| ignored >> (number - 1) & 1 == 1)
+        .collect();
+    println!("ignored {ignored:?}");
+    let listener = TcpListener::bind("10.77.0.1:7000").unwrap();
+    println!("bound {}", listener.local_addr().unwrap());
+    sleeps(&[]);
+}
+
+// ---------------------------------------------------------------- one node
+
+const N1: Node = Node(1);
+
+struct Fixture {
+    processes: Processes,
+    exits: mpsc::Receiver<UnexpectedExit>,
+    directory: TempDir,
+    _switch: Switch,
+}
+
+impl Fixture {
+    fn new(sandbox: &Sandbox, program: &str) -> Self {
+        Self::with(sandbox, |directory| command(directory, program))
+    }
+
+    fn with(sandbox: &Sandbox, command: impl FnOnce(&Path) -> NodeCommand) -> Self {
+        Self::with_options(sandbox, &SpawnOptions::default(), command)
+    }
+
+    fn with_options(
+        sandbox: &Sandbox,
+        options: &SpawnOptions,
+        command: impl FnOnce(&Path) -> NodeCommand,
+    ) -> Self {
+        let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let commands = BTreeMap::from([(N1, command(directory.path()))]);
+        let (sender, exits) = mpsc::channel();
+        let on_exit = move |exit| sender.send(exit).unwrap();
+        let processes = Processes::with_options(&switch, commands, on_exit, options);
+        Self {
+            processes,
+            exits,
+            directory,
+            _switch: switch,
+        }
+    }
+
+    /// Starts the node and waits until it prints `ready`.
+    fn start(&self) -> u32 {
+        let before = self.log().matches("ready").count();
+        let pid = self.processes.start(N1).unwrap();
+        support::eventually("ready", || self.log().matches("ready").count() > before);
+        pid
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
+    }
+
+    fn assert_no_deaths(&self) {
+        assert_eq!(self.exits.try_recv(), Err(mpsc::TryRecvError::Empty));
+    }
+}
+
+fn command(directory: &Path, program: &str) -> NodeCommand {
+    NodeCommand {
+        program: std::env::current_exe().unwrap(),
+        args: vec!["--case".into(), program.into()],
+        env: Vec::new(),
+        cwd: directory.to_owned(),
+        log: directory.join("log"),
+    }
+}
+
+/// Returns the state letters of a process's threads, independently of the code under test.
+fn thread_states(pid: u32) -> String {
+    let Ok(tasks) = fs::read_dir(format!("/proc/{pid}/task")) else {
+        return String::new();
+    };
+    // Skip threads that have exited since the listing.
+    let statuses =
+        tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join("status")).ok());
+    statuses
+        .map(|status| {
+            let line = status
+                .lines()
+                .find(|line| line.starts_with("State:"))
+                .unwrap();
+            line.trim_start_matches("State:")
+                .trim()
+                .chars()
+                .next()
+                .unwrap()
+        })
+        .collect()
+}
+
+fn exists(pid: u32) -> bool {
+    Path::new(&format!("/proc/{pid}")).exists()
+}
+
+// ---------------------------------------------------------------- tests
+
+fn kill_reaps_and_restart_gets_a_new_pid(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let pid = fixture.start();
+    assert!(exists(pid));
+    let killed = fixture.processes.kill(N1).unwrap();
+    assert_eq!(killed.pid, pid);
+    assert!(!exists(pid), "the process was reaped");
+    assert_eq!(fixture.processes.state(N1), State::Ended { pid });
+    let again = fixture.start();
+    assert_ne!(again, pid);
+    assert_eq!(fixture.processes.state(N1), State::Running { pid: again });
+    assert_eq!(fixture.log(), "ready\nready\n", "the log is appended to");
+    fixture.assert_no_deaths();
+}
+
+fn pause_and_resume_affect_every_thread(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "has_threads");
+    let pid = fixture.start();
+    support::eventually("five threads", || thread_states(pid).len() == 5);
+    for _ in 0..20 {
+        let paused = fixture.processes.pause(N1).unwrap();
+        assert_eq!((paused.pid, paused.threads), (pid, 5));
+        assert_eq!(thread_states(pid), "TTTTT");
+        assert_eq!(fixture.processes.state(N1), State::Paused { pid });
+        assert_eq!(fixture.processes.resume(N1).unwrap(), pid);
+        assert!(!thread_states(pid).contains('T'));
+        assert_eq!(fixture.processes.state(N1), State::Running { pid });
+    }
+    fixture.assert_no_deaths();
+}
+
+fn paused_process_can_be_killed(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let pid = fixture.start();
+    let _ = fixture.processes.pause(N1).unwrap();
+    assert_eq!(fixture.processes.kill(N1).unwrap().pid, pid);
+    assert!(!exists(pid));
+    fixture.start();
+    assert!(
+        matches!(fixture.processes.state(N1), State::Running { .. }),
+        "the new process is not paused"
+    );
+    fixture.assert_no_deaths();
+}
+
+fn stop_allows_a_graceful_exit(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "exits_on_sigterm");
+    fixture.start();
+    let _ = fixture.processes.pause(N1).unwrap();
+    let status = fixture.processes.stop(N1, Duration::from_secs(5)).unwrap();
+    assert!(status.success(), "{status}");
+    assert!(fixture.log().ends_with("goodbye\n"));
+    fixture.assert_no_deaths();
+}
+
+fn stop_kills_a_process_that_ignores_sigterm(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "ignores_sigterm");
+    let pid = fixture.start();
+    let began = Instant::now();
+    let status = fixture
+        .processes
+        .stop(N1, Duration::from_millis(100))
+        .unwrap();
+    assert_eq!(status.to_string(), "signal: 9 (SIGKILL)");
+    assert!(
+        began.elapsed() >= Duration::from_millis(100),
+        "SIGKILL is sent only after the timeout"
+    );
+    assert!(!exists(pid));
+    fixture.assert_no_deaths();
+}
+
+fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "panics");
+    let pid = fixture.processes.start(N1).unwrap();
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    assert_eq!(
+        (exit.node, exit.pid, exit.status.as_str()),
+        (N1, pid, "exit status: 101")
+    );
+    let tail = exit.log_tail.join("\n");
+    assert!(
+        tail.starts_with("about to fail") && tail.contains("the log is corrupt"),
+        "{tail}"
+    );
+    let panic = exit.panic.as_deref().unwrap();
+    assert!(
+        panic.contains(" panicked at ") && panic.ends_with(": the log is corrupt"),
+        "{panic}"
+    );
+    assert_eq!(exit.exit_message(), Some(panic));
+    assert_eq!(fixture.processes.state(N1), State::Died(exit));
+}
+
+fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "aborts_on_sigterm");
+    fixture.start();
+    let error = fixture
+        .processes
+        .stop(N1, Duration::from_secs(5))
+        .unwrap_err();
+    assert!(
+        matches!(error, ProcessError::State { node: N1, .. }),
+        "{error}"
+    );
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    assert!(
+        exit.status.starts_with("signal: 6 (SIGABRT)"),
+        "{}",
+        exit.status
+    );
+}
+
+fn kill_includes_child_processes(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "has_a_child");
+    fixture.start();
+    // Wait until both the parent and the child have written to the log.
+    support::eventually("the child runs too", || {
+        fixture.log().matches("ready").count() == 2
+    });
+    let log = fixture.log();
+    let child = log.lines().find_map(|line| line.strip_prefix("child "));
+    let child = child.unwrap().parse().unwrap();
+    assert!(exists(child));
+    let _ = fixture.processes.pause(N1).unwrap();
+    support::eventually("the child is stopped too", || thread_states(child) == "T");
+    let _ = fixture.processes.kill(N1).unwrap();
+    support::eventually("the child is gone too", || !exists(child));
+}
+
+fn faults_reach_detached_descendants(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "has_detached_children");
+    let first = fixture.start();
+    support::eventually("both workers run", || {
+        fixture.log().matches("worker ").count() == 2
+    });
+    let log = fixture.log();
+    let workers = log.lines().filter_map(|line| line.strip_prefix("worker "));
+    let workers: Vec<u32> = workers.map(|pid| pid.parse().unwrap()).collect();
+    let all_states = || {
+        [
+            thread_states(first),
+            thread_states(workers[0]),
+            thread_states(workers[1]),
+        ]
+    };
+    let paused = fixture.processes.pause(N1).unwrap();
+    assert_eq!(all_states(), ["T", "T", "T"]);
+    assert_eq!(
+        (paused.pid, paused.processes, paused.threads),
+        (first, 3, 3)
+    );
+    fixture.processes.resume(N1).unwrap();
+    assert!(!all_states().concat().contains('T'), "all processes resume");
+    fixture.processes.slow(N1, 20).unwrap();
+    support::eventually("all processes are stopped periodically", || {
+        all_states() == ["T", "T", "T"]
+    });
+    support::eventually("stops are counted", || {
+        fixture
+            .processes
+            .slowed(N1)
+            .is_some_and(|slowed| slowed.stops > 2)
+    });
+    let slowed = fixture.processes.hasten(N1).unwrap();
+    assert!(
+        slowed.cpu_us > 0,
+        "the workers' CPU time is counted: {slowed:?}"
+    );
+    assert!(!all_states().concat().contains('T'), "all processes resume");
+    let _ = fixture.processes.pause(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
+    for pid in workers {
+        support::eventually("the workers are gone too", || !exists(pid));
+    }
+    fixture.assert_no_deaths();
+}
+
+fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
+    // The node must not inherit the harness's blocked or ignored signals.
+    SigSet::all()
+        .thread_swap_mask(SigmaskHow::SIG_BLOCK)
+        .unwrap();
+    let fixture = Fixture::with(sandbox, |directory| {
+        let mut command = command(directory, "prints_its_environment");
+        command.args.push("--flag=1 2".into());
+        command.env.push(("ORDEAL_TEST".into(), "yes".into()));
+        command
+    });
+    fixture.start();
+    let output = fixture.log();
+    let cwd = format!("cwd {}", fixture.directory.path().display());
+    for line in [
+        "args [\"--flag=1 2\"]",
+        "env \"yes\"",
+        cwd.as_str(),
+        "mask []",
+        // Rust's runtime ignores SIGPIPE itself.
+        "ignored [13]",
+        "bound 10.77.0.1:7000",
+    ] {
+        assert!(
+            output.lines().any(|other| other == line),
+            "no `{line}` in:\n{output}"
+        );
+    }
+    // The node must not inherit the harness's namespaces, devices, pidfds or epoll descriptors.
+    let State::Running { pid } = fixture.processes.state(N1) else {
+        panic!("the node is not running")
+    };
+    for entry in fs::read_dir(format!("/proc/{pid}/fd")).unwrap() {
+        let target = fs::read_link(entry.unwrap().path())
+            .unwrap()
+            .display()
+            .to_string();
+        for prefix in ["net:[", "/dev/net/tun", "anon_inode:"] {
+            assert!(!target.starts_with(prefix), "the node holds {target}");
+        }
+    }
+}
+
+fn start_error_names_the_missing_file(sandbox: &Sandbox) {
+    let fails = |change: fn(&mut NodeCommand)| {
+        let fixture = Fixture::with(sandbox, |directory| {
+            let mut command = command(directory, "sleeps");
+            change(&mut command);
+            command
+        });
+        let error = fixture.processes.start(N1).unwrap_err();
+        assert_eq!(fixture.processes.state(N1), State::Absent);
+        match error {
+            ProcessError::Start {
+                node: N1,
+                what,
+                source,
+            } if source.kind() == ErrorKind::NotFound => what,
+            other => panic!("{other}"),
+        }
+    };
+    let file = fails(|command| command.program = "/no/such/program".into());
+    assert!(file.contains("/no/such/program"), "{file}");
+    let file = fails(|command| command.cwd = "/no/such/directory".into());
+    assert!(file.contains("/no/such/directory"), "{file}");
+    let file = fails(|command| command.log = "/no/such/log".into());
+    assert!(file.contains("/no/such/log"), "{file}");
+}
+
+fn operations_in_the_wrong_state_are_rejected(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let rejected = |result: Result<(), ProcessError>| match result {
+        Err(ProcessError::State { node: N1, is, .. }) => is,
+        other => panic!("{other:?}"),
+    };
+    let kill = || rejected(fixture.processes.kill(N1).map(drop));
+    let never_started = kill();
+    let pid = fixture.start().to_string();
+    let running = rejected(fixture.processes.start(N1).map(drop));
+    let not_paused = rejected(fixture.processes.resume(N1).map(drop));
+    let _ = fixture.processes.pause(N1).unwrap();
+    let paused = rejected(fixture.processes.pause(N1).map(drop));
+    let _ = fixture.processes.kill(N1).unwrap();
+    let stopped = kill();
+    assert!(running.contains(&pid) && stopped.contains(&pid));
+    let states = BTreeSet::from([never_started, running, not_paused, paused, stopped]);
+    assert_eq!(states.len(), 5, "each state has its own description");
+    let unknown = fixture.processes.start(Node(2));
+    assert!(matches!(unknown, Err(ProcessError::NoSuchNode(Node(2)))));
+}
+
+fn dropping_the_processes_kills_them(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "sleeps");
+    let pid = fixture.start();
+    let Fixture {
+        processes, exits, ..
+    } = fixture;
+    drop(processes);
+    assert!(!exists(pid));
+    // The watcher thread drops the channel without reporting an exit.
+    let last = exits.recv_timeout(Duration::from_secs(5));
+    assert_eq!(last, Err(mpsc::RecvTimeoutError::Disconnected));
+}

@@ -1,0 +1,467 @@
+//! Tests that faults reach every process of a node: wrapper scripts, workers, daemons, and
+//! processes whose main thread has exited.
+
+use std::{
+    collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command, sync::Arc,
+    time::Duration,
+};
+
+use nix::{
+    sys::signal::{Signal, kill},
+    time::ClockId,
+    unistd::Pid,
+};
+use ordeal_nemesis::{
+    DiskFaultKind, Skew,
+    clock::{Clocks, VdsoClocks},
+    disk::SeccompDisks,
+    process::{Lifecycle, NodeCommand, Prepare, SpawnOptions, State},
+    sandbox::Sandbox,
+};
+
+use super::{Fixture, N1, exists, on_sigterm, sleeps, thread_states};
+use crate::{runner::can_run, support};
+
+// ---------------------------------------------------------------- programs
+
+/// Keeps running after its main thread has exited.
+#[allow(unsafe_code, reason = "no safe wrapper ends a single thread")]
+pub(crate) fn loses_its_main_thread(_: &[String]) {
+    std::thread::spawn(|| {
+        let _listener = TcpListener::bind("10.77.0.1:7000").unwrap();
+        sleeps(&[]);
+    });
+    // SAFETY: the call exits only this thread, which holds no lock or resource that others wait
+    // for.
+    unsafe { libc::syscall(libc::SYS_exit, 0) };
+}
+
+/// Prints a line for each SIGTERM, and exits shortly after the first.
+pub(crate) fn counts_sigterms(_: &[String]) {
+    on_sigterm(|| {
+        println!("goodbye");
+        std::thread::spawn(|| on_sigterm(|| println!("goodbye again")));
+        std::thread::sleep(Duration::from_millis(150));
+    });
+}
+
+/// Listens on a TCP port, as a daemon would.
+pub(crate) fn listens(_: &[String]) {
+    let _listener = TcpListener::bind("10.77.0.1:7000").unwrap();
+    println!("server {}", std::process::id());
+    sleeps(&[]);
+}
+
+/// Allocates 64 MiB and exits.
+pub(crate) fn allocates(_: &[String]) {
+    std::hint::black_box(vec![1_u8; 64 << 20]);
+    println!("allocated");
+}
+
+/// Prints the time every 2 ms.
+pub(crate) fn prints_the_time(args: &[String]) {
+    loop {
+        println!("{} {}", args[0], now_s());
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+fn now_s() -> i64 {
+    ClockId::CLOCK_REALTIME.now().unwrap().tv_sec()
+}
+
+// ---------------------------------------------------------------- scripts
+
+/// Returns a node command that runs `script`, in which `$NODE` starts a helper program of this
+/// binary.
+fn script(directory: &Path, script: &str) -> NodeCommand {
+    let program = std::env::current_exe().unwrap();
+    NodeCommand {
+        program: "sh".into(),
+        args: vec!["-c".into(), script.into()],
+        env: vec![(
+            "NODE".into(),
+            format!("{} --case", program.display()).into(),
+        )],
+        cwd: directory.to_owned(),
+        log: directory.join("log"),
+    }
+}
+
+fn fixture(sandbox: &Sandbox, text: &str) -> Fixture {
+    Fixture::with(sandbox, |directory| script(directory, text))
+}
+
+/// Returns the numbers that follow `prefix` in the node's log.
+fn logged(fixture: &Fixture, prefix: &str) -> Vec<u32> {
+    let log = fixture.log();
+    let logged = log.lines().filter_map(|line| line.strip_prefix(prefix));
+    logged
+        .map(|number| number.trim().parse().unwrap())
+        .collect()
+}
+
+/// Returns true if only this process and the sandbox's init are running.
+fn is_alone() -> bool {
+    let names = fs::read_dir("/proc").unwrap();
+    let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let pids = names.filter_map(|name| name.parse::<u32>().ok());
+    pids.filter(|pid| runs(*pid)).count() == 2
+}
+
+/// Returns true if `pid` exists and is not a zombie.
+fn runs(pid: u32) -> bool {
+    thread_states(pid).chars().any(|state| state != 'Z')
+}
+
+// ---------------------------------------------------------------- tests
+
+pub(crate) fn faults_work_after_the_main_thread_exits(sandbox: &Sandbox) {
+    let fixture = Fixture::new(sandbox, "loses_its_main_thread");
+    let pid = fixture.start();
+    support::eventually("the main thread has exited", || {
+        thread_states(pid).starts_with('Z')
+    });
+    for _ in 0..3 {
+        let paused = fixture.processes.pause(N1).unwrap();
+        assert_eq!((paused.pid, paused.threads), (pid, 1));
+        assert_eq!(thread_states(pid), "ZT");
+        assert!(fixture.processes.listens(N1).unwrap());
+        assert_eq!(fixture.processes.resume(N1).unwrap(), pid);
+        assert_ne!(thread_states(pid), "ZT");
+    }
+    let limited = fixture.processes.limit_memory(N1, 1 << 20).unwrap();
+    assert!(limited.had > 0 && fixture.processes.memory(N1).unwrap() >= limited.had);
+    fixture.processes.allow_memory(N1).unwrap();
+    fixture.processes.slow(N1, 20).unwrap();
+    let slowed = || fixture.processes.slowed(N1).unwrap();
+    support::eventually("the process is stopped periodically", || slowed().stops > 2);
+    let _ = fixture.processes.hasten(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
+    assert!(!exists(pid));
+    fixture.assert_no_deaths();
+}
+
+pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
+    for text in [
+        "$NODE counts_sigterms & wait $!",
+        "setsid $NODE counts_sigterms & wait $!",
+        "trap 'kill $!; wait $!' TERM; $NODE counts_sigterms & wait $!",
+        "$NODE counts_sigterms; echo over",
+        "exec $NODE counts_sigterms",
+    ] {
+        let fixture = fixture(sandbox, text);
+        fixture.start();
+        let stopped = fixture
+            .processes
+            .terminate(N1, Duration::from_secs(10))
+            .unwrap();
+        assert!(stopped.in_order, "{text}: {stopped:?}");
+        assert!(
+            stopped.gone_after_us >= 150_000,
+            "{text}: the server was given time to exit"
+        );
+        assert_eq!(
+            fixture.log().matches("goodbye").count(),
+            1,
+            "{text}: {}",
+            fixture.log()
+        );
+        assert!(is_alone(), "{text}");
+        fixture.assert_no_deaths();
+    }
+}
+
+pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox, "$NODE ignores_sigterm & wait $!");
+    fixture.start();
+    let stopped = fixture
+        .processes
+        .terminate(N1, Duration::from_millis(200))
+        .unwrap();
+    assert!(!stopped.in_order, "{stopped:?}");
+    // The root's exit status is followed by a remark about the processes that were killed.
+    assert!(
+        stopped.status.starts_with("signal: 15 (SIGTERM),"),
+        "{stopped:?}"
+    );
+    assert!(is_alone());
+    fixture.assert_no_deaths();
+}
+
+pub(crate) fn kill_prevents_a_supervisor_from_respawning(sandbox: &Sandbox) {
+    // A supervisor, its workers, and a steady stream of short-lived children.
+    let text = "supervise() { while :; do $1; echo restarted; done; }
+        busy() { while :; do sleep 0.001; done; }
+        supervise busy & supervise \"$NODE works\" & setsid sh -c \"$NODE works & exit\"
+        echo ready; wait";
+    for _ in 0..10 {
+        let fixture = fixture(sandbox, text);
+        fixture.start();
+        support::eventually("both workers run", || {
+            fixture.log().matches("worker ").count() == 2
+        });
+        let _ = fixture.processes.kill(N1).unwrap();
+        assert!(is_alone(), "no process is left when kill returns");
+        assert!(!fixture.log().contains("restarted"), "{}", fixture.log());
+        fixture.assert_no_deaths();
+    }
+}
+
+pub(crate) fn kill_does_not_wake_the_children(sandbox: &Sandbox) {
+    if !can_run("bash", &["bash", "--version"]) {
+        return;
+    }
+    // With job control, each job has its own process group, which the root's exit orphans.
+    let text = r#"exec bash -c 'set -m; for job in $(seq 30); do
+        (trap "echo hangup" HUP; echo job; sleep 99 & wait) & done; echo ready; wait'"#;
+    for _ in 0..5 {
+        let fixture = fixture(sandbox, text);
+        fixture.start();
+        support::eventually("all jobs run", || {
+            fixture.log().matches("job").count() == 30
+        });
+        let _ = fixture.processes.kill(N1).unwrap();
+        assert!(!fixture.log().contains("hangup"), "{}", fixture.log());
+    }
+}
+
+pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox, "setsid $NODE listens & echo started");
+    let pid = fixture.start();
+    let server = logged(&fixture, "server ")[0];
+    support::eventually("the root process has exited", || thread_states(pid) == "Z");
+    let paused = fixture.processes.pause(N1).unwrap();
+    assert_eq!((paused.pid, paused.processes), (pid, 1));
+    assert_eq!(thread_states(server), "T");
+    fixture.processes.resume(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
+    assert!(!runs(server) && !exists(pid));
+    assert_eq!(fixture.processes.state(N1), State::Ended { pid });
+
+    fixture.start();
+    let server = logged(&fixture, "server ")[1];
+    let stopped = fixture
+        .processes
+        .terminate(N1, Duration::from_secs(10))
+        .unwrap();
+    assert!(stopped.in_order && !runs(server), "{stopped:?}");
+    fixture.assert_no_deaths();
+
+    let pid = fixture.start();
+    let server = logged(&fixture, "server ")[2];
+    support::eventually("the root process has exited", || thread_states(pid) == "Z");
+    kill(Pid::from_raw(server.try_into().unwrap()), Signal::SIGKILL).unwrap();
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    assert_eq!(exit.pid, pid);
+    // The root's exit status is followed by a remark about the daemon.
+    assert!(exit.status.starts_with("exit status: 0,"), "{exit:?}");
+}
+
+pub(crate) fn children_of_a_failed_root_are_killed(sandbox: &Sandbox) {
+    let fixture = fixture(
+        sandbox,
+        "setsid $NODE sleeps & while ! grep -q ready log; do :; done; exit 3",
+    );
+    let pid = fixture.start();
+    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    assert_eq!((exit.pid, exit.status.as_str()), (pid, "exit status: 3"));
+    support::eventually("no process is left", is_alone);
+}
+
+pub(crate) fn memory_limit_reaches_a_wrapped_server(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox, "$NODE sleeps & wait $!");
+    fixture.start();
+    let (had, limited) = (
+        fixture.processes.memory(N1).unwrap(),
+        fixture.processes.limit_memory(N1, 64 << 20).unwrap(),
+    );
+    assert_eq!((limited.had, limited.limit), (had, had + (64 << 20)));
+    assert!(fixture.processes.memory(N1).unwrap() >= had);
+    let limits = || {
+        let pids = fs::read_dir("/proc").unwrap();
+        let pids = pids.map(|entry| entry.unwrap().path().join("limits"));
+        let texts = pids.filter_map(|path| fs::read_to_string(path).ok());
+        let softs = texts.filter_map(|text| {
+            let line = text
+                .lines()
+                .find_map(|line| line.strip_prefix("Max data size"))?;
+            Some(line.split_whitespace().next()?.to_owned())
+        });
+        softs.filter(|soft| soft != "unlimited").count()
+    };
+    assert_eq!(limits(), 2, "the script and its server");
+    fixture.processes.allow_memory(N1).unwrap();
+    assert_eq!(limits(), 0);
+}
+
+pub(crate) fn allocation_failure_before_a_long_dump_explains_the_exit(sandbox: &Sandbox) {
+    let text = "echo ready; until [ -e fail ]; do sleep 0.01; done
+        echo mprotect: Cannot allocate memory; seq 5000
+        until [ -e exit ]; do sleep 0.01; done; exit 1";
+    for is_lifted_before_the_exit in [false, true] {
+        let mut triggers = None;
+        let fixture = Fixture::with(sandbox, |directory| {
+            triggers = Some(["fail", "exit"].map(|name| directory.join(name)));
+            script(directory, text)
+        });
+        let [fail, exit] = triggers.unwrap();
+        fixture.start();
+        let _ = fixture.processes.limit_memory(N1, 64 << 20).unwrap();
+        fs::write(fail, "").unwrap();
+        if is_lifted_before_the_exit {
+            support::eventually("the failure is logged", || {
+                fixture.processes.refused_memory(N1).is_some()
+            });
+            fixture.processes.allow_memory(N1).unwrap();
+        }
+        fs::write(exit, "").unwrap();
+        let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+        assert!(exit.mentions_out_of_memory(), "{exit:?}");
+    }
+}
+
+pub(crate) fn allocation_failure_of_a_respawned_server_is_reported(sandbox: &Sandbox) {
+    let fixture = fixture(
+        sandbox,
+        "echo ready; while :; do $NODE allocates; sleep 0.02; done",
+    );
+    fixture.start();
+    support::eventually("an allocation succeeds", || {
+        fixture.log().contains("allocated")
+    });
+    let limited = fixture.processes.limit_memory(N1, 1 << 20).unwrap();
+    let refused = || fixture.processes.refused_memory(N1);
+    support::eventually("an allocation fails", || refused().is_some());
+    assert!(refused().unwrap().contains("memory allocation of"));
+    let pid = limited.pid;
+    assert_eq!(fixture.processes.state(N1), State::Running { pid });
+    fixture.processes.allow_memory(N1).unwrap();
+    assert_eq!(refused(), None);
+}
+
+/// Holds 64 MiB while it runs a small server as its child.
+pub(crate) fn supervises(_: &[String]) {
+    let held = vec![1_u8; 64 << 20];
+    // Copy the executable, because limits are tracked by executable name.
+    let server = Path::new("server");
+    if !server.exists() {
+        fs::copy(std::env::current_exe().unwrap(), server).unwrap();
+    }
+    println!("ready");
+    let mut server = Command::new("./server");
+    server.args(["--case", "works"]).status().unwrap();
+    std::hint::black_box(held);
+}
+
+pub(crate) fn restarted_server_keeps_its_memory_limit(sandbox: &Sandbox) {
+    let fixture = fixture(sandbox, "exec $NODE supervises");
+    let server = |incarnation: usize| {
+        support::eventually("the server runs", || {
+            logged(&fixture, "worker ").len() == incarnation
+        });
+        logged(&fixture, "worker ")[incarnation - 1]
+    };
+    let limit = |pid| {
+        let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
+        let line = limits.lines().find(|line| line.starts_with("Max data"));
+        let soft = line.unwrap().split_whitespace().nth(3).unwrap();
+        soft.parse::<u64>().unwrap()
+    };
+    fixture.start();
+    let first = server(1);
+    fixture.processes.limit_memory(N1, 8 << 20).unwrap();
+    let before = limit(first);
+    assert!(
+        before < 64 << 20,
+        "the small server is limited to {before} bytes"
+    );
+    let _ = fixture.processes.kill(N1).unwrap();
+    fixture.start();
+    fixture.processes.limit_memory(N1, 64 << 20).unwrap();
+    let second = server(2);
+    let _ = fixture.processes.memory(N1).unwrap();
+    assert_eq!(
+        limit(second),
+        before,
+        "the server does not get its supervisor's limit"
+    );
+    fixture.processes.allow_memory(N1).unwrap();
+    let _ = fixture.processes.kill(N1).unwrap();
+    fixture.assert_no_deaths();
+}
+
+/// A script with three kinds of process: a child that calls exec, a forked child whose own children
+/// call exec, and the root after it calls exec.
+const CLOCKS: &str = "$NODE prints_the_time child & \
+                      (while :; do date +'date %s'; done) & \
+                      exec $NODE prints_the_time own";
+
+pub(crate) fn clock_skew_reaches_every_process(sandbox: &Sandbox) {
+    assert_clocks_agree(sandbox, |_, _| None);
+}
+
+/// A process can have only one seccomp listener, and the disk backend installs its own first.
+pub(crate) fn clock_skew_works_with_the_seccomp_disk_backend(sandbox: &Sandbox) {
+    assert_clocks_agree(sandbox, |directory, clocks| {
+        let (paths, faults) = ([(N1, directory.to_owned())], [DiskFaultKind::FsyncError]);
+        let disks = SeccompDisks::new(paths.into(), &faults.into()).unwrap();
+        let disks = disks.with_clocks(Arc::clone(clocks));
+        Some(Arc::new(move |node, command| disks.filter(node, command)))
+    });
+}
+
+fn assert_clocks_agree(
+    sandbox: &Sandbox,
+    prepare: impl FnOnce(&Path, &Arc<VdsoClocks>) -> Option<Prepare>,
+) {
+    let clocks = Arc::new(VdsoClocks::new([N1]));
+    let directory = tempfile::tempdir().unwrap();
+    let options = SpawnOptions {
+        prepare: prepare(directory.path(), &clocks),
+        clocks: Some(Arc::clone(&clocks)),
+    };
+    let fixture = Fixture::with_options(sandbox, &options, |directory| script(directory, CLOCKS));
+    let hour = Skew::Offset {
+        ns: 3_600_000_000_000,
+    };
+    let mut seen = 0;
+    for start in [None, Some(hour)] {
+        clocks.set(N1, start).unwrap();
+        let pid = fixture.processes.start(N1).unwrap();
+        // The initial skew must apply from each process's first line of output.
+        assert_all_are_ahead(&fixture, seen, 0, start.is_some());
+        for skew in [Some(hour), None, Some(hour)] {
+            let reading = clocks.set(N1, skew).unwrap().unwrap();
+            let hours = i64::from(skew.is_some());
+            let expected = (pid, hours * 3_600_000_000_000);
+            assert_eq!((reading.pid, reading.ahead_ns), expected);
+            seen = fixture.log().lines().count();
+            // Skip one line each, which may hold a time read before the change.
+            assert_all_are_ahead(&fixture, seen, 1, skew.is_some());
+        }
+        let _ = fixture.processes.kill(N1).unwrap();
+        seen = fixture.log().lines().count();
+    }
+}
+
+/// Asserts that all times logged after line `from` are one hour ahead if `an_hour` is true, and
+/// correct otherwise. Ignores the first `skip` times of each process.
+fn assert_all_are_ahead(fixture: &Fixture, from: usize, skip: usize, an_hour: bool) {
+    for prefix in ["own ", "child ", "date "] {
+        let logged = || {
+            let log = fixture.log();
+            // The last line may be incomplete.
+            let whole = log.rfind('\n').map_or("", |end| &log[..end]);
+            let lines = whole.lines().skip(from);
+            let logged = lines.filter_map(|line| line.strip_prefix(prefix)?.parse::<i64>().ok());
+            logged.skip(skip).collect::<Vec<_>>()
+        };
+        support::eventually("the process prints the time", || logged().len() > 3);
+        let ahead = logged()
+            .into_iter()
+            .map(|logged| (logged - now_s() + 1800).div_euclid(3600));
+        let ahead: BTreeSet<i64> = ahead.collect();
+        assert_eq!(ahead, [i64::from(an_hour)].into(), "{prefix}");
+    }
+}

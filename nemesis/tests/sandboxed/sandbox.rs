@@ -1,0 +1,586 @@
+//! Tests the sandbox from the outside: its isolation, its forwarding of signals and exit codes, and
+//! that it leaks nothing.
+
+mod remains;
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{BufRead, BufReader, Read, Write},
+    os::unix::process::CommandExt,
+    path::Path,
+    process::{Child, ChildStdout, Command, Stdio},
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    time::{Duration, Instant},
+};
+
+use nix::{
+    mount::{MsFlags, mount},
+    sys::{
+        signal::{SigSet, SigmaskHow, Signal, kill, raise},
+        termios::{LocalFlags, SetArg, tcgetattr, tcsetattr},
+    },
+    unistd::{Pid, dup2_stderr, dup2_stdin, dup2_stdout, geteuid, setsid, ttyname},
+};
+use ordeal_nemesis::{
+    Node,
+    network::{Network, Switch, SwitchOptions},
+    process::{Lifecycle, NodeCommand, Processes},
+    sandbox::{self, Sandbox},
+};
+use remains::EnvMarker;
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
+use crate::{cases, runner::Case, support};
+
+pub(crate) fn cases() -> Vec<Case> {
+    cases![
+        Inside harness_is_pid_2_and_isolated,
+        Inside orphans_are_reaped,
+        Outside exit_code_is_forwarded,
+        Outside killed_harness_exits_with_128_plus_signal,
+        Outside signals_are_forwarded_once_each,
+        Outside terminal_signals_reach_the_harness_once,
+        Outside multithreaded_process_is_rejected,
+        Outside exhausted_namespace_limit_is_diagnosed,
+        Outside masked_proc_is_diagnosed,
+        Outside unprivileged_user_gets_a_sandbox_or_a_diagnosis,
+        Outside killing_outer_leaks_nothing,
+        Outside killing_init_leaks_nothing,
+        Outside killing_the_harness_leaks_nothing,
+        Outside abrupt_harness_exit_leaks_nothing,
+        Outside killing_outer_during_startup_leaks_nothing,
+        Outside unprivileged_sandbox_leaks_nothing,
+        Program enters,
+        Program exits,
+        Program raises_sigkill,
+        Program prints_signals,
+        Program prints_signals_on_a_terminal,
+        Program starts_a_thread_first,
+        Program prints_enter_result,
+        Program enters_twice_with_no_limit_left,
+        Program enters_where_proc_is_masked,
+        Program is_busy,
+        Program blocks_signals,
+    ]
+}
+
+// ---------------------------------------------------------------- inside
+
+fn harness_is_pid_2_and_isolated(_: &Sandbox) {
+    assert_eq!(std::process::id(), 2);
+    let names = fs::read_dir("/proc")
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    let pids = names.filter_map(|name| name.to_str().and_then(|name| name.parse::<u32>().ok()));
+    assert_eq!(pids.collect::<Vec<_>>(), [1, 2]);
+    let links = fs::read_to_string("/proc/net/dev").unwrap();
+    let names: Vec<_> = links
+        .lines()
+        .skip(2)
+        .map(|line| line.split(':').next().unwrap().trim())
+        .collect();
+    assert!(
+        !names.contains(&"eth0"),
+        "the host's interfaces are visible: {names:?}"
+    );
+}
+
+fn orphans_are_reaped(_: &Sandbox) {
+    let shell = Command::new("/bin/sh")
+        .args(["-c", "sleep 0.01 & echo $!"])
+        .output()
+        .unwrap();
+    let orphan: u32 = String::from_utf8(shell.stdout)
+        .unwrap()
+        .trim()
+        .parse()
+        .unwrap();
+    support::eventually("the orphan is reaped", || {
+        !Path::new(&format!("/proc/{orphan}")).exists()
+    });
+}
+
+// ---------------------------------------------------------------- exit codes
+
+fn enters(_: &[String]) {
+    support::inside(|_| {});
+}
+
+fn exits(args: &[String]) {
+    let _sandbox = sandbox::enter().unwrap();
+    std::process::exit(args[0].parse().unwrap());
+}
+
+fn raises_sigkill(_: &[String]) {
+    let _sandbox = sandbox::enter().unwrap();
+    raise(Signal::SIGKILL).unwrap();
+}
+
+fn exit_code_is_forwarded() {
+    for code in [0, 1, 3, 70, 255] {
+        let status = support::case("exits")
+            .arg(code.to_string())
+            .status()
+            .unwrap();
+        assert_eq!(status.code(), Some(code));
+    }
+}
+
+fn killed_harness_exits_with_128_plus_signal() {
+    assert_eq!(
+        support::case("raises_sigkill").status().unwrap().code(),
+        Some(137)
+    );
+}
+
+// ---------------------------------------------------------------- signals
+
+/// Enters a sandbox and prints the name of each signal received. Exits after SIGQUIT.
+fn prints_signals(_: &[String]) {
+    let signals = [
+        Signal::SIGINT,
+        Signal::SIGTERM,
+        Signal::SIGHUP,
+        Signal::SIGQUIT,
+    ];
+    let signals: SigSet = signals.into_iter().collect();
+    let _sandbox = sandbox::enter().unwrap();
+    signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
+    println!("ready");
+    loop {
+        let signal = signals.wait().unwrap();
+        println!("{signal}");
+        if signal == Signal::SIGQUIT {
+            return;
+        }
+    }
+}
+
+fn start(command: &mut Command) -> (Child, BufReader<ChildStdout>) {
+    let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+    let output = BufReader::new(child.stdout.take().unwrap());
+    (child, output)
+}
+
+fn line(output: &mut impl BufRead) -> String {
+    let mut line = String::new();
+    output.read_line(&mut line).unwrap();
+    line.trim().to_owned()
+}
+
+fn pid(child: &Child) -> Pid {
+    Pid::from_raw(child.id().try_into().unwrap())
+}
+
+fn signals_are_forwarded_once_each() {
+    let (mut child, mut output) = start(&mut support::case("prints_signals"));
+    assert_eq!(line(&mut output), "ready");
+    for signal in [
+        Signal::SIGINT,
+        Signal::SIGTERM,
+        Signal::SIGHUP,
+        Signal::SIGINT,
+        Signal::SIGQUIT,
+    ] {
+        kill(pid(&child), signal).unwrap();
+        assert_eq!(line(&mut output), signal.as_str());
+    }
+    let mut rest = String::new();
+    output.read_to_string(&mut rest).unwrap();
+    assert_eq!(rest, "", "a signal was delivered twice");
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+}
+
+/// Makes `args[0]` the controlling terminal, with `TOSTOP` set, and continues as
+/// [`prints_signals`].
+fn prints_signals_on_a_terminal(args: &[String]) {
+    setsid().unwrap();
+    // The first terminal that a session leader opens becomes its controlling terminal.
+    let terminal = fs::OpenOptions::new()
+        .read(true)
+        .write(true)
+        .open(&args[0])
+        .unwrap();
+    let mut modes = tcgetattr(&terminal).unwrap();
+    modes
+        .local_flags
+        .insert(LocalFlags::TOSTOP | LocalFlags::ISIG);
+    modes.local_flags.remove(LocalFlags::ECHO);
+    tcsetattr(&terminal, SetArg::TCSANOW, &modes).unwrap();
+    dup2_stdin(&terminal).unwrap();
+    dup2_stdout(&terminal).unwrap();
+    dup2_stderr(&terminal).unwrap();
+    drop(terminal);
+    prints_signals(&[]);
+}
+
+fn terminal_signals_reach_the_harness_once() {
+    let pty = nix::pty::openpty(None, None).unwrap();
+    let path = ttyname(&pty.slave).unwrap();
+    let mut child = support::case("prints_signals_on_a_terminal")
+        .arg(&path)
+        .spawn()
+        .unwrap();
+    let mut keyboard = fs::File::from(pty.master);
+    let mut screen = BufReader::new(keyboard.try_clone().unwrap());
+    assert_eq!(
+        line(&mut screen),
+        "ready",
+        "the harness can write although it is not the foreground job"
+    );
+    keyboard.write_all(b"\x03").unwrap();
+    assert_eq!(line(&mut screen), "SIGINT");
+    keyboard.write_all(b"\x03").unwrap();
+    assert_eq!(line(&mut screen), "SIGINT");
+    keyboard.write_all(b"\x1c").unwrap();
+    assert_eq!(line(&mut screen), "SIGQUIT");
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+    // There must be no further output. Reading a closed terminal fails rather than returning EOF.
+    drop(pty.slave);
+    let mut rest = String::new();
+    let _ = screen.read_to_string(&mut rest);
+    assert_eq!(rest, "", "a signal was delivered twice");
+}
+
+// ---------------------------------------------------------------- errors
+
+fn starts_a_thread_first(_: &[String]) {
+    std::thread::spawn(|| {
+        loop {
+            std::thread::park();
+        }
+    });
+    println!("{:?}", sandbox::enter().unwrap_err());
+}
+
+fn prints_enter_result(_: &[String]) {
+    match sandbox::enter() {
+        Ok(sandbox) => println!("inside, rootless: {}", sandbox.is_rootless()),
+        Err(error) => println!("{error:?}"),
+    }
+}
+
+/// Drops `CAP_SYS_ADMIN`, so that creating namespaces requires a user namespace.
+fn drop_sys_admin() {
+    let mut sets = capabilities(None).unwrap();
+    sets.effective.remove(CapabilitySet::SYS_ADMIN);
+    sets.permitted.remove(CapabilitySet::SYS_ADMIN);
+    set_capabilities(None, sets).unwrap();
+}
+
+/// Exhausts the user namespace limit, which is private to the outer sandbox, and tries to nest
+/// another.
+fn enters_twice_with_no_limit_left(_: &[String]) {
+    drop_sys_admin();
+    let sandbox = sandbox::enter().unwrap();
+    assert!(sandbox.is_rootless());
+    fs::write("/proc/sys/user/max_user_namespaces", "0").unwrap();
+    drop_sys_admin();
+    println!("{:?}", sandbox::enter().unwrap_err());
+}
+
+fn enters_where_proc_is_masked(_: &[String]) {
+    let _sandbox = sandbox::enter().unwrap();
+    mount(
+        Some("mask"),
+        "/proc/sys",
+        Some("tmpfs"),
+        MsFlags::empty(),
+        None::<&str>,
+    )
+    .unwrap();
+    drop_sys_admin();
+    println!("{:?}", sandbox::enter().unwrap_err());
+}
+
+fn stdout_of(command: &mut Command) -> String {
+    let output = command.stderr(Stdio::inherit()).output().unwrap();
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+/// Returns true if `output` is the `Debug` form of `SandboxError::Forbidden`.
+fn is_forbidden(output: &str) -> bool {
+    output.starts_with("Forbidden(")
+}
+
+fn multithreaded_process_is_rejected() {
+    assert_eq!(
+        stdout_of(&mut support::case("starts_a_thread_first")),
+        "Threads(2)"
+    );
+}
+
+fn exhausted_namespace_limit_is_diagnosed() {
+    let output = stdout_of(&mut support::case("enters_twice_with_no_limit_left"));
+    assert!(
+        is_forbidden(&output) && output.contains("user.max_user_namespaces"),
+        "{output}"
+    );
+}
+
+fn masked_proc_is_diagnosed() {
+    let output = stdout_of(&mut support::case("enters_where_proc_is_masked"));
+    assert!(
+        is_forbidden(&output) && output.contains("systempaths=unconfined"),
+        "{output}"
+    );
+}
+
+/// Returns a command that runs the case `name` as an unprivileged user. It goes through `/proc`,
+/// because that user may not have access to this binary's directory.
+fn unprivileged(name: &str) -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command
+        .args(["--case", name])
+        .stdin(Stdio::null())
+        .current_dir("/");
+    if geteuid().is_root() {
+        command.uid(12_345).gid(12_345);
+    }
+    command
+}
+
+fn unprivileged_user_gets_a_sandbox_or_a_diagnosis() {
+    let output = stdout_of(&mut unprivileged("prints_enter_result"));
+    assert!(
+        output == "inside, rootless: true" || is_forbidden(&output),
+        "{output}"
+    );
+}
+
+// ---------------------------------------------------------------- leaks
+
+/// Runs a harness with a network, a mount and nodes that block signals. Prints its namespaces.
+fn is_busy(_: &[String]) {
+    let sandbox = sandbox::enter().unwrap();
+    let signals: SigSet = [Signal::SIGUSR1].into_iter().collect();
+    signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
+    mount(
+        Some("busy"),
+        "/mnt",
+        Some("tmpfs"),
+        MsFlags::empty(),
+        None::<&str>,
+    )
+    .unwrap();
+    for kind in ["pid", "mnt", "net", "uts", "ipc"] {
+        println!(
+            "{}",
+            fs::read_link(format!("/proc/self/ns/{kind}"))
+                .unwrap()
+                .display()
+        );
+    }
+    let switch = match Switch::create(&sandbox, 3, &SwitchOptions::default()) {
+        Ok(switch) => switch,
+        Err(error) => return println!("no switch: {error:?}"),
+    };
+    let mut commands = BTreeMap::new();
+    for node in Node::first(3) {
+        let namespace = || fs::read_link("/proc/thread-self/ns/net").unwrap();
+        let namespace = switch
+            .namespace(node)
+            .spawn("read namespace", namespace)
+            .unwrap()
+            .join()
+            .unwrap();
+        println!("{}", namespace.display());
+        commands.insert(
+            node,
+            NodeCommand {
+                program: "/proc/self/exe".into(),
+                args: vec!["--case".into(), "blocks_signals".into()],
+                env: Vec::new(),
+                cwd: "/".into(),
+                log: format!("/mnt/{node}.log").into(),
+            },
+        );
+    }
+    let processes = Processes::new(&switch, commands, |exit| panic!("{exit:?}"));
+    for node in Node::first(3) {
+        processes.start(node).unwrap();
+        let log = format!("/mnt/{node}.log");
+        support::eventually("the node and its child have started", || {
+            fs::read_to_string(&log)
+                .unwrap()
+                .matches("blocking")
+                .count()
+                == 2
+        });
+    }
+    println!("ready");
+    signals.wait().unwrap();
+    // Exit without cleaning up the nodes, the network or the mount.
+    std::process::exit(5);
+}
+
+/// Blocks all signals, and starts a child that does the same in its own session.
+fn blocks_signals(args: &[String]) {
+    SigSet::all()
+        .thread_swap_mask(SigmaskHow::SIG_BLOCK)
+        .unwrap();
+    let mut child = None;
+    if args.is_empty() {
+        let mut again = Command::new("/proc/self/exe");
+        child = Some(
+            again
+                .args(["--case", "blocks_signals", "child"])
+                .spawn()
+                .unwrap(),
+        );
+    } else {
+        setsid().unwrap();
+    }
+    println!("blocking");
+    // Neither process ever exits voluntarily.
+    if let Some(mut child) = child {
+        child.wait().unwrap();
+    }
+    loop {
+        std::thread::park();
+    }
+}
+
+/// A running sandbox, and the information needed to detect its leaks.
+struct Busy {
+    outer: Child,
+    marker: EnvMarker,
+    namespaces: Vec<String>,
+    before: remains::HostState,
+}
+
+impl Busy {
+    fn start(mut command: Command) -> Result<Self, String> {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let marker = EnvMarker::new(COUNT.fetch_add(1, Relaxed));
+        let before = remains::HostState::capture();
+        let (outer, mut output) = start(marker.put_on(&mut command));
+        let mut namespaces = Vec::new();
+        loop {
+            let line = line(&mut output);
+            match line.as_str() {
+                "ready" => break,
+                line if line.contains(":[") => namespaces.push(line.to_owned()),
+                "" => return Err("the process exited early".to_owned()),
+                other => return Err(other.to_owned()),
+            }
+        }
+        let busy = Self {
+            outer,
+            marker,
+            namespaces,
+            before,
+        };
+        assert_eq!(busy.namespaces.len(), 8);
+        assert_eq!(
+            busy.marker.processes().len(),
+            9,
+            "outer, init, harness, 3 nodes, 3 children"
+        );
+        assert!(!remains::holders(&busy.namespaces).is_empty());
+        Ok(busy)
+    }
+
+    /// Returns the pids of the outer, init and harness processes.
+    fn line(&self) -> [Pid; 3] {
+        let init = remains::only_child(self.outer.id());
+        let harness = remains::children(init).into_iter().min().unwrap();
+        [self.outer.id(), init, harness].map(|pid| Pid::from_raw(pid.try_into().unwrap()))
+    }
+
+    fn assert_nothing_is_left_after(mut self, signal: Signal, victim: usize) -> i32 {
+        let victim = self.line()[victim];
+        let began = Instant::now();
+        kill(victim, signal).unwrap();
+        loop {
+            let processes = self.marker.processes();
+            let holders = remains::holders(&self.namespaces);
+            let after = remains::HostState::capture();
+            if processes.is_empty() && holders.is_empty() && after == self.before {
+                break;
+            }
+            assert!(
+                began.elapsed() < Duration::from_secs(1),
+                "left after 1 s: processes {processes:?}, holders {holders:?}, {after:?}"
+            );
+        }
+        eprintln!("nothing left after {:?}", began.elapsed());
+        let status = self.outer.wait().unwrap();
+        std::os::unix::process::ExitStatusExt::into_raw(status)
+    }
+}
+
+const SIGKILLED: i32 = 9;
+
+fn exit_code(code: i32) -> i32 {
+    code << 8
+}
+
+fn killing_outer_leaks_nothing() {
+    let busy = Busy::start(support::case("is_busy")).unwrap();
+    assert_eq!(
+        busy.assert_nothing_is_left_after(Signal::SIGKILL, 0),
+        SIGKILLED
+    );
+}
+
+fn killing_init_leaks_nothing() {
+    let busy = Busy::start(support::case("is_busy")).unwrap();
+    assert_eq!(
+        busy.assert_nothing_is_left_after(Signal::SIGKILL, 1),
+        exit_code(137)
+    );
+}
+
+fn killing_the_harness_leaks_nothing() {
+    let busy = Busy::start(support::case("is_busy")).unwrap();
+    assert_eq!(
+        busy.assert_nothing_is_left_after(Signal::SIGKILL, 2),
+        exit_code(137)
+    );
+}
+
+fn abrupt_harness_exit_leaks_nothing() {
+    let busy = Busy::start(support::case("is_busy")).unwrap();
+    assert_eq!(
+        busy.assert_nothing_is_left_after(Signal::SIGUSR1, 2),
+        exit_code(5)
+    );
+}
+
+fn unprivileged_sandbox_leaks_nothing() {
+    match Busy::start(unprivileged("is_busy")) {
+        Ok(busy) => {
+            assert_eq!(
+                busy.assert_nothing_is_left_after(Signal::SIGKILL, 2),
+                exit_code(137)
+            );
+        }
+        // An unprivileged user may lack access to TUN devices.
+        Err(why) => assert!(why.starts_with("no switch: Tun "), "{why}"),
+    }
+}
+
+fn killing_outer_during_startup_leaks_nothing() {
+    for round in 0..40 {
+        let marker = EnvMarker::new(1000 + round);
+        let mut outer = marker
+            .put_on(&mut support::case("is_busy"))
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap();
+        // The delays range from before the first instruction to after the setup.
+        std::thread::sleep(Duration::from_micros(u64::from(round) * 700));
+        outer.kill().unwrap();
+        let killed = Instant::now();
+        while !marker.processes().is_empty() {
+            assert!(
+                killed.elapsed() < Duration::from_secs(1),
+                "round {round}: {:?}",
+                marker.processes()
+            );
+        }
+        outer.wait().unwrap();
+    }
+}

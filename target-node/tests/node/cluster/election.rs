@@ -1,0 +1,30 @@
+//! Tests of elections with pre-vote and check-quorum enabled.
+
+use serde_json::json;
+
+use super::process::{Cluster, eventually};
+
+pub(crate) fn cases() -> Vec<crate::Case> {
+    cases![isolated_leader_steps_down_without_raising_its_term,]
+}
+
+fn isolated_leader_steps_down_without_raising_its_term() {
+    let flags = ["--pre-vote", "on", "--check-quorum", "on"];
+    let mut cluster = Cluster::start(3, &flags);
+    let leader = cluster.leader();
+    let before = cluster.node(leader).status().unwrap();
+    assert_eq!(before["modes"]["check_quorum"], json!(true));
+    cluster.node(leader).put("x", &json!(0)).ok();
+    let others: Vec<usize> = (1..=3).filter(|&id| id != leader).collect();
+    others.iter().for_each(|&id| cluster.kill(id));
+    let after = eventually("the isolated leader starts a pre-vote", || {
+        let status = cluster.node(leader).status()?;
+        (status["role"] == "pre_candidate").then_some(status)
+    });
+    assert_eq!(after["term"], before["term"]);
+    let rejected = cluster.node(leader).put("x", &json!(1));
+    assert_eq!(rejected.error(), (503, "NO_LEADER", true));
+    cluster.restart(others[0]);
+    cluster.leader();
+    assert_eq!(cluster.node(leader).get("x").ok()["value"], json!(0));
+}

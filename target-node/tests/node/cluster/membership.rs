@@ -1,0 +1,465 @@
+//! Tests of membership changes with each algorithm, taking effect on append or on apply.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Stdio;
+
+use serde_json::{Value, json};
+use target_node::trace::Record;
+use target_node::trace::audit::audit;
+
+use super::process::{Cluster, Node, eventually, node_command};
+use super::trace::wait_for_truncation;
+
+pub(crate) fn cases() -> Vec<crate::Case> {
+    cases![
+        initial_voters_must_match_and_persist_across_restarts,
+        nodes_join_and_leave_without_disruption,
+        readded_node_with_empty_disk_catches_up,
+        removed_leader_commits_its_removal_and_steps_down,
+        multi_node_change_requires_joint_consensus,
+        truncated_membership_change_is_rolled_back,
+        direct_change_causes_split_brain_unlike_joint_consensus,
+        traces_of_membership_changes_pass_the_audit,
+    ]
+}
+
+const ALGORITHMS: [&str; 3] = ["joint", "single", "direct-unsafe"];
+const EFFECTS: [&str; 2] = ["append", "apply"];
+
+/// Starts a cluster in which nodes 1 to 3 are voters and the other nodes wait to be added.
+fn start(size: usize, algorithm: &'static str, effect: &'static str) -> Cluster {
+    Cluster::start_each(size, |id| {
+        let role: &[&str] = match id {
+            1..=3 => &["--initial-voters", "1,2,3"],
+            _ => &["--join"],
+        };
+        let flags = ["--conf-change", algorithm, "--conf-effective", effect];
+        [&flags[..], role].concat()
+    })
+}
+
+/// Retries a membership change until it is accepted. Every rejection must be a definite
+/// `CONFCHANGE_*` error.
+fn change(node: &Node, path: &str, body: &Value) {
+    eventually("the membership change is accepted", || {
+        let response = node.admin_post(path, body);
+        if response.status == 200 {
+            return Some(());
+        }
+        let (status, code, definite) = response.error();
+        assert!(
+            (status, definite) == (409, true),
+            "{path}: {}",
+            response.body
+        );
+        assert!(code.starts_with("CONFCHANGE_"), "{path}: {code}");
+        None
+    });
+}
+
+/// Waits until the nodes in `ids` have the given voters and learners, and no joint configuration.
+fn wait_for(cluster: &Cluster, ids: &[usize], voters: &[usize], learners: &[usize]) {
+    for &id in ids {
+        eventually("the node has the expected configuration", || {
+            let status = cluster.node(id).status()?;
+            let current_learners = status.get("learners").cloned().unwrap_or(json!([]));
+            let matches = status["voters"] == json!(voters) && current_learners == json!(learners);
+            (matches && status.get("outgoing").is_none()).then_some(())
+        });
+    }
+}
+
+fn term(node: &Node) -> u64 {
+    node.status().unwrap()["term"].as_u64().unwrap()
+}
+
+/// Checks that the removed node `outsider` rejects all requests and cannot disrupt the cluster.
+fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
+    let node = cluster.node(outsider);
+    eventually("the removed node reports NOT_MEMBER", || {
+        let rejected = node.put("x", &json!("outside"));
+        (rejected.status != 200 && rejected.error() == (421, "NOT_MEMBER", true)).then_some(())
+    });
+    assert_eq!(node.get("x").error(), (421, "NOT_MEMBER", true));
+    let local = json!({"key": "x", "consistency": "local"});
+    let read = node.post("/v1/kv/get", &local);
+    assert_eq!(read.error(), (421, "NOT_MEMBER", true));
+
+    let leader = cluster.leader_of(members);
+    let before = term(cluster.node(leader));
+    // Make the removed node's election timer expire often, and also force it to campaign.
+    node.admin_post("/v1/admin/clock", &json!({"rate": 50.0}))
+        .ok();
+    for number in 0..20 {
+        let _ = node.admin_post("/v1/admin/campaign", &json!({"pre": false}));
+        let put = cluster.node(leader).put("y", &json!(number));
+        assert_eq!(
+            put.status,
+            200,
+            "{}\n{}\n{}",
+            put.body,
+            cluster.log(leader),
+            cluster.log(outsider)
+        );
+    }
+    node.admin_post("/v1/admin/clock", &json!({"rate": 1.0}))
+        .ok();
+    assert_eq!(cluster.leader_of(members), leader);
+    assert_eq!(term(cluster.node(leader)), before);
+}
+
+/// Checks that a learner can become the leader neither by a transfer nor by campaigning.
+fn check_learner(cluster: &Cluster, leader: usize, learner: usize) {
+    let transfer = json!({"to": learner});
+    let responses = [
+        cluster
+            .node(leader)
+            .admin_post("/v1/cluster/transfer", &transfer),
+        cluster
+            .node(learner)
+            .admin_post("/v1/admin/campaign", &Value::Null),
+    ];
+    for rejected in responses {
+        assert_eq!(
+            rejected.error(),
+            (409, "LEARNER", true),
+            "{}",
+            rejected.body
+        );
+    }
+}
+
+/// Nodes with different initial voters are separate clusters, even if the cluster name is the same.
+/// Restarting a node with other flags does not change its initial voters.
+fn initial_voters_must_match_and_persist_across_restarts() {
+    let mut cluster = Cluster::start_each(3, |id| match id {
+        1 | 2 => vec!["--initial-voters", "1,2"],
+        _ => vec!["--initial-voters", "1,2,3"],
+    });
+    let leader = cluster.leader_of(&[1, 2]);
+    cluster.node(leader).put("x", &json!(1)).ok();
+    for id in [1, 3] {
+        eventually("the node logs both sets of initial voters", || {
+            cluster
+                .has_log_line(id, &["{1, 2}", "{1, 2, 3}"])
+                .then_some(())
+        });
+    }
+    assert!(cluster.node(3).status().unwrap().get("leader").is_none());
+
+    // Stop node 3 for a moment, because rejecting it logs the same two sets.
+    cluster.kill(3);
+    cluster.stop(1);
+    cluster.restart_with(1, &["--initial-voters", "3"]);
+    eventually("the node logs its stored and ignored voters", || {
+        cluster
+            .has_log_line(1, &["{1, 2}", "{1, 2, 3}"])
+            .then_some(())
+    });
+    cluster.restart(3);
+    let leader = cluster.leader_of(&[1, 2]);
+    assert_eq!(
+        cluster.node(leader).status().unwrap()["voters"],
+        json!([1, 2])
+    );
+    assert_eq!(cluster.node(1).get("x").ok()["value"], 1);
+}
+
+fn nodes_join_and_leave_without_disruption() {
+    for algorithm in ALGORITHMS {
+        for effect in EFFECTS {
+            let cluster = start(4, algorithm, effect);
+            let leader = cluster.leader_of(&[1, 2, 3]);
+            let node = cluster.node(leader);
+            node.put("x", &json!("kept")).ok();
+            assert!(cluster.node(4).status().unwrap().get("leader").is_none());
+
+            change(node, "/v1/cluster/add-learner", &json!({"id": 4}));
+            wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3], &[4]);
+            let local = json!({"key": "x", "consistency": "local"});
+            eventually("the learner has the log", || {
+                let read = cluster.node(4).post("/v1/kv/get", &local);
+                (read.status == 200 && read.body["value"] == "kept").then_some(())
+            });
+            check_learner(&cluster, leader, 4);
+            change(node, "/v1/cluster/promote", &json!({"id": 4}));
+            wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
+
+            let removed = leader % 3 + 1;
+            let remaining: Vec<usize> = (1..=4).filter(|&id| id != removed).collect();
+            change(node, "/v1/cluster/remove", &json!({"id": removed}));
+            wait_for(&cluster, &remaining, &remaining, &[]);
+            check_outside(&cluster, removed, &remaining);
+
+            // Add the removed node again, with its old data.
+            change(node, "/v1/cluster/add-learner", &json!({"id": removed}));
+            change(node, "/v1/cluster/promote", &json!({"id": removed}));
+            wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
+            eventually("the re-added node serves reads", || {
+                let read = cluster.node(removed).get("y");
+                (read.status == 200 && read.body["value"] == 19).then_some(())
+            });
+        }
+    }
+}
+
+/// The leader keeps replicating to a removed node for two election timeouts. If the node is added
+/// again in that time, the leader must not rely on its earlier progress.
+fn readded_node_with_empty_disk_catches_up() {
+    let mut cluster = start(4, "joint", "append");
+    let leader = cluster.leader_of(&[1, 2, 3]);
+    change(
+        cluster.node(leader),
+        "/v1/cluster/add-voter",
+        &json!({"id": 4}),
+    );
+    wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
+    cluster.node(leader).put("x", &json!("kept")).ok();
+    cluster.kill(4);
+    let data = cluster.data(4);
+    fs::remove_dir_all(&data).unwrap();
+    change(
+        cluster.node(leader),
+        "/v1/cluster/remove",
+        &json!({"id": 4}),
+    );
+    change(
+        cluster.node(leader),
+        "/v1/cluster/add-voter",
+        &json!({"id": 4}),
+    );
+    cluster.restart(4);
+    wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
+    eventually("the node catches up", || {
+        let local = json!({"key": "x", "consistency": "local"});
+        let read = cluster.node(4).post("/v1/kv/get", &local);
+        (read.status == 200 && read.body["value"] == "kept").then_some(())
+    });
+}
+
+fn removed_leader_commits_its_removal_and_steps_down() {
+    for algorithm in ALGORITHMS {
+        for effect in EFFECTS {
+            let cluster = start(3, algorithm, effect);
+            let first = cluster.leader();
+            cluster.node(first).put("x", &json!(1)).ok();
+            let remaining: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
+            change(
+                cluster.node(first),
+                "/v1/cluster/remove",
+                &json!({"id": first}),
+            );
+            wait_for(&cluster, &remaining, &remaining, &[]);
+            let second = cluster.leader_of(&remaining);
+            assert_ne!(second, first);
+            assert_eq!(cluster.node(second).get("x").ok()["value"], 1);
+            cluster.node(second).put("x", &json!(2)).ok();
+            check_outside(&cluster, first, &remaining);
+        }
+    }
+}
+
+fn multi_node_change_requires_joint_consensus() {
+    for effect in EFFECTS {
+        let cluster = start(5, "joint", effect);
+        let leader = cluster.leader_of(&[1, 2, 3]);
+        cluster.node(leader).put("x", &json!(1)).ok();
+        let voters = [leader, 4, 5];
+        let mut sorted = voters;
+        sorted.sort_unstable();
+        change(
+            cluster.node(leader),
+            "/v1/cluster/change",
+            &json!({"voters": voters}),
+        );
+        wait_for(&cluster, &voters, &sorted, &[]);
+        assert_eq!(cluster.node(4).get("x").ok()["value"], 1);
+        let removed = leader % 3 + 1;
+        check_outside(&cluster, removed, &voters);
+
+        let cluster = start(5, "single", effect);
+        let leader = cluster.leader_of(&[1, 2, 3]);
+        let node = cluster.node(leader);
+        node.put("x", &json!(1)).ok();
+        let rejected = node.admin_post("/v1/cluster/change", &json!({"voters": [1, 4, 5]}));
+        assert_eq!(rejected.error(), (400, "INVALID", true));
+        for (path, body) in [
+            ("/v1/cluster/promote", json!({"id": 2})),
+            ("/v1/cluster/remove", json!({"id": 4})),
+            ("/v1/cluster/add-learner", json!({"id": 9})),
+            ("/v1/cluster/change", json!({"voters": []})),
+        ] {
+            let rejected = node.admin_post(path, &body);
+            assert_eq!(rejected.error(), (400, "INVALID", true), "{path}");
+        }
+        let follower = cluster.node(leader % 3 + 1);
+        let rejected = follower.admin_post("/v1/cluster/add-voter", &json!({"id": 4}));
+        assert_eq!(rejected.error(), (421, "NOT_LEADER", true));
+    }
+}
+
+/// Returns the last log index in the data directory `data`, according to `inspect`.
+fn last_on_disk(data: &Path) -> Value {
+    let mut command = node_command();
+    let output = command
+        .arg("inspect")
+        .arg(data)
+        .stdout(Stdio::piped())
+        .output();
+    let report: Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+    report["last"]["index"].clone()
+}
+
+/// An uncommitted change that only the leader has blocks the next change. If a new leader truncates
+/// it, the previous configuration applies again.
+fn truncated_membership_change_is_rolled_back() {
+    for algorithm in ALGORITHMS {
+        for effect in EFFECTS {
+            let mut cluster = start(4, algorithm, effect);
+            let first = cluster.leader_of(&[1, 2, 3]);
+            let node = cluster.node(first);
+            node.put("x", &json!(1)).ok();
+            let lost = json!({"action": "drop", "types": ["append"]});
+            node.admin_post("/v1/admin/net-rules", &lost).ok();
+            let status = node
+                .admin_post("/v1/cluster/add-voter", &json!({"id": 4}))
+                .ok();
+            let is_in_effect = status["voters"] == json!([1, 2, 3, 4]);
+            assert_eq!(is_in_effect, effect == "append", "{status}");
+            let second = node.admin_post("/v1/cluster/remove", &json!({"id": 4}));
+            assert_eq!(second.error(), (409, "CONFCHANGE_PENDING", true));
+
+            // Wait until the entry is durable, or the crash would leave nothing to truncate.
+            let last = node.status().unwrap()["last"].clone();
+            let data = cluster.data(first);
+            eventually("the change is on the leader's disk", || {
+                (last_on_disk(&data) == last).then_some(())
+            });
+            cluster.kill(first);
+            let others: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
+            let next = cluster.leader_of(&others);
+            cluster.node(next).put("x", &json!(2)).ok();
+            let trace = cluster.dir.path().join("trace.ndjson");
+            cluster.restart_with(first, &["--trace", trace.to_str().unwrap()]);
+            wait_for(&cluster, &[1, 2, 3], &[1, 2, 3], &[]);
+            wait_for_truncation(&trace);
+            eventually("the old leader reads the new value", || {
+                let read = cluster.node(first).get("x");
+                (read.status == 200 && read.body["value"] == 2).then_some(())
+            });
+            // Node 4 may have received heartbeats, but no entries.
+            assert_eq!(cluster.node(4).status().unwrap()["last"], 0);
+        }
+    }
+}
+
+/// Partitions the leader and nodes 4 and 5 from the other two voters, and changes the voters to the
+/// leader's side. Returns whether the old majority and the new one each acknowledge a write.
+fn split(algorithm: &'static str) -> (bool, bool) {
+    let cluster = start(5, algorithm, "append");
+    let leader = cluster.leader_of(&[1, 2, 3]);
+    let others: Vec<usize> = (1..=3).filter(|&id| id != leader).collect();
+    cluster.node(leader).put("x", &json!(0)).ok();
+    for &id in &others {
+        // Drop messages between the two sides in both directions.
+        let drop_incoming = json!({"action": "drop", "on": "receive", "from": [leader]});
+        cluster
+            .node(id)
+            .admin_post("/v1/admin/net-rules", &drop_incoming)
+            .ok();
+        let drop_outgoing = json!({"action": "drop", "on": "receive", "from": [id]});
+        cluster
+            .node(leader)
+            .admin_post("/v1/admin/net-rules", &drop_outgoing)
+            .ok();
+        for new in [4, 5] {
+            cluster
+                .node(new)
+                .admin_post("/v1/admin/net-rules", &drop_outgoing)
+                .ok();
+            let drop_incoming = json!({"action": "drop", "on": "receive", "from": [new]});
+            cluster
+                .node(id)
+                .admin_post("/v1/admin/net-rules", &drop_incoming)
+                .ok();
+        }
+    }
+    let voters = json!({"voters": [leader, 4, 5]});
+    cluster
+        .node(leader)
+        .admin_post("/v1/cluster/change", &voters)
+        .ok();
+    let old = cluster.leader_of(&others);
+    let puts = |id: usize, value: &str| cluster.node(id).put("x", &json!(value)).status == 200;
+    let acknowledged = (puts(old, "old"), puts(leader, "new"));
+    heal_and_converge(&cluster);
+    acknowledged
+}
+
+/// Heals the partition and waits until all voters follow one leader. One side's acknowledged writes
+/// may be lost, but no process may exit.
+fn heal_and_converge(cluster: &Cluster) {
+    for id in 1..=5 {
+        let node = cluster.node(id);
+        node.admin("DELETE", "/v1/admin/net-rules", &Value::Null)
+            .ok();
+    }
+    eventually("all voters follow the same leader", || {
+        let statuses = (1..=5).map(|id| cluster.node(id).status());
+        let statuses: Vec<Value> = statuses.collect::<Option<_>>()?;
+        let latest = statuses
+            .iter()
+            .max_by_key(|status| status["term"].as_u64())?;
+        let voters = latest["voters"].as_array()?;
+        let inside = statuses
+            .iter()
+            .filter(|status| voters.contains(&status["id"]));
+        let view = |status: &Value| (status["term"].clone(), status["leader"].clone());
+        let views: BTreeSet<String> = inside.map(|status| format!("{:?}", view(status))).collect();
+        (views.len() == 1 && latest["leader"].is_u64()).then_some(())
+    });
+}
+
+fn direct_change_causes_split_brain_unlike_joint_consensus() {
+    assert_eq!(split("direct-unsafe"), (true, true));
+    assert_eq!(split("joint"), (true, false));
+}
+
+fn traces_of_membership_changes_pass_the_audit() {
+    for effect in EFFECTS {
+        let dir = tempfile::tempdir().unwrap();
+        let file = |id: usize| dir.path().join(format!("n{id}.trace"));
+        let cluster = start(5, "joint", effect);
+        for id in 1..=5 {
+            let trace = json!({"on": true, "file": file(id)});
+            let node = cluster.node(id);
+            eventually("the node starts", || node.status());
+            node.admin_post("/v1/admin/trace", &trace).ok();
+        }
+        let leader = cluster.leader_of(&[1, 2, 3]);
+        let node = cluster.node(leader);
+        node.put("x", &json!(1)).ok();
+        let voters = [leader, 4, 5];
+        change(node, "/v1/cluster/change", &json!({"voters": voters}));
+        let mut sorted = voters;
+        sorted.sort_unstable();
+        wait_for(&cluster, &voters, &sorted, &[]);
+        node.put("x", &json!(2)).ok();
+        // The nodes are still writing, so the last line may be incomplete.
+        let read = |id| {
+            let text = fs::read_to_string(file(id)).unwrap();
+            let complete = text.rfind('\n').map_or(0, |end| end + 1);
+            text[..complete].to_owned()
+        };
+        let lines: Vec<String> = (1..=5).map(read).collect();
+        let lines = lines.iter().flat_map(|text| text.lines());
+        let records: Vec<Record> = lines
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
+        let found = audit(records);
+        assert!(found.findings.is_empty(), "{:?}", found.findings);
+        assert!(found.commits > 3, "{found:?}");
+    }
+}

@@ -1,0 +1,251 @@
+//! Simulates the primary-backup and quorum modes in virtual time. The linearizability checker
+//! checks the client histories, and assertions check internal invariants.
+//!
+//! | mode | without promotions | with promotions at arbitrary times |
+//! |---|---|---|
+//! | sync | linearizable, no lost writes | linearizable, no lost writes |
+//! | semisync, async | linearizable, no lost writes | loses writes that the promoted node lacks |
+//! | quorum, `abd`, R + W > N | linearizable | – |
+//! | other quorum settings | not linearizable | – |
+//!
+//! Writes that an old primary acknowledges after its successor's promotion can also be lost.
+//!
+//! A guarantee must hold for every seed. Each documented weakness must appear for at least one of
+//! the same seeds, which shows that the simulation can detect it. Set `ORDEAL_SEEDS=FROM..TO` to
+//! run other seeds.
+
+mod counterexample;
+mod primary_backup;
+mod quorum;
+mod world;
+
+use std::ops::Range;
+
+use ordeal_checker::budget::Budget;
+use ordeal_checker::linearizability::check;
+use ordeal_checker::model::{CasRegister, PerKey};
+use ordeal_checker::verdict::Validity;
+use target_node::primary_backup::Acknowledge;
+use target_node::quorum::Repair;
+use world::{ClientHistory, Environment, World};
+
+pub(crate) fn cases() -> Vec<crate::Case> {
+    cases![
+        primary_backup_is_linearizable_without_promotions,
+        sync_loses_no_writes_under_promotions,
+        semisync_and_async_lose_only_unreplicated_writes,
+        abd_with_overlapping_quorums_is_linearizable,
+        linearizability_requires_both_abd_and_overlap,
+        read_repair_prevents_new_old_inversion,
+        simulation_is_deterministic,
+    ]
+}
+
+/// Returns the seeds to simulate. The default is already the full set of 150.
+fn seeds() -> Range<u64> {
+    crate::seeds::select(150, 150)
+}
+
+fn check_history(history: &ClientHistory) -> (Validity, String) {
+    let model = PerKey::<u8, _>::new(CasRegister);
+    let result = check(&model, history, &Budget::default());
+    (result.validity(), result.explain().unwrap_or_default())
+}
+
+/// Returns the number of successful operations. A history without any is trivially linearizable.
+fn successful(history: &ClientHistory) -> usize {
+    let operations = history.operations().iter();
+    operations
+        .filter(|operation| operation.outcome().ok().is_some())
+        .count()
+}
+
+const SEMISYNC: Acknowledge = Acknowledge::One { patience_ticks: 20 };
+
+/// The totals over all seeds of one configuration.
+#[derive(Debug, Default)]
+struct Totals {
+    successful: usize,
+    invalid: usize,
+    lost: usize,
+    fallbacks: u64,
+    rebuilt: u64,
+    installed: u64,
+}
+
+/// Simulates a primary-backup mode for all seeds and asserts the properties that must always hold.
+fn simulate_primary_backup(acknowledge: Acknowledge, promotions: bool) -> Totals {
+    let mut totals = Totals::default();
+    for seed in seeds() {
+        let setting = primary_backup::Setting {
+            acknowledge,
+            snapshot_entries: if seed % 2 == 0 { 6 } else { 1000 },
+        };
+        let environment = Environment {
+            nodes: 3,
+            ticks: 400,
+            promotions,
+            lossy: false,
+        };
+        let (history, world) = World::<primary_backup::Host>::run(seed, setting, environment);
+        let lost = primary_backup::lost(world.nodes(), &world.log);
+        let unprotected = &world.log.unprotected;
+        assert!(
+            lost.is_subset(unprotected),
+            "seed {seed}: lost {lost:?}, including writes that should have survived"
+        );
+        let (validity, explanation) = check_history(&history);
+        let must_hold = !promotions || acknowledge == Acknowledge::All;
+        if must_hold {
+            assert!(
+                lost.is_empty(),
+                "seed {seed}: lost the acknowledged writes {lost:?}"
+            );
+            assert_eq!(validity, Validity::Valid, "seed {seed}:\n{explanation}");
+        }
+        totals.successful += successful(&history);
+        totals.invalid += usize::from(validity == Validity::Invalid);
+        totals.lost += lost.len();
+        totals.fallbacks += world.log.went_alone;
+        totals.rebuilt += world.log.rebuilt;
+        totals.installed += world.log.installed;
+        assert_converged(seed, &world);
+    }
+    eprintln!("{acknowledge:?}, promotions {promotions}: {totals:?}");
+    totals
+}
+
+/// Asserts that all nodes of a healed cluster are in the same epoch and have nearly caught up.
+fn assert_converged(seed: u64, world: &World<primary_backup::Host>) {
+    let cores: Vec<_> = world.nodes().map(|host| &host.core).collect();
+    let progress = |core: &&target_node::primary_backup::PrimaryBackup| {
+        (core.term(), core.leader(), core.applied())
+    };
+    let newest = cores.iter().map(progress).max().unwrap();
+    let slowest = cores.iter().map(progress).min().unwrap();
+    assert_eq!(
+        newest.0, slowest.0,
+        "seed {seed}: nodes are in different epochs"
+    );
+    // Clients write until the end, so the last few entries may still be in flight.
+    assert!(
+        newest.2 - slowest.2 < 20,
+        "seed {seed}: {newest:?} and {slowest:?}"
+    );
+}
+
+fn primary_backup_is_linearizable_without_promotions() {
+    for acknowledge in [Acknowledge::All, SEMISYNC, Acknowledge::Own] {
+        let totals = simulate_primary_backup(acknowledge, false);
+        assert!(
+            totals.successful > 10_000 * seeds().count() / 150,
+            "{totals:?}"
+        );
+    }
+}
+
+fn sync_loses_no_writes_under_promotions() {
+    let totals = simulate_primary_backup(Acknowledge::All, true);
+    assert!(
+        totals.successful > 5_000 * seeds().count() / 150,
+        "{totals:?}"
+    );
+    assert_eq!((totals.invalid, totals.lost), (0, 0));
+}
+
+fn semisync_and_async_lose_only_unreplicated_writes() {
+    for acknowledge in [SEMISYNC, Acknowledge::Own] {
+        let totals = simulate_primary_backup(acknowledge, true);
+        assert!(
+            totals.lost > 0 && totals.invalid > 0,
+            "expected lost writes and non-linearizable histories: {totals:?}"
+        );
+        assert!(totals.rebuilt > 0 && totals.installed > 0, "{totals:?}");
+        assert_eq!(totals.fallbacks > 0, acknowledge == SEMISYNC, "{totals:?}");
+    }
+}
+
+/// Simulates a quorum configuration for all seeds. Returns the number of non-linearizable histories
+/// and the total number of successful operations.
+fn simulate_quorum(setting: quorum::Setting, nodes: u64) -> (usize, usize) {
+    let (mut invalid, mut all) = (0, 0);
+    for seed in seeds() {
+        let environment = Environment {
+            nodes,
+            ticks: 400,
+            promotions: false,
+            lossy: seed % 2 == 0,
+        };
+        let (history, _) = World::<quorum::Host>::run(seed, setting, environment);
+        let (validity, explanation) = check_history(&history);
+        assert_ne!(validity, Validity::Unknown, "seed {seed}");
+        if setting.repair == Repair::Abd && setting.reads + setting.writes > setting.replicas {
+            assert_eq!(validity, Validity::Valid, "seed {seed}:\n{explanation}");
+        }
+        invalid += usize::from(validity == Validity::Invalid);
+        all += successful(&history);
+    }
+    eprintln!(
+        "{setting:?}: {invalid} of {} histories not linearizable, {all} successful operations",
+        seeds().count()
+    );
+    (invalid, all)
+}
+
+fn setting(replicas: usize, writes: usize, reads: usize, repair: Repair) -> quorum::Setting {
+    quorum::Setting {
+        replicas,
+        writes,
+        reads,
+        repair,
+    }
+}
+
+fn abd_with_overlapping_quorums_is_linearizable() {
+    for (nodes, n, w, r) in [(3, 3, 2, 2), (3, 3, 3, 1), (5, 3, 2, 2), (5, 5, 2, 4)] {
+        let (invalid, all) = simulate_quorum(setting(n, w, r, Repair::Abd), nodes);
+        assert_eq!(invalid, 0);
+        assert!(all > 10_000 * seeds().count() / 150, "{all}");
+    }
+}
+
+fn linearizability_requires_both_abd_and_overlap() {
+    for repair in [Repair::None, Repair::Async] {
+        let (invalid, _) = simulate_quorum(setting(3, 2, 2, repair), 3);
+        assert!(invalid > 0, "{repair:?} was linearizable for every seed");
+    }
+    let (invalid, _) = simulate_quorum(setting(3, 1, 2, Repair::Abd), 3);
+    assert!(invalid > 0, "R + W <= N was linearizable for every seed");
+}
+
+fn read_repair_prevents_new_old_inversion() {
+    for repair in [Repair::None, Repair::Async, Repair::Abd] {
+        let (values, history) = counterexample::run(repair);
+        let (validity, explanation) = check_history(&history);
+        let (expected, seen) = match repair {
+            // The second read returns the old value, and the third returns the new one again.
+            Repair::None => (Validity::Invalid, [Some(2), Some(1), Some(2)]),
+            Repair::Async | Repair::Abd => (Validity::Valid, [Some(2); 3]),
+        };
+        assert_eq!(
+            (validity, values),
+            (expected, seen),
+            "{repair:?}\n{explanation}"
+        );
+    }
+}
+
+fn simulation_is_deterministic() {
+    let run = || {
+        let environment = Environment {
+            nodes: 3,
+            ticks: 200,
+            promotions: false,
+            lossy: true,
+        };
+        let quorum = setting(3, 2, 2, Repair::Async);
+        let (history, _) = World::<quorum::Host>::run(7, quorum, environment);
+        format!("{:?}", history.operations())
+    };
+    assert_eq!(run(), run());
+}

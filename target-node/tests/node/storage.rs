@@ -1,0 +1,379 @@
+//! Tests of `inspect` and of node startup on intact, corrupt, foreign and full data directories.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use serde_json::{Value, json};
+
+use crate::cluster::process::{self, Cluster, eventually, exchange, free_addresses, node_command};
+use crate::runner::can_run;
+
+pub(crate) fn cases() -> Vec<crate::Case> {
+    cases![
+        inspect_reports_a_sound_directory_without_modifying_it,
+        corruption_is_located_and_exits_with_65,
+        snapshot_reveals_a_lost_log_suffix,
+        most_deeply_nested_value_survives_snapshot_and_restart,
+        log_without_identity_is_rejected,
+        corrupt_snapshot_falls_back_without_data_loss,
+        foreign_directory_exits_with_66,
+        full_file_system_exits_with_73_without_data_loss,
+    ]
+}
+
+/// Runs `inspect` on `dir`, and returns its exit code and JSON report.
+fn inspect(dir: &Path, extra: &[&str]) -> (i32, Value) {
+    let mut command = node_command();
+    command.stdout(std::process::Stdio::piped());
+    let output = command
+        .arg("inspect")
+        .arg(dir)
+        .args(extra)
+        .output()
+        .unwrap();
+    let code = output.status.code().unwrap();
+    (
+        code,
+        serde_json::from_slice(&output.stdout).unwrap_or(Value::Null),
+    )
+}
+
+/// Returns the contents of every file under `dir`, by path.
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let entries = fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    entries
+        .flat_map(|path| {
+            if path.is_dir() {
+                contents(&path)
+            } else {
+                BTreeMap::from([(path.clone(), fs::read(&path).unwrap())])
+            }
+        })
+        .collect()
+}
+
+/// Starts a single node, sends it `writes` puts and kills it. Returns the cluster and the node's
+/// data directory.
+fn stopped(writes: usize, flags: &[&str]) -> (Cluster, PathBuf) {
+    let mut cluster = Cluster::start(1, flags);
+    cluster.leader();
+    for number in 0..writes {
+        cluster
+            .node(1)
+            .put(&format!("key-{}", number % 7), &json!(number))
+            .ok();
+    }
+    cluster.kill(1);
+    let data = cluster.data(1);
+    (cluster, data)
+}
+
+/// Restarts the node, waits for it to exit, and returns its exit code and new log output.
+fn failed_startup(cluster: &mut Cluster) -> (i32, String) {
+    let before = cluster.log(1).len();
+    cluster.restart(1);
+    let status = cluster.wait(1);
+    (status.code().unwrap(), cluster.log(1)[before..].to_owned())
+}
+
+/// Checks that the node exits with 65 and logs the reason for the first damage in `report`.
+/// Returns the log output.
+fn check_startup_reports_damage(cluster: &mut Cluster, report: &Value) -> String {
+    let reason = report["damage"][0]["reason"].as_str().unwrap();
+    let (code, message) = failed_startup(cluster);
+    assert!(code == 65 && message.contains(reason), "{code} {message}");
+    message
+}
+
+fn inspect_reports_a_sound_directory_without_modifying_it() {
+    let (mut cluster, data) = stopped(30, &["--snapshot-entries", "10"]);
+    let before = contents(&data);
+    let (code, report) = inspect(&data, &["--entries"]);
+    assert_eq!(code, 0, "{report}");
+    assert_eq!(contents(&data), before);
+    assert_eq!(
+        (&report["cluster"], &report["node"]),
+        (&json!("test"), &json!(1))
+    );
+    assert_eq!(
+        (&report["condition"], &report["damage"]),
+        (&json!("sound"), &json!([]))
+    );
+    assert_eq!(
+        (&report["is_in_use"], &report["founders"]),
+        (&json!(false), &json!([1]))
+    );
+    assert_eq!(report["hard_state"]["vote"], 1);
+    let last = report["last"]["index"].as_u64().unwrap();
+    assert!(last > 30, "{report}");
+    let entries = report["entries"].as_array().unwrap();
+    assert_eq!(entries.last().unwrap()["index"], last);
+    assert!(
+        entries.last().unwrap()["command"]
+            .as_str()
+            .unwrap()
+            .contains("29")
+    );
+    assert_eq!(
+        report["snapshots"].as_array().unwrap().len(),
+        2,
+        "the latest snapshot and its fallback should be kept"
+    );
+
+    cluster.restart(1);
+    cluster.leader();
+    assert_eq!(inspect(&data, &[]).1["is_in_use"], true);
+    assert_eq!(cluster.node(1).get("key-1").ok()["value"], 29);
+}
+
+fn corruption_is_located_and_exits_with_65() {
+    let (mut cluster, data) = stopped(20, &[]);
+    let wal = data.join("wal/0000000000000001.wal");
+    let good = fs::read(&wal).unwrap();
+    let position = 64 + 8 * 40;
+    let file = fs::OpenOptions::new().write(true).open(&wal).unwrap();
+    file.write_all_at(&[good[position] ^ 0x20], position as u64)
+        .unwrap();
+    let (code, report) = inspect(&data, &[]);
+    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
+    let damage = &report["damage"][0];
+    assert_eq!(damage["file"], "wal/0000000000000001.wal");
+    let offset = damage["offset"].as_u64().unwrap();
+    assert!((position as u64).abs_diff(offset) < 200, "{damage}");
+    let message = check_startup_reports_damage(&mut cluster, &report);
+    let mut numbers = message.split(|character: char| !character.is_ascii_digit());
+    assert!(
+        numbers.any(|number| number == offset.to_string()),
+        "{message}"
+    );
+
+    file.write_all_at(&good[position..=position], position as u64)
+        .unwrap();
+    file.set_len(good.len() as u64 - 4096).unwrap();
+    let (_, report) = inspect(&data, &[]);
+    check_startup_reports_damage(&mut cluster, &report);
+    insta::assert_snapshot!("truncated_segment", report["damage"].to_string());
+
+    fs::write(data.join("identity"), "garbage").unwrap();
+    let (code, report) = inspect(&data, &[]);
+    assert_eq!(
+        (code, &report["damage"][0]["file"]),
+        (65, &json!("identity"))
+    );
+    let message = check_startup_reports_damage(&mut cluster, &report);
+    let identity = data.join("identity");
+    assert!(message.contains(identity.to_str().unwrap()), "{message}");
+}
+
+fn snapshot_reveals_a_lost_log_suffix() {
+    let (mut cluster, data) = stopped(35, &["--snapshot-entries", "10"]);
+    let wal = data.join("wal/0000000000000001.wal");
+    let mut bytes = fs::read(&wal).unwrap();
+    bytes[1000..].fill(0);
+    fs::write(&wal, bytes).unwrap();
+    let (code, report) = inspect(&data, &[]);
+    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
+    check_startup_reports_damage(&mut cluster, &report);
+    let reason = report["damage"][0]["reason"].as_str().unwrap();
+    insta::assert_snapshot!(process::mask_numbers(reason));
+}
+
+/// JSON parsers have a recursion limit. The deepest value that a client may write must stay well
+/// below it, even when wrapped in a list, a snapshot or a peer message.
+fn most_deeply_nested_value_survives_snapshot_and_restart() {
+    let mut cluster = Cluster::start(1, &[]);
+    cluster.leader();
+    let nested = |levels| (0..levels).fold(json!("x"), |inner, _| json!([inner]));
+    let node = cluster.node(1);
+    let append = |levels| json!({"key": "deep", "element": nested(levels)});
+    node.post("/v1/kv/append", &append(63)).ok();
+    let rejected = node.post("/v1/kv/append", &append(64));
+    assert_eq!(rejected.error(), (400, "INVALID", true));
+    node.admin_post("/v1/admin/snapshot", &Value::Null).ok();
+    cluster.stop(1);
+    cluster.restart(1);
+    cluster.leader();
+    let read = cluster.node(1).get("deep").ok();
+    assert_eq!(read["value"], json!([nested(63)]));
+}
+
+fn log_without_identity_is_rejected() {
+    let (mut cluster, data) = stopped(5, &[]);
+    fs::remove_file(data.join("identity")).unwrap();
+    let (code, report) = inspect(&data, &[]);
+    assert_eq!((code, &report["condition"]), (65, &json!("corrupt")));
+    assert_eq!(report["damage"][0]["file"], "identity");
+    check_startup_reports_damage(&mut cluster, &report);
+    insta::assert_snapshot!(report["damage"].to_string());
+}
+
+fn corrupt_snapshot_falls_back_without_data_loss() {
+    let (mut cluster, data) = stopped(35, &["--snapshot-entries", "10"]);
+    let (_, report) = inspect(&data, &[]);
+    let files: Vec<PathBuf> = report["snapshots"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|snapshot| data.join(snapshot["file"].as_str().unwrap()))
+        .collect();
+    let damage = |path: &Path| {
+        let length = fs::metadata(path).unwrap().len();
+        fs::OpenOptions::new()
+            .write(true)
+            .open(path)
+            .unwrap()
+            .set_len(length - 1)
+            .unwrap();
+    };
+    damage(&files[1]);
+    let (code, report) = inspect(&data, &[]);
+    assert_eq!(
+        (code, &report["condition"]),
+        (0, &json!("snapshot_unreadable"))
+    );
+    assert_eq!(report["damage"].as_array().unwrap().len(), 1);
+    cluster.restart(1);
+    cluster.leader();
+    for key in 0..7 {
+        let last = (0..35).filter(|number| number % 7 == key).max();
+        assert_eq!(
+            cluster.node(1).get(&format!("key-{key}")).ok()["value"],
+            json!(last)
+        );
+    }
+    assert!(files[1].with_extension("snap.broken").exists());
+    cluster.kill(1);
+
+    let (_, report) = inspect(&data, &[]);
+    for snapshot in report["snapshots"].as_array().unwrap() {
+        let path = data.join(snapshot["file"].as_str().unwrap());
+        if path.exists() {
+            damage(&path);
+        }
+    }
+    let (code, message) = failed_startup(&mut cluster);
+    assert!(code == 65 && message.contains(".snap"), "{code} {message}");
+}
+
+fn foreign_directory_exits_with_66() {
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(inspect(dir.path(), &[]).0, 66);
+    fs::write(dir.path().join("thesis.tex"), "").unwrap();
+    let [peer, client] = free_addresses(2)[..] else {
+        unreachable!()
+    };
+    let output = node_command()
+        .args([
+            "--id",
+            "1",
+            "--cluster",
+            "test",
+            "--peer",
+            &format!("1={peer}"),
+        ])
+        .args(["--listen-client", &client.to_string(), "--data-dir"])
+        .arg(dir.path())
+        .output()
+        .unwrap();
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(66), "{message}");
+    assert!(message.contains("thesis.tex"), "{message}");
+    assert_eq!(inspect(Path::new("/no/such/place"), &[]).0, 66);
+    let usage: Output = node_command().arg("inspect").output().unwrap();
+    assert_eq!(usage.status.code(), Some(64));
+    assert_eq!(node_command().output().unwrap().status.code(), Some(64));
+}
+
+/// Writes a 200 kB value that starts with `number`. Returns true if the write is acknowledged.
+fn put_large(client: SocketAddr, number: u64) -> bool {
+    let value = format!("{number} {}", "x".repeat(200_000));
+    let body = json!({"key": "k", "value": value}).to_string();
+    let response = exchange(
+        client,
+        "POST",
+        "/v1/kv/put",
+        body.as_bytes(),
+        process::TIMEOUT,
+    );
+    response.is_ok_and(|response| response.status == 200)
+}
+
+/// Runs the node on a small tmpfs in a private mount namespace, which leaves nothing behind. The
+/// node fills it and exits, and then recovers after the tmpfs is enlarged.
+fn full_file_system_exits_with_73_without_data_loss() {
+    if !can_run(
+        "user-namespaces",
+        &["unshare", "--map-root-user", "--mount", "true"],
+    ) {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let [peer, client] = free_addresses(2)[..] else {
+        unreachable!()
+    };
+    let node = format!(
+        "{} --id 1 --cluster test --peer 1={peer} --listen-client {client} --data-dir data",
+        env!("CARGO_BIN_EXE_target-node")
+    );
+    // One log segment fits, but two do not.
+    let script = format!(
+        "mkdir small && mount -t tmpfs -o size=20m tmpfs small && cd small || exit 1\n\
+         {node}; echo $? > ../code\n\
+         mount -o remount,size=80m ../small && exec {node}"
+    );
+    let mut shell = Command::new("unshare")
+        .args([
+            "--user",
+            "--map-root-user",
+            "--mount",
+            "--",
+            "sh",
+            "-c",
+            &script,
+        ])
+        .current_dir(dir.path())
+        .stderr(fs::File::create(dir.path().join("log")).unwrap())
+        .spawn()
+        .unwrap();
+    let is_ok = |number| put_large(client, number);
+    eventually("the node accepts writes", || is_ok(0).then_some(()));
+    let acknowledged = (1..1000)
+        .take_while(|&number| is_ok(number))
+        .last()
+        .unwrap();
+    assert!(acknowledged > 20, "{acknowledged}");
+    let code = dir.path().join("code");
+    let code = eventually("the node exits", || {
+        fs::read_to_string(&code).ok().filter(|c| !c.is_empty())
+    });
+    let log = fs::read_to_string(dir.path().join("log")).unwrap();
+    assert_eq!(code.trim(), "73", "{log}");
+    // The harness recognizes a full disk by the operating system's error text.
+    assert!(log.contains("(os error 28)"), "{log}");
+    let value = eventually("the node restarts", || {
+        let get = exchange(
+            client,
+            "POST",
+            "/v1/kv/get",
+            br#"{"key":"k"}"#,
+            process::TIMEOUT,
+        );
+        let response = get.ok().filter(|response| response.status == 200)?;
+        response.body["value"]
+            .as_str()
+            .map(|value| value.split(' ').next().unwrap().to_owned())
+    });
+    let value: u64 = value.parse().unwrap();
+    assert!(
+        (acknowledged..=acknowledged + 1).contains(&value),
+        "{value}, not {acknowledged}"
+    );
+    shell.kill().unwrap();
+    shell.wait().unwrap();
+}
