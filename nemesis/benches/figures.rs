@@ -2,6 +2,8 @@
 //! figures`, optionally followed by names from `main`, as in `-- iptables round-trips`.
 #![allow(clippy::unwrap_used, reason = "a bench fails by panicking")]
 
+#[path = "figures/accuracy.rs"]
+mod accuracy;
 #[path = "figures/clock.rs"]
 mod clock;
 #[path = "figures/iptables.rs"]
@@ -45,6 +47,7 @@ fn main() {
         ("processes", processes),
         ("clocks", clocks),
         ("round-trips", round_trips),
+        ("accuracy", accuracy::accuracy),
         ("load", loads),
         ("disks", disks),
     ];

@@ -110,7 +110,7 @@ fn main() {
 }
 
 fn bundled_subject(cluster: &Cluster) -> Subject {
-    let leader = cluster.leader() - 1;
+    let leader = cluster.elected_leader() - 1;
     let nodes = (0..3).map(|offset| cluster.nodes[(leader + offset) % 3].client);
     Subject {
         protocol: Protocol::Bundled,

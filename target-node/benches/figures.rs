@@ -138,7 +138,7 @@ fn failover() {
 }
 
 fn lose_leader(cluster: &mut Cluster) -> f64 {
-    let leader = cluster.leader();
+    let leader = cluster.elected_leader();
     let others = (1..=3).filter(|&id| id != leader);
     let others: Vec<SocketAddr> = others.map(|id| cluster.node(id).client).collect();
     cluster.kill(leader);
@@ -152,7 +152,7 @@ fn lose_leader(cluster: &mut Cluster) -> f64 {
 fn restarts(flags: &[&str]) -> Vec<f64> {
     const ENTRIES: usize = 1_000_000;
     let mut cluster = Cluster::start(1, flags);
-    cluster.leader();
+    cluster.elected_leader();
     let node = cluster.node(1).client;
     client::put_many(Protocol::Bundled, &[node], ENTRIES, 256);
     let mut run = || {
@@ -168,7 +168,7 @@ fn restarts(flags: &[&str]) -> Vec<f64> {
 
 fn memory() {
     let cluster = Cluster::start(3, &[]);
-    cluster.leader();
+    cluster.elected_leader();
     let nodes: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.client).collect();
     client::fill(Protocol::Bundled, nodes[0]);
     let values = cluster.nodes.iter().map(|node| {
@@ -191,9 +191,9 @@ fn catch_up() {
     let mut run = || {
         let lagging = cluster.follower();
         cluster.kill(lagging);
-        let leader = cluster.node(cluster.leader()).client;
+        let leader = cluster.node(cluster.elected_leader()).client;
         client::put_many(Protocol::Bundled, &[leader], MISSED, 256);
-        let applied = cluster.node(cluster.leader()).status().unwrap()["applied"].as_u64();
+        let applied = cluster.node(cluster.elected_leader()).status().unwrap()["applied"].as_u64();
         let begin = Instant::now();
         cluster.restart(lagging);
         wait(|| {

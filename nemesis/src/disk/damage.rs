@@ -259,7 +259,7 @@ mod tests {
             (5, 65_535),
             (2, 15),
         ] {
-            for seed in 0..20 {
+            for seed in 0..if bits > 1000 && bytes > 1000 { 2 } else { 20 } {
                 let hit = sample_bits(bytes, bits, &mut ChaCha8Rng::seed_from_u64(seed));
                 let count: u32 = hit.values().map(|mask| mask.count_ones()).sum();
                 assert_eq!(

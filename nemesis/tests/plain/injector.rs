@@ -7,6 +7,7 @@ mod fakes;
 mod pacing;
 mod reservation;
 mod restart;
+mod run;
 mod shaping;
 mod stimulus;
 
@@ -36,9 +37,43 @@ struct Fixture {
     events: Mutex<Vec<FaultEvent>>,
     /// The timeout for a node to serve. The default is 50 ms.
     serving_timeout: Option<Duration>,
+    /// The timeout for a leader and for its commands. The default is 250 ms.
+    leader_timeout: Option<Duration>,
+    /// The timeout for restoring the members. The default is 200 ms.
+    members_timeout: Option<Duration>,
+    /// A node that becomes the leader when the first fault is injected. A second fault that needs
+    /// a leader therefore starts after the first, however their threads are scheduled.
+    next_leader: Option<Node>,
+}
+
+/// The limit of every wait for something that must happen. It only ends a hang.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The planned duration of a fault that lasts until the test ends it.
+const OPEN_ENDED_MS: u64 = 60_000;
+
+fn eventually(description: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(
+            began.elapsed() < TIMEOUT,
+            "timed out waiting until {description}"
+        );
+        std::thread::sleep(Duration::from_millis(2));
+    }
 }
 
 impl Fixture {
+    /// Returns a fixture for a test in which no timeout may expire.
+    fn patient() -> Self {
+        Self {
+            serving_timeout: Some(TIMEOUT),
+            leader_timeout: Some(TIMEOUT),
+            members_timeout: Some(TIMEOUT),
+            ..Self::default()
+        }
+    }
+
     fn backends(&self) -> FaultBackends {
         FaultBackends {
             processes: Some(self.processes.clone()),
@@ -53,7 +88,8 @@ impl Fixture {
         self.run_with(&self.backends(), faults)
     }
 
-    /// Runs `faults`, each written as `AT+FOR FAULT` with times in milliseconds.
+    /// Runs `faults`, each written as `AT+FOR FAULT` with times in milliseconds. If `FOR` is `*`,
+    /// the fault lasts until it is confirmed and all others have ended.
     fn run_with(&self, backends: &FaultBackends, faults: &[&str]) -> Vec<FaultRecord> {
         self.run_among(NODES, backends, faults)
     }
@@ -84,17 +120,51 @@ impl Fixture {
             levers: backends,
             observer: &self.observer,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-            sink: &|event| self.events.lock().unwrap().push(event),
+            sink: &|event| self.record(event, &faults),
             stop: &self.stop,
             seed: 1,
             patience: Timeouts {
-                leader: Duration::from_millis(250),
+                leader: self.leader_timeout.unwrap_or(Duration::from_millis(250)),
                 serving: self.serving_timeout.unwrap_or(Duration::from_millis(50)),
                 refusal: Duration::from_millis(10),
-                members: Duration::from_millis(200),
+                members: self.members_timeout.unwrap_or(Duration::from_millis(200)),
             },
         };
-        run(&injector, &Schedule { faults })
+        run(
+            &injector,
+            &Schedule {
+                faults: faults.clone(),
+            },
+        )
+    }
+
+    /// Stores `event`, and stops the run once only confirmed open-ended faults are left.
+    fn record(&self, event: FaultEvent, faults: &[PlannedFault]) {
+        if let (1, FaultPhase::Injecting, Some(node)) = (event.fault, event.what, self.next_leader)
+        {
+            *self.observer.leader.lock().unwrap() = Some(node);
+        }
+        let mut events = self.events.lock().unwrap();
+        events.push(event);
+        let is_open = |fault: &PlannedFault| fault.for_ms == OPEN_ENDED_MS;
+        let is_done = |fault: &PlannedFault| {
+            let mut own = events.iter().filter(|event| event.fault == fault.id);
+            own.any(|event| match event.what {
+                FaultPhase::Injecting | FaultPhase::Healing => false,
+                FaultPhase::Installed => is_open(fault),
+                _ => true,
+            })
+        };
+        if faults.iter().any(is_open) && faults.iter().all(is_done) {
+            self.stop.request();
+        }
+    }
+
+    fn has_reached(&self, fault: u32, phase: FaultPhase) -> bool {
+        let events = self.events.lock().unwrap();
+        events
+            .iter()
+            .any(|it| (it.fault, it.what) == (fault, phase))
     }
 
     fn steps(&self) -> Vec<FaultPhase> {
@@ -122,7 +192,10 @@ fn planned(id: u32, text: &str) -> PlannedFault {
     PlannedFault {
         id,
         at_ms: at_ms.parse().unwrap(),
-        for_ms: for_ms.parse().unwrap(),
+        for_ms: match for_ms {
+            "*" => OPEN_ENDED_MS,
+            ms => ms.parse().unwrap(),
+        },
         fault: fault.parse().unwrap(),
     }
 }
@@ -160,7 +233,7 @@ const LIFECYCLE: [FaultPhase; 4] = [
 #[test]
 fn dropped_packets_confirm_a_partition() {
     let fixture = Fixture::default();
-    let records = fixture.run(&["0+20 isolate leader"]);
+    let records = fixture.run(&["0+* isolate leader"]);
 
     let Effect::Installed(Proof::Cut(dropped)) = &records[0].effect else {
         panic!("{records:?}")
@@ -170,9 +243,11 @@ fn dropped_packets_confirm_a_partition() {
         Grudge::isolate(Node(2), 3)
     );
     assert_eq!(fixture.steps(), LIFECYCLE);
-    let (from, to) = records[0].window_ns.unwrap();
-    assert!(to - from >= 10_000_000, "the window is {} ns", to - from);
     assert!(records[0].healed && fixture.all_run());
+    let (from, to) = Fixture::default().run(&["0+20 isolate n1"])[0]
+        .window_ns
+        .unwrap();
+    assert!(from <= to && to >= 20_000_000, "from {from} to {to} ns");
 }
 
 #[test]
@@ -254,7 +329,7 @@ fn leader_fault_is_skipped_without_a_leader() {
 
 #[test]
 fn leader_fault_waits_for_a_late_leader() {
-    let fixture = Fixture::default();
+    let fixture = Fixture::patient();
     *fixture.observer.leader.lock().unwrap() = None;
     let records = std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -403,7 +478,7 @@ fn node_killed_twice_recovers_with_latest_process() {
     let records = std::thread::scope(|scope| {
         let first = scope.spawn(|| kill(1));
         while fixture.processes.state(Node(1)) != (State::Running { pid: 100 }) {
-            std::thread::yield_now();
+            std::thread::sleep(Duration::from_millis(1));
         }
         [kill(2), first.join().unwrap()]
     });
@@ -451,135 +526,4 @@ fn timed_out_pause_is_resumed_and_indeterminate() {
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
     assert_eq!(why(&records[0]), fakes::late_pause(Node(1), 1).to_string());
     assert!(records[0].healed && fixture.all_run());
-}
-
-// ---------------------------------------------------------------- the run
-
-#[test]
-fn fault_without_backend_is_skipped() {
-    let fixture = Fixture::default();
-    let records = fixture.run_with(
-        &FaultBackends::default(),
-        &["0+9 isolate n1", "1+9 kill n1", "2+9 pause n1"],
-    );
-    let statuses: BTreeSet<_> = records
-        .iter()
-        .map(|record| record.effect.status())
-        .collect();
-    assert_eq!(statuses, ["skipped"].into());
-}
-
-#[test]
-fn slow_backend_does_not_delay_other_faults() {
-    let (release, wait) = mpsc::channel();
-    let processes = FakeProcesses {
-        kill_waits: Some(Mutex::new(wait)),
-        ..FakeProcesses::default()
-    };
-    let fixture = Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    };
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            // Release the kill only after the later partition has been injected and healed.
-            let healed = |event: &FaultEvent| event.fault == 2 && event.what == FaultPhase::Healed;
-            let began = Instant::now();
-            while !fixture.events.lock().unwrap().iter().any(healed) {
-                assert!(
-                    began.elapsed() < Duration::from_secs(5),
-                    "the partition is waiting for the kill"
-                );
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            release.send(()).unwrap();
-        });
-        let records = fixture.run(&["0+20 kill n1", "5+20 isolate n2"]);
-        assert!(
-            records.iter().all(|record| record.effect.is_installed()),
-            "{records:?}"
-        );
-    });
-}
-
-#[test]
-fn stop_heals_active_faults_and_skips_the_rest() {
-    let fixture = Fixture::default();
-    let began = Instant::now();
-    let records = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            let installed = |event: &&FaultEvent| event.what == FaultPhase::Installed;
-            while fixture
-                .events
-                .lock()
-                .unwrap()
-                .iter()
-                .filter(installed)
-                .count()
-                < 3
-            {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            fixture.stop.request();
-        });
-        fixture.run(&[
-            "0+60000 isolate n1",
-            "1+60000 kill n1",
-            "2+60000 pause n2",
-            "9000+9 kill n3",
-        ])
-    });
-    assert!(began.elapsed() < Duration::from_secs(5));
-    let statuses: Vec<_> = records
-        .iter()
-        .map(|record| record.effect.status())
-        .collect();
-    assert_eq!(statuses, ["installed", "installed", "installed", "skipped"]);
-    insta::assert_snapshot!(why(&records[3]));
-    assert!(records.iter().all(|record| record.healed) && fixture.all_run());
-}
-
-#[test]
-fn backend_panic_is_indeterminate_and_unhealed() {
-    // The channel is closed, so `kill` panics.
-    let (_, wait) = mpsc::channel();
-    let processes = FakeProcesses {
-        kill_waits: Some(Mutex::new(wait)),
-        ..FakeProcesses::default()
-    };
-    let fixture = Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    };
-    let records = fixture.run(&["0+20 kill n1", "1+20 pause n2"]);
-    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
-    insta::assert_snapshot!(why(&records[0]));
-    assert!(!records[0].healed);
-    assert!(records[1].effect.is_installed());
-}
-
-#[test]
-fn event_round_trips_as_one_json_line() {
-    let fixture = Fixture::default();
-    let _ = fixture.run(&["0+5 one-way n1 -> n2 n3", "10+5 kill n1"]);
-    for event in fixture.events.lock().unwrap().iter() {
-        let line = serde_json::to_string(event).unwrap();
-        assert!(!line.contains('\n'));
-        assert_eq!(serde_json::from_str::<FaultEvent>(&line).unwrap(), *event);
-    }
-    let first = fixture.events.lock().unwrap()[0].clone();
-    let line = serde_json::to_string(&FaultEvent {
-        time_ns: 7,
-        message: "text".to_owned(),
-        ..first
-    })
-    .unwrap();
-    assert_eq!(
-        line,
-        concat!(
-            r#"{"time_ns":7,"fault":1,"class":"partition","what":"injecting","#,
-            r#""nodes":["n1","n2","n3"],"edges":["n1 -> n2","n1 -> n3"],"#,
-            r#""message":"text"}"#
-        )
-    );
 }

@@ -12,7 +12,7 @@ mod disks;
 mod documented;
 mod lists;
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path, sync::LazyLock};
 
 use ordeal_nemesis::{
     AdminFault, Fault, FaultClass, Node, PacketEffect, PlannedFault, Schedule, Scope, Shape,
@@ -67,18 +67,28 @@ fn rerun(case: &str) -> String {
 /// Calls `check` with the plan of every nemesis, for 12 seeds and each supported cluster size up to
 /// 9.
 fn for_many_specs(mut check: impl FnMut(&PlanSpec, &Schedule)) {
-    for nemesis in Nemesis::ALL {
-        for nodes in 1..=9 {
-            for seed in 0..12 {
+    static PLANS: LazyLock<Vec<(PlanSpec, Schedule)>> = LazyLock::new(|| {
+        let mut plans = Vec::new();
+        for nemesis in Nemesis::ALL {
+            for (nodes, seed) in (1..=9).flat_map(|nodes| (0..12).map(move |seed| (nodes, seed))) {
                 let spec = PlanSpec::new(nemesis, nodes, 30_000, seed);
                 match plan(&spec) {
-                    Ok(schedule) => check(&spec, &schedule),
+                    Ok(schedule) => plans.push((spec, schedule)),
                     Err(PlanError::Nodes { .. }) => {}
                     Err(error) => panic!("{spec:?}: {error}"),
                 }
             }
         }
+        plans
+    });
+    for (spec, schedule) in PLANS.iter() {
+        check(spec, schedule);
     }
+}
+
+/// Returns true if `ORDEAL_SEEDS` asks for more than the default seeds.
+fn uses_all_seeds() -> bool {
+    std::env::var_os("ORDEAL_SEEDS").is_some()
 }
 
 #[test]
@@ -451,8 +461,9 @@ fn rejects_impossible_specs() {
 
 #[test]
 fn extreme_specs_do_not_panic() {
+    let longest_ms = if uses_all_seeds() { 3_600_000 } else { 300_000 };
     for nemesis in [Nemesis::Mixed, Nemesis::Swarm, Nemesis::FlipFlop] {
-        for time_ms in [2500, 2501, 3_600_000] {
+        for time_ms in [2500, 2501, longest_ms] {
             for nodes in [1, 2, 50] {
                 let spec = PlanSpec::new(nemesis, nodes, time_ms, u64::MAX);
                 let schedule = plan(&spec).unwrap();

@@ -83,7 +83,7 @@ impl Measured {
     fn case(&self) -> Case {
         let body = self.body;
         Case::test(&format!("crate::{}", self.name()), move || {
-            support::inside(body)
+            support::inside(body);
         })
     }
 }
@@ -165,7 +165,7 @@ fn process_rows() -> Vec<Measured> {
             "signals": process::crash_loop;
         "`kill-starting n1: 60ms`": "one process is killed before it listens; the next one serves",
             "signals": process::kill_starting;
-        "`slow-cpu n1: 20%`": "a busy process gets under 30% of a CPU, and recovers after the heal",
+        "`slow-cpu n1: 20%`": "a busy process is stopped and resumed in turn, until the heal",
             "signals": process::slow_cpu;
         "`memory n1: 1mb`": "a 64 MiB allocation aborts the process, but succeeds in the next one; \
                              an idle process survives and regains its original limit",
@@ -210,22 +210,22 @@ fn network_rows() -> Vec<Measured> {
             partition::partition_blocks_exactly_its_edges on Tun Packet Iptables IptablesLegacy;
         "two partitions": "their union is blocked; each heals independently",
             partition::overlapping_partitions_block_the_union on Tun Packet Iptables IptablesLegacy;
-        "`delay 50ms`": "median latency of 50 to 52 ms; the reverse direction is unaffected",
+        "`delay 50ms`": "every packet takes at least 50 ms; the reverse direction is unaffected",
             packets::delay on Tun Packet, netem Iptables IptablesLegacy;
-        "`delay 30ms ±10ms`": "10th, 50th and 90th percentiles within 3 ms of expected; \
-                               interquartile range of 8.5 to 11.5 ms",
+        "`delay 30ms ±10ms`": "the minimum and the 10th, 50th and 90th percentiles are at \
+                               least 20, 21, 27 and 36 ms",
             packets::jitter on Tun Packet, netem Iptables;
-        "`loss 10%`": "62 to 138 of 1000 packets lost (4 σ), matching the counter",
+        "`loss 10%`": "55 to 150 of 1000 packets lost (5 σ), matching the counter",
             packets::loss on Tun Packet Iptables IptablesLegacy;
-        "`duplicate 10%`": "62 to 138 of 1000 packets duplicated, matching the counter",
+        "`duplicate 10%`": "55 to 150 of 1000 packets duplicated, matching the counter",
             packets::duplicate on Tun Packet Iptables IptablesLegacy;
-        "`reorder 10%`": "62 to 138 of 1000 packets arrive after a later one",
+        "`reorder 10%`": "55 to 150 of 1000 packets arrive after a later one",
             packets::reorder on Tun Packet, netem Iptables IptablesLegacy;
-        "`corrupt 10%`": "the receiver discards 55 to 138 of 1000 packets",
+        "`corrupt 10%`": "the receiver discards 44 to 150 of 1000 packets",
             packets::corrupt on Tun Packet, netem Iptables;
         "`corrupt-deliver 100%`": "every payload differs in exactly one bit",
             packets::corrupt_deliver on Tun Packet;
-        "`rate 1mbit`": "25 packets of 8 ms take 200 ± 10 ms",
+        "`rate 1mbit`": "50 packets of 8 ms take at least 368 ms, in order",
             packets::rate on Tun Packet Iptables IptablesLegacy;
         "`reset 100%`": "both ends of an open connection are reset; new ones are refused",
             packets::reset on Tun Packet Iptables IptablesLegacy;

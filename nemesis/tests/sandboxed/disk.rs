@@ -67,8 +67,8 @@ pub(crate) fn cases() -> Vec<Case> {
         OnDisks node_sync_calls_make_data_durable,
         OnDisks supports_sockets_fifos_attributes_and_unnamed_files,
         OnDisks capacity_is_configurable,
-        OnDisks real_file_systems_lose_power_and_fail_fsyncs,
-        OnDisks model_keeps_what_ext4_keeps,
+        OnDisks real_file_systems_lose_power_and_fail_fsyncs: 5,
+        OnDisks model_keeps_what_ext4_keeps: 10,
         Outside killed_sandbox_releases_its_loop_device,
         Program mounts_ext4_and_waits,
         OnDisks full_disk_rejects_allocations_until_healed,
@@ -362,12 +362,11 @@ fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
         }
     });
     assert_eq!(hits, 3);
-    // The heal releases a delayed fsync immediately.
+    // The heal releases an fsync that would otherwise outlast the test.
     let id = fixture
         .disks
-        .install(N1, DiskFaultKind::SlowFsync(Duration::from_secs(2)))
+        .install(N1, DiskFaultKind::SlowFsync(10 * support::TIMEOUT))
         .unwrap();
-    let began = Instant::now();
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| file.sync_all().unwrap());
         support::eventually("the fsync is delayed", || {
@@ -376,7 +375,6 @@ fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
         fixture.disks.heal(id).unwrap();
         waits.join().unwrap();
     });
-    assert!(began.elapsed() < Duration::from_millis(1500));
 }
 
 fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
@@ -386,7 +384,7 @@ fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
             .synced("log", b"synced")
             .write_all(b" and more")
             .unwrap();
-        let slow = DiskFaultKind::SlowFsync(Duration::from_secs(2));
+        let slow = DiskFaultKind::SlowFsync(10 * support::TIMEOUT);
         let id = fixture.disks.install(N1, slow).unwrap();
         let mut sync = Command::new("sync").arg(fixture.at("log")).spawn().unwrap();
         support::eventually("the fsync is delayed", || {

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     io::{ErrorKind, Read},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
 };
 
 use nix::mount::{MsFlags, mount};
@@ -19,8 +19,8 @@ use crate::{cases, runner::Case, support};
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
-        Inside probes_every_class_and_cleans_up,
-        Outside concurrent_probes_agree_on_a_busy_machine,
+        Inside probes_every_class_and_cleans_up: 5,
+        Outside concurrent_probes_agree_on_a_busy_machine: 10,
         Program print_unavailable,
         Inside falls_back_to_packet_sockets_without_tun,
         OnDisks falls_back_to_seccomp_without_fuse,
@@ -97,19 +97,9 @@ fn concurrent_probes_agree_on_a_busy_machine() {
         command.stdout(Stdio::piped()).spawn().unwrap()
     };
     let alone = captured(start());
-    // Use separate sessions, because the scheduler divides CPU time between sessions.
-    let busy = || {
-        let mut command = Command::new("setsid");
-        let spin = ["sh", "-c", "while :; do :; done"];
-        command.args(spin).spawn().unwrap()
-    };
-    let mut busy: Vec<Child> = (0..6).map(|_| busy()).collect();
+    let _busy = support::BusyLoops::start();
     let together: Vec<Child> = (0..3).map(|_| start()).collect();
     let together: Vec<String> = together.into_iter().map(captured).collect();
-    for process in &mut busy {
-        process.kill().unwrap();
-        process.wait().unwrap();
-    }
     assert_eq!(together, [&*alone, &*alone, &*alone]);
 }
 

@@ -23,13 +23,17 @@ use ordeal_nemesis::{
 };
 use tempfile::TempDir;
 
-use crate::{cases, runner::Case, support};
+use crate::{
+    cases,
+    runner::Case,
+    support::{self, TIMEOUT},
+};
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
         Inside process_and_network_faults_are_confirmed,
         Inside node_behind_wrapper_script_recovers,
-        Inside random_schedules_are_confirmed_and_healed,
+        Inside random_schedules_are_confirmed_and_healed: 7,
         Inside stop_request_heals_immediately,
         Inside external_kill_is_an_unplanned_exit,
         Program test_node,
@@ -46,12 +50,14 @@ fn test_node(args: &[String]) {
     let sender_socket = socket.try_clone().unwrap();
     std::thread::spawn(move || {
         loop {
-            for other in Node::first(NODES).filter(|other| *other != own) {
+            // Send in pairs, so that a packet can overtake one that is held back.
+            let others = Node::first(NODES).filter(|other| *other != own);
+            for other in others.flat_map(|other| [other; 2]) {
                 sender_socket
                     .send_to(b"beat", (address(other), PORT))
                     .unwrap();
             }
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(Duration::from_millis(30));
         }
     });
     let mut buffer = [0; 16];
@@ -70,7 +76,6 @@ struct Cluster {
     processes: Arc<Processes>,
     exits: Arc<Mutex<Vec<UnexpectedExit>>>,
     status_sockets: BTreeMap<Node, UdpSocket>,
-    stop: Stop,
     /// Whether the nodes are started by a wrapper script, so that a child process responds.
     is_wrapped: bool,
     _directory: TempDir,
@@ -116,7 +121,7 @@ impl Cluster {
                 .join()
                 .unwrap();
             socket
-                .set_read_timeout(Some(Duration::from_millis(20)))
+                .set_read_timeout(Some(Duration::from_millis(100)))
                 .unwrap();
             (node, socket)
         };
@@ -126,7 +131,6 @@ impl Cluster {
             processes,
             exits,
             status_sockets,
-            stop: Stop::new(),
             is_wrapped,
             _directory: directory,
         };
@@ -138,8 +142,9 @@ impl Cluster {
         cluster
     }
 
-    /// Runs `schedule` while a client continuously queries every node.
-    fn run(&self, schedule: &Schedule) -> (Vec<FaultRecord>, Vec<FaultEvent>) {
+    /// Runs `schedule` while a client continuously queries every node. Stops the run once
+    /// `stop_after` faults are confirmed.
+    fn run(&self, schedule: &Schedule, stop_after: usize) -> (Vec<FaultRecord>, Vec<FaultEvent>) {
         let backends = FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.switch.clone()),
@@ -152,6 +157,15 @@ impl Cluster {
             Mutex::new(Vec::new()),
             AtomicBool::new(false),
         );
+        let stop = Stop::new();
+        let sink = |event| {
+            let mut events = events.lock().unwrap();
+            events.push(event);
+            let is_confirmation = |event: &&FaultEvent| event.what == FaultPhase::Installed;
+            if events.iter().filter(is_confirmation).count() == stop_after {
+                stop.request();
+            }
+        };
         let records = std::thread::scope(|scope| {
             scope.spawn(|| {
                 let client = UdpSocket::bind("0.0.0.0:0").unwrap();
@@ -161,7 +175,7 @@ impl Cluster {
                             .send_to(b"pid?", SocketAddr::from((address(node), PORT)))
                             .unwrap();
                     }
-                    std::thread::sleep(Duration::from_millis(2));
+                    std::thread::sleep(Duration::from_millis(30));
                 }
             });
             let records = Injector {
@@ -170,8 +184,8 @@ impl Cluster {
                 levers: &backends,
                 observer: self,
                 clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-                sink: &|event| events.lock().unwrap().push(event),
-                stop: &self.stop,
+                sink: &sink,
+                stop: &stop,
                 seed: 1,
                 patience: Timeouts::default(),
             }
@@ -237,12 +251,13 @@ impl Observer for Cluster {
     }
 }
 
+/// Returns a schedule of `AT FAULT` lines, whose faults last longer than any wait.
 fn schedule(faults: &[&str]) -> Schedule {
     let tables: Vec<String> = (1..)
         .zip(faults)
         .map(|(id, fault)| {
             let (at_ms, fault) = fault.split_once(' ').unwrap();
-            format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = 150\nfault = \"{fault}\"\n")
+            format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = 60000\nfault = {fault:?}\n")
         })
         .collect();
     #[derive(serde::Deserialize)]
@@ -250,38 +265,39 @@ fn schedule(faults: &[&str]) -> Schedule {
         fault: Schedule,
     }
     let plan: Plan = toml::from_str(&tables.join("\n")).unwrap();
-    plan.fault.validate(NODES, 60_000).unwrap();
+    plan.fault.validate(NODES, 200_000).unwrap();
     plan.fault
 }
 
 fn process_and_network_faults_are_confirmed(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let runs: [&[&str]; 6] = [
+    let runs: [&[&str]; 7] = [
         &[
             "0 kill n1 n3",
             "50 halves n1 n2 | n3 n4 n5",
             "100 pause n2",
             "150 isolate leader",
             "200 ring n3 n1 n5 n2 n4",
-            "250 one-way n1 -> n2 n3 n4 n5",
             "300 clients n1 n2",
         ],
         &[
             "0 packets leader: delay 5ms ±5ms, reorder 20%",
             "50 packets all: loss 10%, duplicate 10%, corrupt 10%",
             "100 packets n3: rate 1mbit, corrupt-deliver 10%",
-            "150 isolate leaders",
-            "200 bridge n1 n2 | n3 | n4 n5",
-            "250 cut clients -> n4, n1 | n2",
+            "150 cut clients -> n4, n1 | n2",
         ],
-        // Run these separately, because the time that a restart takes depends on the machine.
+        &[
+            "0 one-way n1 -> n2 n3 n4 n5",
+            "50 isolate leaders",
+            "100 bridge n1 n2 | n3 | n4 n5",
+        ],
         &["0 kill all"],
         &["0 pause all"],
         &["0 pause leader"],
         &["0 kill leader"],
     ];
     for faults in runs {
-        let (records, events) = cluster.run(&schedule(faults));
+        let (records, events) = cluster.run(&schedule(faults), faults.len());
         for record in &records {
             assert!(record.effect.is_installed() && record.healed, "{record:#?}");
             assert_lifecycle(record, &events);
@@ -301,9 +317,7 @@ fn node_behind_wrapper_script_recovers(sandbox: &Sandbox) {
         "0 crash-loop n5: 2",
         "0 slow-cpu n1: 20%",
     ] {
-        let mut schedule = schedule(&[fault]);
-        schedule.faults[0].for_ms = 600;
-        let (records, _) = cluster.run(&schedule);
+        let (records, _) = cluster.run(&schedule(&[fault]), 1);
         let [record] = &records[..] else {
             panic!("{records:?}")
         };
@@ -349,7 +363,7 @@ fn random_schedules_are_confirmed_and_healed(sandbox: &Sandbox) {
             ..PlanSpec::new(Nemesis::Mixed, NODES, 3000, seed)
         };
         let schedule = plan(&spec).unwrap();
-        let (records, _) = cluster.run(&schedule);
+        let (records, _) = cluster.run(&schedule, usize::MAX);
         assert_eq!(records.len(), schedule.faults.len());
         for record in records {
             assert!(record.healed, "{record:#?}");
@@ -368,24 +382,10 @@ fn random_schedules_are_confirmed_and_healed(sandbox: &Sandbox) {
 
 fn stop_request_heals_immediately(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let mut schedule = schedule(&["0 kill n1", "10 pause n2", "20 isolate n3", "59000 kill n4"]);
-    for planned in &mut schedule.faults[..3] {
-        planned.for_ms = 50_000;
-    }
-    let (records, took) = std::thread::scope(|scope| {
-        let stopper = scope.spawn(|| {
-            support::eventually("all three faults are active", || {
-                matches!(cluster.processes.state(Node(1)), State::Ended { .. })
-                    && matches!(cluster.processes.state(Node(2)), State::Paused { .. })
-                    && cluster.switch.traffic().cut > 0
-            });
-            cluster.stop.request();
-            Instant::now()
-        });
-        let (records, _) = cluster.run(&schedule);
-        (records, stopper.join().unwrap().elapsed())
-    });
-    assert!(took < Duration::from_secs(5), "healing took {took:?}");
+    let schedule = schedule(&["0 kill n1", "10 pause n2", "20 isolate n3", "59000 kill n4"]);
+    let began = Instant::now();
+    let (records, _) = cluster.run(&schedule, 3);
+    assert!(began.elapsed() < TIMEOUT, "the run waited for its schedule");
     let statuses: Vec<_> = records
         .iter()
         .map(|record| record.effect.status())
@@ -407,8 +407,8 @@ fn external_kill_is_an_unplanned_exit(sandbox: &Sandbox) {
     support::eventually("the death is noticed", || {
         !cluster.exits.lock().unwrap().is_empty()
     });
-    let (records, _) = cluster.run(&schedule(&["0 kill n4", "200 pause n4"]));
-    for record in records {
+    for fault in ["0 kill n4", "0 pause n4"] {
+        let record = cluster.run(&schedule(&[fault]), 1).0.remove(0);
         assert_eq!(record.effect.status(), "skipped");
         let text = record.effect.to_string();
         assert!(text.contains("n4") && text.contains("SIGKILL"), "{text}");

@@ -9,7 +9,7 @@ use std::{
     io::{ErrorKind, Read, Write},
     net::{Ipv4Addr, TcpListener, TcpStream},
     process::Command,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use backoff::{
@@ -29,7 +29,7 @@ use crate::{
     cases,
     runner::Case,
     support::{
-        self,
+        self, TIMEOUT,
         line::PORT,
         probes::{Probes, at, grudge_of, set},
     },
@@ -47,15 +47,15 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside command_runs_in_the_node_namespace,
         Inside tcp_backoff_is_capped_if_supported,
         Inside uncapped_backoff_outlasts_a_partition,
-        Inside heal_reports_the_backoff_without_waiting,
-        Inside connections_survive_a_long_partition: 20,
-        Inside stopped_run_does_not_wait_for_backoff,
+        Inside heal_reports_the_backoff_without_waiting: 7,
+        Inside connections_survive_a_long_partition: 17,
+        Inside stopped_run_does_not_wait_for_backoff: 7,
         Inside measuring_backoff_sends_no_packets,
         Inside invalid_networks_nodes_and_ids_are_rejected,
         Inside dropped_switch_releases_its_resources,
-        Outside partially_installed_fault_is_tracked_until_healed,
+        Outside partially_installed_fault_is_tracked_until_healed: 4,
         Program run_partial_installs,
-        Inside deleted_rules_are_reported_with_nft,
+        Inside deleted_rules_are_reported_with_nft: 4,
         Inside deleted_rules_are_reported_with_legacy,
     ]
 }
@@ -80,13 +80,7 @@ fn all_endpoints_are_connected_by_default(sandbox: &Sandbox) {
 /// A network must forward packets as soon as it is created. The kernel activates a veth's queue
 /// asynchronously, so on a busy machine the first packets could be lost.
 fn first_packets_arrive_on_a_busy_machine(sandbox: &Sandbox) {
-    // Use separate sessions, because the scheduler divides CPU time between sessions.
-    let busy = || {
-        let mut command = Command::new("setsid");
-        let spin = ["sh", "-c", "while :; do :; done"];
-        command.args(spin).spawn().unwrap()
-    };
-    let mut busy: Vec<_> = (0..6).map(|_| busy()).collect();
+    let _busy = support::BusyLoops::start();
     for _ in 0..10 {
         let options = SwitchOptions {
             ports: Ports::Packet,
@@ -95,10 +89,6 @@ fn first_packets_arrive_on_a_busy_machine(sandbox: &Sandbox) {
         let switch = Switch::create(sandbox, 3, &options).unwrap();
         Probes::new(&switch).assert_blocked(&Grudge::default(), "immediately after creation");
         assert_eq!(switch.lost_unasked(), Some(0));
-    }
-    for process in &mut busy {
-        process.kill().unwrap();
-        process.wait().unwrap();
     }
 }
 
@@ -210,11 +200,11 @@ fn open_connection_survives_a_partition(sandbox: &Sandbox) {
         echo(&mut stream, 2).unwrap_err().kind(),
         ErrorKind::WouldBlock
     );
-    assert!(switch.heal(cut).unwrap().total() >= 1);
-    let healed = Instant::now();
-    stream
-        .set_read_timeout(Some(Duration::from_secs(5)))
-        .unwrap();
+    support::eventually("the response is dropped", || {
+        switch.dropped(cut).unwrap().total() >= 1
+    });
+    switch.heal(cut).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut response = [0];
     stream.read_exact(&mut response).unwrap();
     assert_eq!(
@@ -222,7 +212,6 @@ fn open_connection_survives_a_partition(sandbox: &Sandbox) {
         [2],
         "the response sent during the partition arrives after the heal"
     );
-    eprintln!("resumed {:?} after the heal", healed.elapsed());
 }
 
 fn new_connection_succeeds_only_after_the_heal(sandbox: &Sandbox) {

@@ -6,7 +6,10 @@ use std::{
     io::{ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
     path::Path,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -14,14 +17,18 @@ use ordeal_nemesis::{
     Effect, Node, Proof, Schedule,
     backend::{FaultBackends, Observer},
     disk::{Directories, Disks, FuseDisks},
-    injector::{FaultRecord, Injector, Stop, Timeouts},
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     network::{Network, Switch, SwitchOptions, address},
     process::{Lifecycle, NodeCommand, Processes, State, UnexpectedExit},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
 
-use crate::{cases, runner::Case, support};
+use crate::{
+    cases,
+    runner::Case,
+    support::{self, TIMEOUT},
+};
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
@@ -150,10 +157,8 @@ impl Cluster {
 
     fn dial(&self, node: Node) -> TcpStream {
         let to = (address(node), PORT).into();
-        let stream = TcpStream::connect_timeout(&to, Duration::from_secs(1)).unwrap();
-        stream
-            .set_read_timeout(Some(Duration::from_secs(5)))
-            .unwrap();
+        let stream = TcpStream::connect_timeout(&to, TIMEOUT).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream
     }
 
@@ -164,11 +169,17 @@ impl Cluster {
         dialing.unwrap().join().unwrap()
     }
 
-    /// Injects `faults` in sequence.
-    fn run(&self, faults: &[&str]) -> Vec<FaultRecord> {
+    /// Injects `faults` in sequence, each for `for_ms` milliseconds.
+    fn run(
+        &self,
+        faults: &[&str],
+        for_ms: u64,
+        stop: &Stop,
+        sink: &(dyn Fn(&FaultEvent) + Sync),
+    ) -> Vec<FaultRecord> {
         let tables = (1..).zip(faults).map(|(id, fault)| {
-            let at_ms = (id - 1) * 400;
-            format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = 200\nfault = \"{fault}\"\n")
+            let at_ms = (id - 1) * 2 * for_ms;
+            format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = {for_ms}\nfault = {fault:?}\n")
         });
         #[derive(serde::Deserialize)]
         struct Plan {
@@ -183,24 +194,39 @@ impl Cluster {
             admin: None,
             clocks: None,
         };
-        let began = Instant::now();
+        let (began, mut patience) = (Instant::now(), Timeouts::default());
+        if self.directory.path().join(LATE).exists() {
+            patience.refusal = TIMEOUT;
+        }
         Injector {
             nodes: NODES,
             spares: 0,
             levers: &backends,
             observer: self,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-            sink: &|_| {},
-            stop: &Stop::new(),
+            sink: &|event| sink(&event),
+            stop,
             seed: 1,
-            patience: Timeouts::default(),
+            patience,
         }
         .run(&plan.fault)
     }
 
     /// Injects one fault and returns its confirmation.
     fn confirmed(&self, fault: &str) -> Proof {
-        let [record] = <[FaultRecord; 1]>::try_from(self.run(&[fault])).unwrap();
+        self.confirmed_by(fault, || {})
+    }
+
+    /// Injects one fault, runs `body` while it is active, and returns its confirmation.
+    fn confirmed_by(&self, fault: &str, body: impl FnOnce() + Send) -> Proof {
+        let stop = Stop::new();
+        let records = self.run(
+            &[fault],
+            50_000,
+            &stop,
+            &support::hold(FaultPhase::Healing, &stop, body),
+        );
+        let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();
         assert!(record.healed, "{record:#?}");
         assert_eq!(self.disks.ailments(), []);
         assert_eq!(self.network.cuts(), []);
@@ -226,10 +252,8 @@ impl Observer for Cluster {
     fn serving(&self, node: Node, pid: u32) -> bool {
         let to = (address(node), PORT).into();
         let poll = move || {
-            let mut stream = TcpStream::connect_timeout(&to, Duration::from_millis(100)).ok()?;
-            stream
-                .set_read_timeout(Some(Duration::from_millis(100)))
-                .ok()?;
+            let mut stream = TcpStream::connect_timeout(&to, TIMEOUT).ok()?;
+            stream.set_read_timeout(Some(TIMEOUT)).ok()?;
             request(&mut stream, b"?").ok()
         };
         let polling = self
@@ -288,6 +312,7 @@ fn peers_are_not_notified_of_a_power_loss(sandbox: &Sandbox) {
         ErrorKind::WouldBlock,
         "the peer receives neither FIN nor RST"
     );
+    peer.set_read_timeout(Some(TIMEOUT)).unwrap();
     let error = request(&mut peer, b"?").unwrap_err();
     assert_eq!(
         error.kind(),
@@ -334,14 +359,14 @@ fn node_that_exits_on_fsync_error_is_restarted(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut client = cluster.dial(N1);
     request(&mut client, b"s").unwrap();
-    let proof = std::thread::scope(|scope| {
-        let faulty = scope.spawn(|| cluster.confirmed("disk n1: fsync-error"));
-        support::eventually("fsync fails", || !cluster.disks.ailments().is_empty());
+    let proof = cluster.confirmed_by("disk n1: fsync-error", || {
         assert!(
             request(&mut client, b"s").is_err(),
             "the node exits without responding"
         );
-        faulty.join().unwrap()
+        support::eventually("the exit is noticed", || {
+            !cluster.exits.lock().unwrap().is_empty()
+        });
     });
     let Proof::DiskMet { nodes } = proof else {
         panic!("unexpected kind of confirmation")
@@ -362,13 +387,10 @@ fn node_that_exits_on_fsync_error_is_restarted(sandbox: &Sandbox) {
 fn slow_fsync_delays_the_node(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut client = cluster.dial(N1);
-    let proof = std::thread::scope(|scope| {
-        let faulty = scope.spawn(|| cluster.confirmed("disk n1: slow-fsync 50ms"));
-        support::eventually("fsync is slow", || !cluster.disks.ailments().is_empty());
+    let proof = cluster.confirmed_by("disk n1: slow-fsync 50ms", || {
         let began = Instant::now();
         request(&mut client, b"s").unwrap();
         assert!(began.elapsed() >= Duration::from_millis(50));
-        faulty.join().unwrap()
     });
     let Proof::DiskMet { nodes } = proof else {
         panic!("{proof}")
@@ -380,7 +402,8 @@ fn slow_fsync_delays_the_node(sandbox: &Sandbox) {
 
 fn disk_fault_without_hits_has_no_effect(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    for record in cluster.run(&["disk n1: lying-fsync", "disk n2: slow-fsync 20ms"]) {
+    let faults = ["disk n1: lying-fsync", "disk n2: slow-fsync 20ms"];
+    for record in cluster.run(&faults, 100, &Stop::new(), &|_| {}) {
         assert!(matches!(record.effect, Effect::NoEffect(_)), "{record:?}");
         assert!(record.healed);
     }
@@ -435,13 +458,19 @@ fn wipe_accepted_by_the_node_is_not_repaired(sandbox: &Sandbox) {
 fn restore_rolls_back_to_before_the_first_fault(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     request(&mut cluster.dial(N1), b"s").unwrap();
-    let records = std::thread::scope(|scope| {
-        let faulty =
-            scope.spawn(|| cluster.run(&["disk n1: slow-fsync 1ms", "damage n1: restore"]));
-        support::eventually("faults have begun", || !cluster.disks.ailments().is_empty());
-        assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 2);
-        faulty.join().unwrap()
-    });
+    let is_written = AtomicBool::new(false);
+    let sink = |event: &FaultEvent| match (event.fault, event.what) {
+        (1, FaultPhase::Healing) => {
+            assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 2);
+            is_written.store(true, Relaxed);
+        }
+        (2, FaultPhase::Injecting) => {
+            support::eventually("the second entry is written", || is_written.load(Relaxed));
+        }
+        _ => {}
+    };
+    let faults = ["disk n1: slow-fsync 1ms", "damage n1: restore"];
+    let records = cluster.run(&faults, 100, &Stop::new(), &sink);
     for record in records {
         assert!(record.effect.is_installed(), "{record:#?}");
     }

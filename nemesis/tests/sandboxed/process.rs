@@ -25,7 +25,11 @@ use ordeal_nemesis::{
 use tempfile::TempDir;
 use tree::*;
 
-use crate::{cases, runner::Case, support};
+use crate::{
+    cases,
+    runner::Case,
+    support::{self, TIMEOUT},
+};
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
@@ -322,7 +326,7 @@ fn stop_allows_a_graceful_exit(sandbox: &Sandbox) {
     let fixture = Fixture::new(sandbox, "exits_on_sigterm");
     fixture.start();
     let _ = fixture.processes.pause(N1).unwrap();
-    let status = fixture.processes.stop(N1, Duration::from_secs(5)).unwrap();
+    let status = fixture.processes.stop(N1, TIMEOUT).unwrap();
     assert!(status.success(), "{status}");
     assert!(fixture.log().ends_with("goodbye\n"));
     fixture.assert_no_deaths();
@@ -348,7 +352,7 @@ fn stop_kills_a_process_that_ignores_sigterm(sandbox: &Sandbox) {
 fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
     let fixture = Fixture::new(sandbox, "panics");
     let pid = fixture.processes.start(N1).unwrap();
-    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(
         (exit.node, exit.pid, exit.status.as_str()),
         (N1, pid, "exit status: 101")
@@ -370,15 +374,12 @@ fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
 fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
     let fixture = Fixture::new(sandbox, "aborts_on_sigterm");
     fixture.start();
-    let error = fixture
-        .processes
-        .stop(N1, Duration::from_secs(5))
-        .unwrap_err();
+    let error = fixture.processes.stop(N1, TIMEOUT).unwrap_err();
     assert!(
         matches!(error, ProcessError::State { node: N1, .. }),
         "{error}"
     );
-    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
     assert!(
         exit.status.starts_with("signal: 6 (SIGABRT)"),
         "{}",
@@ -435,7 +436,7 @@ fn faults_reach_detached_descendants(sandbox: &Sandbox) {
         fixture
             .processes
             .slowed(N1)
-            .is_some_and(|slowed| slowed.stops > 2)
+            .is_some_and(|slowed| slowed.stops > 2 && slowed.cpu_us > 0)
     });
     let slowed = fixture.processes.hasten(N1).unwrap();
     assert!(
@@ -551,6 +552,6 @@ fn dropping_the_processes_kills_them(sandbox: &Sandbox) {
     drop(processes);
     assert!(!exists(pid));
     // The watcher thread drops the channel without reporting an exit.
-    let last = exits.recv_timeout(Duration::from_secs(5));
+    let last = exits.recv_timeout(TIMEOUT);
     assert_eq!(last, Err(mpsc::RecvTimeoutError::Disconnected));
 }

@@ -55,7 +55,7 @@ pub(crate) struct Case {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Test,
-    Summary,
+    LastTest,
     Program,
 }
 
@@ -69,14 +69,6 @@ impl Case {
         }
     }
 
-    /// Creates a test that runs after all others, and can read their [`outcomes`].
-    pub(crate) fn summary(path: &str, body: fn()) -> Self {
-        Self {
-            role: Role::Summary,
-            ..Self::test(path, body)
-        }
-    }
-
     /// Creates a program that tests start with [`case`] and their own arguments.
     pub(crate) fn program(name: &str, body: impl Fn(&[String]) + Sync + 'static) -> Self {
         Self {
@@ -85,6 +77,12 @@ impl Case {
             seconds: 0,
             body: Box::new(body),
         }
+    }
+
+    /// Makes the test run alone after all others, whose [`outcomes`] it can read.
+    pub(crate) fn last(self) -> Self {
+        let role = Role::LastTest;
+        Self { role, ..self }
     }
 
     /// Declares that the test takes about `seconds`, so that it starts before shorter ones.
@@ -231,7 +229,7 @@ fn run_tests(tests: &[&Case], options: &Options) -> ExitCode {
         outcomes.add(name, outcome);
     };
     let (last, others): (Vec<&Case>, Vec<&Case>) =
-        tests.iter().partition(|case| case.role == Role::Summary);
+        tests.iter().partition(|case| case.role == Role::LastTest);
     let (next, cores) = (AtomicUsize::new(0), thread::available_parallelism());
     let default = cores.map_or(1, usize::from) * TESTS_PER_CORE;
     thread::scope(|scope| {

@@ -11,7 +11,7 @@ use std::{
     path::Path,
     process::{Child, ChildStdout, Command, Stdio},
     sync::atomic::{AtomicU32, Ordering::Relaxed},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use nix::{
@@ -49,7 +49,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Outside killing_init_leaks_nothing,
         Outside killing_the_harness_leaks_nothing,
         Outside abrupt_harness_exit_leaks_nothing,
-        Outside killing_outer_during_startup_leaks_nothing,
+        Outside killing_outer_during_startup_leaks_nothing: 3,
         Outside unprivileged_sandbox_leaks_nothing,
         Program enters,
         Program exits,
@@ -312,6 +312,9 @@ fn multithreaded_process_is_rejected() {
 }
 
 fn exhausted_namespace_limit_is_diagnosed() {
+    if !has_user_namespaces() {
+        return;
+    }
     let output = stdout_of(&mut support::case("enters_twice_with_no_limit_left"));
     assert!(
         is_forbidden(&output) && output.contains("user.max_user_namespaces"),
@@ -320,6 +323,9 @@ fn exhausted_namespace_limit_is_diagnosed() {
 }
 
 fn masked_proc_is_diagnosed() {
+    if !has_user_namespaces() {
+        return;
+    }
     let output = stdout_of(&mut support::case("enters_where_proc_is_masked"));
     assert!(
         is_forbidden(&output) && output.contains("systempaths=unconfined"),
@@ -339,6 +345,16 @@ fn unprivileged(name: &str) -> Command {
         command.uid(12_345).gid(12_345);
     }
     command
+}
+
+/// Returns true if a user without privileges can enter a sandbox. Otherwise marks the test as
+/// ignored.
+fn has_user_namespaces() -> bool {
+    let output = stdout_of(&mut unprivileged("prints_enter_result"));
+    if is_forbidden(&output) {
+        support::lacks("user-namespaces", &output);
+    }
+    !is_forbidden(&output)
 }
 
 fn unprivileged_user_gets_a_sandbox_or_a_diagnosis() {
@@ -448,6 +464,8 @@ struct Busy {
     marker: EnvMarker,
     namespaces: Vec<String>,
     before: remains::HostState,
+    /// Descriptors of the namespaces, which keep the kernel from giving their numbers to others.
+    _pins: Vec<fs::File>,
 }
 
 impl Busy {
@@ -466,7 +484,12 @@ impl Busy {
                 other => return Err(other.to_owned()),
             }
         }
+        let holders = remains::holders(&namespaces);
         let busy = Self {
+            _pins: holders
+                .iter()
+                .filter_map(|path| fs::File::open(path).ok())
+                .collect(),
             outer,
             marker,
             namespaces,
@@ -478,7 +501,7 @@ impl Busy {
             9,
             "outer, init, harness, 3 nodes, 3 children"
         );
-        assert!(!remains::holders(&busy.namespaces).is_empty());
+        assert!(!holders.is_empty());
         Ok(busy)
     }
 
@@ -491,21 +514,13 @@ impl Busy {
 
     fn assert_nothing_is_left_after(mut self, signal: Signal, victim: usize) -> i32 {
         let victim = self.line()[victim];
-        let began = Instant::now();
         kill(victim, signal).unwrap();
-        loop {
-            let processes = self.marker.processes();
-            let holders = remains::holders(&self.namespaces);
-            let after = remains::HostState::capture();
-            if processes.is_empty() && holders.is_empty() && after == self.before {
-                break;
-            }
-            assert!(
-                began.elapsed() < Duration::from_secs(1),
-                "left after 1 s: processes {processes:?}, holders {holders:?}, {after:?}"
-            );
-        }
-        eprintln!("nothing left after {:?}", began.elapsed());
+        let left = || (self.marker.processes(), remains::holders(&self.namespaces));
+        support::eventually_with(
+            || format!("no process or namespace is left: {:?}", left()),
+            || left() == (vec![], vec![]),
+        );
+        assert_eq!(remains::HostState::capture(), self.before);
         let status = self.outer.wait().unwrap();
         std::os::unix::process::ExitStatusExt::into_raw(status)
     }
@@ -550,6 +565,9 @@ fn abrupt_harness_exit_leaks_nothing() {
 }
 
 fn unprivileged_sandbox_leaks_nothing() {
+    if !has_user_namespaces() {
+        return;
+    }
     match Busy::start(unprivileged("is_busy")) {
         Ok(busy) => {
             assert_eq!(
@@ -558,7 +576,8 @@ fn unprivileged_sandbox_leaks_nothing() {
             );
         }
         // An unprivileged user may lack access to TUN devices.
-        Err(why) => assert!(why.starts_with("no switch: Tun "), "{why}"),
+        Err(why) if why.starts_with("no switch: Tun ") => support::lacks("tun", why),
+        Err(why) => panic!("{why}"),
     }
 }
 
@@ -573,14 +592,7 @@ fn killing_outer_during_startup_leaks_nothing() {
         // The delays range from before the first instruction to after the setup.
         std::thread::sleep(Duration::from_micros(u64::from(round) * 700));
         outer.kill().unwrap();
-        let killed = Instant::now();
-        while !marker.processes().is_empty() {
-            assert!(
-                killed.elapsed() < Duration::from_secs(1),
-                "round {round}: {:?}",
-                marker.processes()
-            );
-        }
+        support::eventually("no process is left", || marker.processes().is_empty());
         outer.wait().unwrap();
     }
 }

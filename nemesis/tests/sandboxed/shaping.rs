@@ -18,8 +18,8 @@ use crate::{
     cases,
     runner::Case,
     support::{
-        self,
-        line::{Line, PORT, Send, assert_pace, median, numbers, quantile},
+        self, TIMEOUT,
+        line::{Line, PORT, Send, assert_late_by, numbers},
     },
 };
 
@@ -62,42 +62,19 @@ fn delay_applies_in_one_direction_only(sandbox: &Sandbox) {
             count: 300,
             ..Send::default()
         };
-        let arrived = line.measure_quietly(&send);
-        let (delay, most) = (Duration::from_millis(delay_ms), Duration::from_millis(2));
-        let (late, noise) = (median(&arrived), line.noise(750));
-        eprintln!("delay {delay_ms} ms: {late:?}, with a noise of {noise:?}");
+        let arrived = line.deliver(&send);
         assert!(numbers(&arrived).into_iter().eq(0..300), "in order");
-        assert!(arrived.iter().all(|arrival| arrival.late >= delay));
-        assert!(late < delay + most + noise);
-        let backwards = Send {
-            backwards: true,
-            ..send
-        };
-        let back = median(&line.measure_quietly(&backwards));
-        assert!(
-            back < most + line.noise(750),
-            "the reverse direction is delayed by {back:?}"
-        );
+        assert_late_by(&arrived, delay_ms);
         line.network.unshape(id).unwrap();
-        line.assert_clean();
     }
+    line.assert_delay_is_confined();
 }
 
 fn jitter_is_uniformly_distributed(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("delay 30ms ±10ms", 1);
-    let arrived = line.measure_quietly(&Send::default());
+    line.assert_jitter();
     line.network.unshape(id).unwrap();
-    // Delays are uniform from 20 to 40 ms, so the 10th, 50th and 90th percentiles are 22, 30 and 38
-    // ms.
-    for (permille, expected_ms) in [(100, 22), (500, 30), (900, 38)] {
-        let late = quantile(&arrived, permille);
-        let off = late.abs_diff(Duration::from_millis(expected_ms));
-        let noise = line.noise(950);
-        eprintln!("{permille} ‰: {late:?}, with a noise of {noise:?}");
-        assert!(off < Duration::from_millis(3) + noise);
-    }
-    assert!(quantile(&arrived, 0) >= Duration::from_millis(20));
     line.assert_clean();
 }
 
@@ -195,17 +172,8 @@ fn altered_payloads_arrive_with_one_bit_flipped(sandbox: &Sandbox) {
 fn rate_limit_paces_packets(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("rate 1mbit", 1);
-    // With 28 bytes of headers, each packet has 1000 bytes and takes 8 ms.
-    let send = Send {
-        count: 50,
-        every: Duration::ZERO,
-        bytes: 972,
-        backwards: false,
-    };
-    let arrived = line.measure(&send, 50, || {});
+    line.assert_one_megabit();
     line.network.unshape(id).unwrap();
-    assert!(numbers(&arrived).into_iter().eq(0..50));
-    assert_pace(&arrived, 8);
     line.assert_clean();
 }
 
@@ -227,7 +195,7 @@ fn reset_aborts_open_and_new_connections(sandbox: &Sandbox) {
     let (listener, dial) = listen(&line);
     let mut near = dial().unwrap();
     let (mut far, _) = listener.accept().unwrap();
-    far.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    far.set_read_timeout(Some(TIMEOUT)).unwrap();
     near.write_all(b"a").unwrap();
     far.read_exact(&mut [0]).unwrap();
 
@@ -282,7 +250,7 @@ fn forged_reset_obeys_faults_on_the_reverse_edge(sandbox: &Sandbox) {
     };
     for shaping in ["reset 100%", "refuse 100%"] {
         let forging = line.shape(shaping, 1);
-        let (refused, _) = dial(Duration::from_secs(10));
+        let (refused, _) = dial(TIMEOUT);
         assert_eq!(refused, ErrorKind::ConnectionRefused, "{shaping}");
 
         let cut = line
@@ -291,10 +259,10 @@ fn forged_reset_obeys_faults_on_the_reverse_edge(sandbox: &Sandbox) {
             .unwrap();
         let (silent, _) = dial(Duration::from_millis(300));
         assert_eq!(silent, ErrorKind::TimedOut, "{shaping}");
-        assert!(
-            line.network.heal(cut).unwrap().total() > 0,
-            "{shaping}: the partition drops the reset"
-        );
+        support::eventually("the partition drops the reset", || {
+            line.network.dropped(cut).unwrap().total() > 0
+        });
+        line.network.heal(cut).unwrap();
 
         let (back, seed) = (
             BTreeSet::from([reverse_edge]),
@@ -304,7 +272,7 @@ fn forged_reset_obeys_faults_on_the_reverse_edge(sandbox: &Sandbox) {
             .network
             .shape(&back, &"delay 100ms".parse().unwrap(), seed)
             .unwrap();
-        let (refused, after) = dial(Duration::from_secs(10));
+        let (refused, after) = dial(TIMEOUT);
         assert_eq!(refused, ErrorKind::ConnectionRefused, "{shaping}");
         assert!(after >= Duration::from_millis(100), "{shaping}: {after:?}");
         let hits = line.network.unshape(late).unwrap().total();
@@ -315,7 +283,7 @@ fn forged_reset_obeys_faults_on_the_reverse_edge(sandbox: &Sandbox) {
             .network
             .shape(&back, &shaping.parse().unwrap(), seed)
             .unwrap();
-        let (refused, _) = dial(Duration::from_secs(10));
+        let (refused, _) = dial(TIMEOUT);
         assert_eq!(refused, ErrorKind::ConnectionRefused, "{shaping}");
         line.network.unshape(both).unwrap();
         line.network.unshape(forging).unwrap();
@@ -331,11 +299,7 @@ fn overlapping_delays_add_up_and_heal_independently(sandbox: &Sandbox) {
     };
     let first = line.shape("delay 10ms", 1);
     let second = line.shape("delay 20ms", 1);
-    let is_late_by = |expected_ms| {
-        let late = median(&line.measure_quietly(&send));
-        let off = late.abs_diff(Duration::from_millis(expected_ms));
-        assert!(off < Duration::from_millis(2) + line.noise(750), "{late:?}");
-    };
+    let is_late_by = |ms| assert_late_by(&line.deliver(&send), ms);
     is_late_by(30);
     line.network.unshape(first).unwrap();
     assert_eq!(line.network.shapings(), [second]);
@@ -346,7 +310,7 @@ fn overlapping_delays_add_up_and_heal_independently(sandbox: &Sandbox) {
 
 fn partition_drops_packets_in_flight(sandbox: &Sandbox) {
     let line = line(sandbox);
-    let id = line.shape("delay 100ms", 1);
+    let id = line.shape("delay 60s", 1);
     for _ in 0..10 {
         line.sockets[0]
             .send_to(b"late", (address(Node(2)), PORT))
@@ -357,11 +321,11 @@ fn partition_drops_packets_in_flight(sandbox: &Sandbox) {
     });
     let grudge: Grudge = [Edge::new(Node(1), Node(2))].into_iter().collect();
     let cut = line.network.cut(&grudge).unwrap();
+    line.network.unshape(id).unwrap();
     support::eventually("the partition drops all packets", || {
         line.network.dropped(cut).unwrap().total() == 10
     });
     line.network.heal(cut).unwrap();
-    line.network.unshape(id).unwrap();
     line.assert_clean();
 }
 

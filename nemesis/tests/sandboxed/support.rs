@@ -3,11 +3,16 @@
 pub(crate) mod line;
 pub(crate) mod probes;
 
-use std::time::{Duration, Instant};
+use std::{
+    process::{Child, Command},
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 
 use ordeal_nemesis::{
     Node,
     disk::{Directories, DiskError, FuseDisks},
+    injector::{FaultEvent, FaultPhase, Stop},
     sandbox::{self, Sandbox, SandboxError},
 };
 
@@ -28,7 +33,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 #[macro_export]
 macro_rules! cases {
     (@ Program $name:ident) => { Case::program(stringify!($name), $name) };
-    (@ Afterwards $name:ident) => { Case::summary(cases!(@ $name), $name) };
+    (@ Afterwards $name:ident) => { Case::test(cases!(@ $name), $name).last() };
     (@ Inside $name:ident) => { Case::test(cases!(@ $name), || support::inside($name)) };
     (@ OnDisks $name:ident) => { Case::test(cases!(@ $name), || support::on_disks($name)) };
     (@ Outside $name:ident) => { Case::test(cases!(@ $name), || support::outside($name)) };
@@ -75,6 +80,48 @@ pub(crate) fn has_disks(sandbox: &Sandbox) -> bool {
             false
         }
         Err(error) => panic!("{error}"),
+    }
+}
+
+/// Returns a sink for an injector that runs one long fault. It runs `body` while the fault is
+/// active and the injector waits, and then has the fault healed.
+///
+/// `phase` is `Installed`, or `Healing` for a fault that only `body` can confirm. In that case the
+/// injector never applies a stimulus, however long `body` takes to hit the fault.
+pub(crate) fn hold<'a>(
+    phase: FaultPhase,
+    stop: &'a Stop,
+    body: impl FnOnce() + Send + 'a,
+) -> impl Fn(&FaultEvent) + Sync + 'a {
+    let body = Mutex::new(Some(body));
+    move |event| {
+        if event.what == phase {
+            body.lock().unwrap().take().expect("there is one fault")();
+        }
+        if event.what == phase || phase == FaultPhase::Healing {
+            stop.request();
+        }
+    }
+}
+
+/// Busy loops that run until this value is dropped.
+pub(crate) struct BusyLoops(Vec<Child>);
+
+impl BusyLoops {
+    /// Starts two loops in separate sessions, because the scheduler divides CPU time between
+    /// sessions. The concurrent tests add to the load.
+    pub(crate) fn start() -> Self {
+        let spin = ["sh", "-c", "while kill -0 $PPID; do :; done"];
+        let start = |_| Command::new("setsid").args(spin).spawn().unwrap();
+        Self((0..2).map(start).collect())
+    }
+}
+
+impl Drop for BusyLoops {
+    fn drop(&mut self) {
+        for process in &mut self.0 {
+            let _ = process.kill().and_then(|()| process.wait());
+        }
     }
 }
 

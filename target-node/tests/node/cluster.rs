@@ -17,7 +17,7 @@ pub(crate) mod trace;
 
 use std::time::Duration;
 
-use process::{Cluster, eventually, exchange};
+use process::{Cluster, TIMEOUT, eventually, exchange};
 use serde_json::{Value, json};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
@@ -26,7 +26,7 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         acknowledged_writes_survive_crash_of_all_nodes,
         every_node_accepts_writes_and_serves_fresh_reads,
         minority_has_no_leader_and_rejects_requests,
-        isolated_leader_serves_nothing_without_a_defect,
+        isolated_leader_serves_nothing_without_a_defect: 6,
         status_reports_identity_role_and_defects,
     ]
 }
@@ -119,6 +119,7 @@ fn minority_has_no_leader_and_rejects_requests() {
     for id in (1..=3).filter(|&id| id != survivor) {
         cluster.kill(id);
     }
+    cluster.resume_clocks();
     let node = cluster.node(survivor);
     eventually("the surviving node reports no leader", || {
         node.status()?.get("leader").is_none().then_some(())
@@ -127,9 +128,9 @@ fn minority_has_no_leader_and_rejects_requests() {
     assert_eq!(node.get("x").error(), (503, "NO_LEADER", true));
 }
 
-/// Kills both followers of a leader that runs without check-quorum. Returns whether the leader
-/// acknowledges a write, and whether it serves a read, within one second each.
-fn isolated_leader_responds(extra: &[&str]) -> (bool, bool) {
+/// Kills both followers of a leader that runs without check-quorum. Checks whether the leader
+/// acknowledges a write and whether it serves a read, against `expected`.
+fn check_isolated_leader(extra: &[&str], expected: (bool, bool)) {
     let flags = [&["--check-quorum", "off"], extra].concat();
     let mut cluster = Cluster::start(3, &flags);
     let leader = cluster.leader();
@@ -138,26 +139,25 @@ fn isolated_leader_responds(extra: &[&str]) -> (bool, bool) {
         cluster.kill(id);
     }
     let address = cluster.node(leader).client;
-    let timeout = Duration::from_secs(1);
-    let succeeds = |path: &str, body: Value| {
+    let succeeds = |path: &str, body: Value, is_expected| {
+        let timeout = if is_expected {
+            TIMEOUT
+        } else {
+            Duration::from_secs(1)
+        };
         let response = exchange(address, "POST", path, body.to_string().as_bytes(), timeout);
         response.is_ok_and(|response| response.status == 200)
     };
-    let write = succeeds("/v1/kv/put", json!({"key": "x", "value": 1}));
-    (write, succeeds("/v1/kv/get", json!({"key": "x"})))
+    let write = succeeds("/v1/kv/put", json!({"key": "x", "value": 1}), expected.0);
+    let read = succeeds("/v1/kv/get", json!({"key": "x"}), expected.1);
+    assert_eq!((write, read), expected, "{extra:?}");
 }
 
 fn isolated_leader_serves_nothing_without_a_defect() {
-    assert_eq!(isolated_leader_responds(&[]), (false, false));
+    check_isolated_leader(&[], (false, false));
     if target_node::defect::Defects::COMPILED_IN {
-        assert_eq!(
-            isolated_leader_responds(&["--defect", "ack_on_append"]),
-            (true, false)
-        );
-        assert_eq!(
-            isolated_leader_responds(&["--defect", "read_leader_local"]),
-            (false, true)
-        );
+        check_isolated_leader(&["--defect", "ack_on_append"], (true, false));
+        check_isolated_leader(&["--defect", "read_leader_local"], (false, true));
     }
 }
 

@@ -1,5 +1,5 @@
-//! The node's integration tests. Most wait for real processes, and some need programs that a machine
-//! may lack, so each module lists its tests for the [`runner`] instead of libtest.
+//! The node's integration tests. Most wait for real processes, and some need programs that a
+//! machine may lack, so each module lists its tests for the [`runner`] instead of libtest.
 
 #![allow(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 #![allow(
@@ -8,12 +8,13 @@
     reason = "these tests start processes, poll them and modify their files"
 )]
 
-/// Lists a module's test functions. A long test adds `: SECONDS`.
+/// Lists a module's test functions. A long test adds `: SECONDS`, and one that needs the machine to
+/// itself adds `=> last`.
 macro_rules! cases {
-    ($($name:ident $(: $seconds:literal)?),+ $(,)?) => {
+    ($($name:ident $(: $seconds:literal)? $(=> $last:ident)?),+ $(,)?) => {
         vec![$(
             crate::Case::test(concat!(module_path!(), "::", stringify!($name)), $name)
-                $(.lasting($seconds))?
+                $(.lasting($seconds))? $(.$last())?
         ),+]
     };
 }

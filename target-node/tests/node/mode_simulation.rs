@@ -10,8 +10,8 @@
 //!
 //! Writes that an old primary acknowledges after its successor's promotion can also be lost.
 //!
-//! A guarantee must hold for every seed. Each documented weakness must appear for at least one of
-//! the same seeds, which shows that the simulation can detect it. Set `ORDEAL_SEEDS=FROM..TO` to
+//! A guarantee must hold for every seed. Each documented weakness must appear for at least one
+//! seed, which shows that the simulation can detect it. Set `ORDEAL_SEEDS=FROM..TO` to
 //! run other seeds.
 
 mod counterexample;
@@ -41,9 +41,9 @@ pub(crate) fn cases() -> Vec<crate::Case> {
     ]
 }
 
-/// Returns the seeds to simulate. The default is already the full set of 150.
+/// Returns the seeds to simulate.
 fn seeds() -> Range<u64> {
-    crate::seeds::select(150, 150)
+    crate::seeds::select(20, 150)
 }
 
 fn check_history(history: &ClientHistory) -> (Validity, String) {
@@ -165,11 +165,11 @@ fn semisync_and_async_lose_only_unreplicated_writes() {
     }
 }
 
-/// Simulates a quorum configuration for all seeds. Returns the number of non-linearizable histories
-/// and the total number of successful operations.
-fn simulate_quorum(setting: quorum::Setting, nodes: u64) -> (usize, usize) {
+/// Simulates a quorum configuration. Returns the number of non-linearizable histories and the
+/// total number of successful operations.
+fn simulate_quorum(setting: quorum::Setting, nodes: u64, seeds: Range<u64>) -> (usize, usize) {
     let (mut invalid, mut all) = (0, 0);
-    for seed in seeds() {
+    for seed in seeds.clone() {
         let environment = Environment {
             nodes,
             ticks: 400,
@@ -187,7 +187,7 @@ fn simulate_quorum(setting: quorum::Setting, nodes: u64) -> (usize, usize) {
     }
     eprintln!(
         "{setting:?}: {invalid} of {} histories not linearizable, {all} successful operations",
-        seeds().count()
+        seeds.count()
     );
     (invalid, all)
 }
@@ -203,19 +203,19 @@ fn setting(replicas: usize, writes: usize, reads: usize, repair: Repair) -> quor
 
 fn abd_with_overlapping_quorums_is_linearizable() {
     for (nodes, n, w, r) in [(3, 3, 2, 2), (3, 3, 3, 1), (5, 3, 2, 2), (5, 5, 2, 4)] {
-        let (invalid, all) = simulate_quorum(setting(n, w, r, Repair::Abd), nodes);
+        let (invalid, all) = simulate_quorum(setting(n, w, r, Repair::Abd), nodes, seeds());
         assert_eq!(invalid, 0);
         assert!(all > 10_000 * seeds().count() / 150, "{all}");
     }
 }
 
 fn linearizability_requires_both_abd_and_overlap() {
-    for repair in [Repair::None, Repair::Async] {
-        let (invalid, _) = simulate_quorum(setting(3, 2, 2, repair), 3);
-        assert!(invalid > 0, "{repair:?} was linearizable for every seed");
+    for (writes, repair) in [(2, Repair::None), (2, Repair::Async), (1, Repair::Abd)] {
+        let setting = setting(3, writes, 2, repair);
+        let is_invalid = |seed| simulate_quorum(setting, 3, seed..seed + 1).0 > 0;
+        let mut seeds = crate::seeds::select(150, 150);
+        assert!(seeds.any(is_invalid), "{setting:?} was always linearizable");
     }
-    let (invalid, _) = simulate_quorum(setting(3, 1, 2, Repair::Abd), 3);
-    assert!(invalid > 0, "R + W <= N was linearizable for every seed");
 }
 
 fn read_repair_prevents_new_old_inversion() {

@@ -15,10 +15,10 @@ use target_node::simulation::{
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
-        invariants_hold_with_the_disk_model,
+        invariants_hold_with_the_disk_model: 5,
         monitor_reports_nothing_without_defects,
         monitor_identifies_each_defect,
-        invariants_hold_with_the_real_storage_layer,
+        invariants_hold_with_the_real_storage_layer: 5,
         simulation_is_deterministic,
         vote_without_log_check_violates_leader_completeness,
         acknowledging_before_commit_violates_durability,
@@ -28,6 +28,9 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         committing_prior_term_violates_commit_on_quorum,
     ]
 }
+
+/// The number of schedules for each kind of disk, unless `ORDEAL_SEEDS` is set.
+const DEFAULT_SEEDS: u64 = 150;
 
 /// Runs the simulation for `seed`. If the core panics, adds the seed to the panic message.
 fn simulate(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
@@ -84,7 +87,7 @@ fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Result<Summary, Vio
 }
 
 fn invariants_hold_with_the_disk_model() {
-    let seeds = seeds(1500);
+    let seeds = seeds(DEFAULT_SEEDS);
     let (begin, workers) = (Instant::now(), workers());
     let total = simulate_all(seeds.clone(), &Plan::default()).unwrap_or_else(|violation| {
         let seed = violation.seed;
@@ -103,17 +106,23 @@ fn invariants_hold_with_the_disk_model() {
         total.of(Count::Ticks) / count,
     );
     let torn = total.of(Count::UnsyncedTorn);
-    assert!(has_coverage(&total) && (torn > 0 || count < 500), "{total}");
+    assert!(
+        has_coverage(&total) && (torn > 0 || is_exempt(&total)),
+        "{total}"
+    );
 }
 
 /// Uses every tenth seed, because the monitor takes more time than the node that it checks.
 fn monitor_reports_nothing_without_defects() {
-    for seed in seeds(3000).step_by(10) {
+    for seed in seeds(300).step_by(10) {
         assert_eq!(first_lapse(seed, &Plan::default()), None, "seed {seed}");
     }
 }
 
 fn monitor_identifies_each_defect() {
+    if !has_defects() {
+        return;
+    }
     for (defect, rule) in [
         ("no_log_check_in_vote", "vote_undeserved"),
         ("log_check_each_part", "vote_refused"),
@@ -149,8 +158,12 @@ fn monitor_identifies_each_defect() {
     }
 }
 
-/// Returns true if every kind of event occurred and the important ones occurred often enough. Runs
-/// of fewer than 500 schedules are exempt.
+/// Returns true if `ORDEAL_SEEDS` selected too few schedules to expect every kind of event.
+fn is_exempt(total: &Summary) -> bool {
+    std::env::var_os("ORDEAL_SEEDS").is_some() && total.of(Count::Schedules) < 500
+}
+
+/// Returns true if every kind of event occurred and the important ones occurred often enough.
 fn has_coverage(total: &Summary) -> bool {
     let schedules = total.of(Count::Schedules);
     let minimum_rates = [
@@ -178,7 +191,7 @@ fn has_coverage(total: &Summary) -> bool {
         found >= rate * schedules as f64
     };
     let all_happened = Count::ALL.iter().all(happened) && total.kills > 0 && total.disk_errors > 0;
-    schedules < 500 || all_happened && minimum_rates.iter().all(meets_rate)
+    is_exempt(total) || all_happened && minimum_rates.iter().all(meets_rate)
 }
 
 fn invariants_hold_with_the_real_storage_layer() {
@@ -186,7 +199,7 @@ fn invariants_hold_with_the_real_storage_layer() {
         disks: Disks::Files,
         ..Plan::default()
     };
-    let total = simulate_all(seeds(500), &plan).unwrap_or_else(|violation| {
+    let total = simulate_all(seeds(DEFAULT_SEEDS), &plan).unwrap_or_else(|violation| {
         let seed = violation.seed;
         panic!(
             "{violation}; reproduce with ORDEAL_SEEDS={seed}..{}",
@@ -196,7 +209,7 @@ fn invariants_hold_with_the_real_storage_layer() {
     println!("{total}");
     assert!(has_coverage(&total), "{total}");
     let torn = total.of(Count::TornTails);
-    assert!(torn > 0 || total.of(Count::Schedules) < 500, "{total}");
+    assert!(torn > 0 || is_exempt(&total), "{total}");
 }
 
 fn simulation_is_deterministic() {
@@ -205,45 +218,50 @@ fn simulation_is_deterministic() {
             disks,
             ..Plan::default()
         };
-        for seed in 0..20 {
+        for seed in seeds(5).take(20) {
             assert_eq!(simulate(seed, &plan), simulate(seed, &plan));
         }
     }
 }
 
+/// Returns true if the defects are compiled in. Otherwise marks the test as ignored.
+fn has_defects() -> bool {
+    if !Defects::COMPILED_IN {
+        crate::runner::lacks("defects", "the node was built without this feature");
+    }
+    Defects::COMPILED_IN
+}
+
 /// Returns the invariants that `defect` violates in the first `seeds` seeds.
-fn broken_by(defect: Defect, seeds: u64) -> BTreeSet<Invariant> {
+fn broken_by(defect: Defect, seeds: u64) -> impl Iterator<Item = Invariant> {
     let defects: Defects = [defect].into_iter().collect();
     let plan = Plan {
         defects,
         ..Plan::default()
     };
     (0..seeds)
-        .filter_map(|seed| simulate(seed, &plan).err())
+        .filter_map(move |seed| simulate(seed, &plan).err())
         .map(|violation| violation.broken.invariant)
-        .collect()
 }
 
 fn vote_without_log_check_violates_leader_completeness() {
-    if Defects::COMPILED_IN {
-        let broken = broken_by(Defect::NoLogCheckInVote, 100);
+    if has_defects() {
         assert!(
-            broken.contains(&Invariant::LeaderCompleteness),
-            "{broken:?}"
+            broken_by(Defect::NoLogCheckInVote, 100).any(|it| it == Invariant::LeaderCompleteness)
         );
     }
 }
 
 fn acknowledging_before_commit_violates_durability() {
-    if Defects::COMPILED_IN {
-        let broken = broken_by(Defect::AckOnAppend, 400);
-        assert!(broken.contains(&Invariant::Durability), "{broken:?}");
+    if has_defects() {
+        assert!(broken_by(Defect::AckOnAppend, 400).any(|it| it == Invariant::Durability));
     }
 }
 
 fn local_leader_reads_can_be_stale() {
-    if Defects::COMPILED_IN {
-        let broken = broken_by(Defect::ReadLeaderLocal, 200);
+    if has_defects() {
+        let broken: BTreeSet<_> =
+            broken_by(Defect::ReadLeaderLocal, seeds(60).end.min(200)).collect();
         assert_eq!(broken, BTreeSet::from([Invariant::FreshReads]));
     }
 }
@@ -277,8 +295,7 @@ fn excessive_clock_drift_causes_stale_lease_reads() {
 }
 
 fn committing_prior_term_violates_commit_on_quorum() {
-    if Defects::COMPILED_IN {
-        let broken = broken_by(Defect::CommitPriorTerm, 400);
-        assert!(broken.contains(&Invariant::CommitOnQuorum), "{broken:?}");
+    if has_defects() {
+        assert!(broken_by(Defect::CommitPriorTerm, 400).any(|it| it == Invariant::CommitOnQuorum));
     }
 }

@@ -325,18 +325,10 @@ fn full_file_system_exits_with_73_without_data_loss() {
     let script = format!(
         "mkdir small && mount -t tmpfs -o size=20m tmpfs small && cd small || exit 1\n\
          {node}; echo $? > ../code\n\
-         mount -o remount,size=80m ../small && exec {node}"
+         mount -o remount,size=80m tmpfs ../small && exec {node}"
     );
     let mut shell = Command::new("unshare")
-        .args([
-            "--user",
-            "--map-root-user",
-            "--mount",
-            "--",
-            "sh",
-            "-c",
-            &script,
-        ])
+        .args(["--map-root-user", "--mount", "sh", "-c", &script])
         .current_dir(dir.path())
         .stderr(fs::File::create(dir.path().join("log")).unwrap())
         .spawn()

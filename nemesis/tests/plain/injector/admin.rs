@@ -6,7 +6,6 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
 };
 
 use ordeal_nemesis::{
@@ -17,7 +16,7 @@ use ordeal_nemesis::{
     proof::LogIndexes,
 };
 
-use super::{Fixture, LIFECYCLE, fakes::FakeNetwork, why};
+use super::{Fixture, LIFECYCLE, TIMEOUT, eventually, fakes::FakeNetwork, why};
 
 /// A three-node cluster, initially led by n2, that applies commands immediately.
 pub(crate) struct FakeAdmin {
@@ -26,7 +25,8 @@ pub(crate) struct FakeAdmin {
     commands: Mutex<Vec<String>>,
     /// How the cluster responds to commands.
     behavior: Behavior,
-    /// If set, the removal of n4 is rejected while this network has a partition.
+    /// If set, adding n4 waits until this network has a partition, and its removal is rejected
+    /// during one.
     network: Option<Arc<FakeNetwork>>,
     /// The number of status requests so far.
     status_requests: AtomicU64,
@@ -94,6 +94,9 @@ impl FakeAdmin {
 
 impl Admin for FakeAdmin {
     fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
+        if let (Some(network), AdminCommand::AddLearner(_)) = (&self.network, command) {
+            eventually("the partition is installed", || !network.cuts().is_empty());
+        }
         self.commands
             .lock()
             .unwrap()
@@ -186,6 +189,14 @@ fn led(before: (u16, u64), after: (u16, u64)) -> Effect {
     Effect::Installed(Proof::Led { before, after })
 }
 
+/// Returns a fixture in which only restoring the members can time out.
+fn unable_to_restore() -> Fixture {
+    Fixture {
+        leader_timeout: Some(TIMEOUT),
+        ..Fixture::default()
+    }
+}
+
 fn first() -> BTreeSet<Node> {
     Node::first(3).collect()
 }
@@ -211,7 +222,7 @@ fn membership_changes_and_is_restored() {
             ],
         ),
     ] {
-        let (admin, fixture) = (FakeAdmin::new(Behavior::Accepts), Fixture::default());
+        let (admin, fixture) = (FakeAdmin::new(Behavior::Accepts), Fixture::patient());
         let records = run(&admin, &fixture, &[fault]);
         let Effect::Installed(Proof::Members {
             before,
@@ -231,8 +242,8 @@ fn membership_changes_and_is_restored() {
 
 #[test]
 fn falls_back_to_single_node_changes() {
-    let (admin, fixture) = (FakeAdmin::new(Behavior::OneByOne), Fixture::default());
-    let records = run(&admin, &fixture, &["0+200 replace n3 -> n4"]);
+    let (admin, fixture) = (FakeAdmin::new(Behavior::OneByOne), Fixture::patient());
+    let records = run(&admin, &fixture, &["0+20 replace n3 -> n4"]);
     assert!(records[0].effect.is_installed(), "{records:?}");
     let commands = admin.commands();
     assert!(
@@ -244,16 +255,13 @@ fn falls_back_to_single_node_changes() {
 
 #[test]
 fn leader_that_cannot_remove_itself_hands_over_first() {
-    let (admin, fixture) = (FakeAdmin::new(Behavior::KeepsLeader), Fixture::default());
+    let (admin, fixture) = (FakeAdmin::new(Behavior::KeepsLeader), Fixture::patient());
     let records = std::thread::scope(|scope| {
         scope.spawn(|| {
-            let started = Instant::now();
-            while admin.commands().len() < 2 && started.elapsed() < Duration::from_secs(5) {
-                std::thread::sleep(Duration::from_millis(1));
-            }
+            eventually("the transfer is sent", || admin.commands().len() >= 2);
             *fixture.observer.leader.lock().unwrap() = Some(Node(1));
         });
-        run(&admin, &fixture, &["0+500 shrink n2"])
+        run(&admin, &fixture, &["0+20 shrink n2"])
     });
     assert!(records[0].effect.is_installed(), "{records:?}");
     let expected = ["n2: remove n2", "n2: transfer n1", "n1: remove n2"];
@@ -263,7 +271,7 @@ fn leader_that_cannot_remove_itself_hands_over_first() {
 
 #[test]
 fn waits_for_leader_past_fault_duration() {
-    let (admin, fixture) = (FakeAdmin::new(Behavior::Elects(2)), Fixture::default());
+    let (admin, fixture) = (FakeAdmin::new(Behavior::Elects(2)), Fixture::patient());
     let records = run(&admin, &fixture, &["0+1 shrink n1"]);
     assert!(records[0].effect.is_installed(), "{records:?}");
     assert_eq!(admin.voters(), first());
@@ -302,7 +310,7 @@ fn rejected_has_no_effect_and_unacknowledged_is_indeterminate() {
 
 #[test]
 fn unrestored_membership_is_reported_as_unhealed() {
-    let (admin, fixture) = (FakeAdmin::new(Behavior::KeepsSpare), Fixture::default());
+    let (admin, fixture) = (FakeAdmin::new(Behavior::KeepsSpare), unable_to_restore());
     let records = run(&admin, &fixture, &["0+60 grow n4"]);
     assert!(!records[0].healed);
     // The retry at the end of the run fails too.
@@ -322,7 +330,11 @@ fn skipped_without_admin_backend() {
 
 #[test]
 fn isolated_leader_receives_the_command() {
-    let (admin, fixture) = (FakeAdmin::new(Behavior::Accepts), Fixture::default());
+    let admin = FakeAdmin::new(Behavior::Accepts);
+    let fixture = Fixture {
+        members_timeout: Some(TIMEOUT),
+        ..Fixture::default()
+    };
     let faults = ["0+30 shrink n1 n2: isolated", "80+30 transfer n3: isolated"];
     let records = run(&admin, &fixture, &faults);
     let Effect::Installed(Proof::AskedAlone {
@@ -389,9 +401,9 @@ fn campaign_is_confirmed_only_if_acknowledged() {
 
 #[test]
 fn membership_is_restored_after_partition_heals() {
-    let fixture = Fixture::default();
+    let fixture = unable_to_restore();
     let admin = FakeAdmin::partitioned_by(&fixture.network);
-    let records = run(&admin, &fixture, &["0+60 grow n4", "0+600 isolate n1"]);
+    let records = run(&admin, &fixture, &["0+60 grow n4", "0+* isolate n1"]);
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
     assert!(records[0].healed, "{records:?}");
     assert_eq!(admin.voters(), first());
@@ -404,7 +416,7 @@ fn membership_is_restored_after_partition_heals() {
 #[test]
 fn later_fault_waits_for_slow_command() {
     // Polls for the leader are 10 ms apart, so the command finishes well after its planned end.
-    let (admin, fixture) = (FakeAdmin::new(Behavior::Elects(5)), Fixture::default());
+    let (admin, fixture) = (FakeAdmin::new(Behavior::Elects(5)), Fixture::patient());
     let records = run(&admin, &fixture, &["0+5 transfer n1", "5+20 isolate n1"]);
     assert!(records[0].effect.is_installed(), "{records:?}");
     let [(_, ordered_ns), (cut_ns, _)] = [0, 1].map(|of| records[of].window_ns.unwrap());
@@ -418,6 +430,10 @@ fn removal_that_takes_effect_after_its_heal_is_undone() {
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)) && records[0].healed);
     for (behavior, is_restored) in [(Behavior::Accepts, true), (Behavior::Rejects, false)] {
         let late = FakeAdmin::new(behavior);
+        let fixture = Fixture {
+            members_timeout: is_restored.then_some(TIMEOUT),
+            ..Fixture::default()
+        };
         late.state.lock().unwrap().voters.remove(&Node(1));
         let backends = FaultBackends {
             admin: Some(late.clone()),

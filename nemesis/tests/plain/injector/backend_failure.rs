@@ -362,17 +362,17 @@ const CALLS: [(&str, &[&str], &[&str]); 20] = [
     ("compact n1", &["order", "standing"], &[]),
 ];
 
-/// Returns the duration for `fault`. A membership change needs longer, because it takes several
-/// commands with a poll after each.
-fn lasts_ms(fault: &str) -> u32 {
-    if fault.starts_with("grow") || fault.starts_with("shrink") {
-        120
-    } else {
-        40
-    }
+fn run(fixture: &Fixture, call: &'static str, fault: &str) -> Vec<FaultRecord> {
+    run_before(fixture, call, fault, &[])
 }
 
-fn run(fixture: &Fixture, call: &'static str, fault: &str) -> Vec<FaultRecord> {
+/// Runs `fault` and the `later` faults with backends in which `call` fails.
+fn run_before(
+    fixture: &Fixture,
+    call: &'static str,
+    fault: &str,
+    later: &[&str],
+) -> Vec<FaultRecord> {
     let backends = FaultBackends {
         processes: Some(Arc::new(FailingBackend {
             inner: fixture.processes.clone(),
@@ -395,8 +395,14 @@ fn run(fixture: &Fixture, call: &'static str, fault: &str) -> Vec<FaultRecord> {
             call,
         })),
     };
-    let first = format!("0+{} {fault}", lasts_ms(fault));
-    fixture.run_with(&backends, &[&first, "5+20 pause n2"])
+    // A crash loop ends by itself, after its last kill.
+    let for_ms = if fault.starts_with("crash-loop") {
+        20_000
+    } else {
+        40
+    };
+    let first = format!("0+{for_ms} {fault}");
+    fixture.run_with(&backends, &[&[&*first], later].concat())
 }
 
 fn steps_of(fixture: &Fixture, fault: u32) -> Vec<FaultPhase> {
@@ -407,41 +413,51 @@ fn steps_of(fixture: &Fixture, fault: u32) -> Vec<FaultPhase> {
 
 #[test]
 fn backend_failure_is_indeterminate_and_run_continues() {
-    for (fault, inject_calls, heal_calls) in CALLS {
-        let baseline = run(&Fixture::default(), "none", fault);
-        // Fake nodes start instantly, so they cannot be killed during startup.
-        if !fault.starts_with("kill-starting") {
-            assert!(baseline[0].effect.is_installed(), "{fault}: {baseline:?}");
+    std::thread::scope(|scope| {
+        for (fault, inject_calls, heal_calls) in CALLS {
+            scope.spawn(move || fail_each_call(fault, inject_calls, heal_calls));
         }
-        for call in inject_calls.iter().chain(heal_calls) {
-            let fixture = Fixture::default();
-            let records = run(&fixture, call, fault);
-            let first = &records[0];
-            assert_eq!(
-                first.effect.status(),
-                "indeterminate",
-                "{fault}, {call}: {first:?}"
-            );
-            assert!(why(first).contains(BROKEN), "{fault}, {call}: {first:?}");
-            assert_eq!(
-                first.healed,
-                inject_calls.contains(call),
-                "{fault}, {call}: {first:?}"
-            );
-            let last = steps_of(&fixture, 1).last().copied();
-            assert_eq!(last, Some(FaultPhase::Indeterminate), "{fault}, {call}");
-            // A fault whose injection failed is never reported as confirmed.
-            let was_confirmed = steps_of(&fixture, 1).contains(&FaultPhase::Installed);
-            assert!(
-                !(was_confirmed && inject_calls.contains(call)),
-                "{fault}, {call}: {first:?}"
-            );
-            assert!(
-                records[1].effect.is_installed(),
-                "{fault}, {call}: {records:?}"
-            );
-            assert!(records[1].healed, "{fault}, {call}: {records:?}");
-        }
+    });
+}
+
+fn fail_each_call(fault: &str, inject_calls: &[&'static str], heal_calls: &[&'static str]) {
+    let baseline = run(&Fixture::patient(), "none", fault);
+    // Fake nodes start instantly, so they cannot be killed during startup.
+    if !fault.starts_with("kill-starting") {
+        assert!(baseline[0].effect.is_installed(), "{fault}: {baseline:?}");
+    }
+    for call in inject_calls.iter().chain(heal_calls) {
+        let fixture = Fixture {
+            serving_timeout: Some(TIMEOUT),
+            leader_timeout: (*call == "order back").then_some(TIMEOUT),
+            ..Fixture::default()
+        };
+        let records = run_before(&fixture, call, fault, &["5+20 pause n2"]);
+        let first = &records[0];
+        assert_eq!(
+            first.effect.status(),
+            "indeterminate",
+            "{fault}, {call}: {first:?}"
+        );
+        assert!(why(first).contains(BROKEN), "{fault}, {call}: {first:?}");
+        assert_eq!(
+            first.healed,
+            inject_calls.contains(call),
+            "{fault}, {call}: {first:?}"
+        );
+        let last = steps_of(&fixture, 1).last().copied();
+        assert_eq!(last, Some(FaultPhase::Indeterminate), "{fault}, {call}");
+        // A fault whose injection failed is never reported as confirmed.
+        let was_confirmed = steps_of(&fixture, 1).contains(&FaultPhase::Installed);
+        assert!(
+            !(was_confirmed && inject_calls.contains(call)),
+            "{fault}, {call}: {first:?}"
+        );
+        assert!(
+            records[1].effect.is_installed(),
+            "{fault}, {call}: {records:?}"
+        );
+        assert!(records[1].healed, "{fault}, {call}: {records:?}");
     }
 }
 

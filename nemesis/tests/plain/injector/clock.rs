@@ -1,5 +1,7 @@
 //! Clock faults on nodes that report either the skewed time or the correct one.
 
+use std::sync::atomic::AtomicU64;
+
 use ordeal_nemesis::{
     Skew,
     backend::{ClockReport, Observer},
@@ -10,8 +12,9 @@ use super::*;
 
 /// A fake clock backend and observer. Reading a clock always returns the configured skew.
 struct ReportingClocks {
-    began: Instant,
-    /// The active skew and the time at which it was set.
+    /// The time, which advances by 3 ms whenever it is read.
+    time_ns: AtomicU64,
+    /// The active skew and the time at which it was set on the first node.
     skew: Mutex<Option<(u64, Skew)>>,
     /// The nodes that report the correct time despite the skew.
     unskewed: &'static [Node],
@@ -26,7 +29,7 @@ const N2: Node = Node(2);
 
 impl ReportingClocks {
     fn now_ns(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_nanos()).unwrap()
+        self.time_ns.fetch_add(3 * MS, Relaxed)
     }
 
     fn ahead_ns(&self, at_ns: u64) -> i64 {
@@ -43,14 +46,14 @@ impl ReportingClocks {
         }
     }
 
-    /// Runs `fault` for 150 ms. Returns its record and whether it was reported as confirmed.
+    /// Runs `fault` for 40 ms. Returns its record and whether it was reported as confirmed.
     fn run(
         fault: &str,
         reporting: &'static [Node],
         unskewed: &'static [Node],
     ) -> (FaultRecord, bool) {
         let clocks = Arc::new(ReportingClocks {
-            began: Instant::now(),
+            time_ns: AtomicU64::new(0),
             skew: Mutex::default(),
             unskewed,
             reporting,
@@ -61,7 +64,7 @@ impl ReportingClocks {
             ..FaultBackends::default()
         };
         let stop = Stop::new();
-        let faults = vec![planned(1, &format!("0+150 {fault}"))];
+        let faults = vec![planned(1, &format!("0+40 {fault}"))];
         let records = Injector {
             nodes: NODES,
             spares: 0,
@@ -85,7 +88,9 @@ impl ReportingClocks {
 
 impl Clocks for ReportingClocks {
     fn set(&self, node: Node, skew: Option<Skew>) -> Result<Option<Reading>, ClockError> {
-        *self.skew.lock().unwrap() = skew.map(|skew| (self.now_ns(), skew));
+        let mut active = self.skew.lock().unwrap();
+        *active = skew.map(|skew| active.unwrap_or((self.now_ns(), skew)));
+        drop(active);
         self.read(node)
     }
 

@@ -1,17 +1,21 @@
 //! Schedules that wait for elections and for recovery.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::{
+        OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     thread,
     time::{Duration, Instant},
 };
 
 use ordeal_nemesis::{
     Node,
+    injector::FaultPhase,
     internal::{PacedRun, Pacing},
 };
 
-use super::{Fixture, fakes::NODES};
+use super::{Fixture, eventually, fakes::NODES};
 
 /// Runs `faults` with both kinds of waiting, for at most `time_ms`.
 fn run(
@@ -48,7 +52,7 @@ fn steady_writes() -> impl Fn() -> u64 + Sync {
 
 #[test]
 fn leader_fault_lasts_until_another_node_leads() {
-    let fixture = Fixture::default();
+    let fixture = Fixture::patient();
     let faults = [
         "0+10 isolate leader",
         "20+10 isolate n1",
@@ -56,9 +60,7 @@ fn leader_fault_lasts_until_another_node_leads() {
     ];
     let run = thread::scope(|scope| {
         scope.spawn(|| {
-            while fixture.steps().is_empty() {
-                thread::sleep(Duration::from_millis(1));
-            }
+            eventually("the first fault starts", || !fixture.steps().is_empty());
             thread::sleep(Duration::from_millis(100));
             *fixture.observer.leader.lock().unwrap() = Some(Node(1));
         });
@@ -86,15 +88,17 @@ fn election_timeout_ends_the_wait_and_late_faults_do_not_start() {
 
 #[test]
 fn only_a_fault_after_a_gap_waits_for_a_write() {
-    let fixture = Fixture {
-        serving_timeout: Some(Duration::from_secs(60)),
-        ..Fixture::default()
-    };
+    let fixture = Fixture::patient();
     let faults = ["0+20 isolate n1", "10+20 isolate n3", "40+10 isolate n1"];
-    let first_write = Instant::now() + Duration::from_millis(600);
-    let writes = || u64::from(Instant::now() >= first_write);
-    let windows = windows(&run(&fixture, &faults, 60_000, &writes));
-    assert!(windows[1].0 < 500 && windows[2].0 >= 500, "{windows:?}");
+    // Writes begin 100 ms after the second fault, which therefore cannot wait for one.
+    let (healed, steady) = (OnceLock::new(), steady_writes());
+    let writes = || {
+        let is_up = fixture.has_reached(2, FaultPhase::Healed)
+            && healed.get_or_init(Instant::now).elapsed() >= Duration::from_millis(100);
+        if is_up { steady() } else { 0 }
+    };
+    let windows = windows(&run(&fixture, &faults, 20_000, &writes));
+    assert!(windows[2].0 >= windows[1].1 + 100, "{windows:?}");
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn unclean_exit_is_indeterminate_and_restarted() {
 #[test]
 fn crash_loop_kills_repeatedly_then_recovers() {
     let fixture = Fixture::default();
-    let records = fixture.run(&["0+500 crash-loop n1 n2: 4"]);
+    let records = fixture.run(&["0+* crash-loop n1 n2: 4"]);
     let Effect::Installed(Proof::CrashLooped { nodes }) = &records[0].effect else {
         panic!("{records:?}")
     };

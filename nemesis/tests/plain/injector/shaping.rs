@@ -14,7 +14,7 @@ fn fixture(network: FakeNetwork) -> Fixture {
 #[test]
 fn packet_counts_confirm_a_packet_fault() {
     let fixture = fixture(FakeNetwork::default());
-    let records = fixture.run(&["0+20 packets leader: delay 50ms, loss 10%"]);
+    let records = fixture.run(&["0+* packets leader: delay 50ms, loss 10%"]);
     let Effect::Installed(Proof::Shaped(shaped)) = &records[0].effect else {
         panic!("{records:?}")
     };
@@ -82,7 +82,7 @@ fn packet_fault_outlasts_a_partition_that_hides_it() {
             cuts_drop_everything: true,
             ..FakeNetwork::default()
         }),
-        serving_timeout: Some(Duration::from_secs(10)),
+        serving_timeout: Some(TIMEOUT),
         ..Fixture::default()
     };
     let records = fixture.run(&["0+1200 isolate n1", "300+300 packets all: delay 10ms"]);

@@ -91,7 +91,7 @@ fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<Str
         admin: has_admin.then(|| commands.clone() as Arc<dyn Admin>),
         ..fixture.backends()
     };
-    let mut records = fixture.run_with(&backends, &[&format!("0+200 {fault}")]);
+    let mut records = fixture.run_with(&backends, &[fault]);
     assert!(records[0].healed && fixture.all_run(), "{records:?}");
     let sent = commands.0.lock().unwrap().clone();
     (records.remove(0), sent)
@@ -100,7 +100,7 @@ fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<Str
 #[test]
 fn read_error_restarts_an_idle_node() {
     let fixture = Fixture::default();
-    let (record, _) = run(&fixture, false, "disk n1: read-error");
+    let (record, _) = run(&fixture, false, "0+* disk n1: read-error");
     assert!(record.effect.is_installed(), "{record:?}");
     insta::assert_snapshot!(without_measurements(&fixture.last_message()));
     let restarted = record
@@ -108,7 +108,7 @@ fn read_error_restarts_an_idle_node() {
         .iter()
         .any(|(node, pid)| (*node, *pid) == (Node(1), 100));
     assert!(restarted, "{record:?}");
-    let (record, _) = run(&Fixture::default(), false, "disk n1: slow-fsync 5ms");
+    let (record, _) = run(&Fixture::default(), false, "0+200 disk n1: slow-fsync 5ms");
     assert!(
         !record.effect.is_installed(),
         "a slow fsync causes no restart"
@@ -117,7 +117,7 @@ fn read_error_restarts_an_idle_node() {
 
 #[test]
 fn write_fault_requests_a_snapshot() {
-    for active_fault in ["disk n1: full", "disk n1: fsync-error"] {
+    for active_fault in ["0+* disk n1: full", "0+* disk n1: fsync-error"] {
         let fixture = Fixture::default();
         let (record, commands) = run(&fixture, true, active_fault);
         assert!(record.effect.is_installed(), "{record:?}");
@@ -130,7 +130,7 @@ fn write_fault_requests_a_snapshot() {
 fn idle_partition_requests_an_election() {
     let fixture = Fixture::default();
     fixture.network.quiet.store(true, Relaxed);
-    let (record, commands) = run(&fixture, true, "bridge n1 | n2 | n3");
+    let (record, commands) = run(&fixture, true, "0+* bridge n1 | n2 | n3");
     assert!(record.effect.is_installed(), "{record:?}");
     assert_eq!(commands, ["n1: campaign"]);
     insta::assert_snapshot!(without_measurements(&fixture.last_message()));
@@ -145,7 +145,7 @@ fn refuse_resets_open_connections() {
         }),
         ..Fixture::default()
     };
-    let (record, _) = run(&fixture, false, "packets n1: refuse 100%");
+    let (record, _) = run(&fixture, false, "0+* packets n1: refuse 100%");
     assert!(record.effect.is_installed(), "{record:?}");
     assert!(fixture.network.shapings().is_empty());
 }
@@ -153,7 +153,7 @@ fn refuse_resets_open_connections() {
 #[test]
 fn leader_partition_events_name_the_leader() {
     let fixture = Fixture::default();
-    let (record, _) = run(&fixture, false, "isolate leader");
+    let (record, _) = run(&fixture, false, "0+* isolate leader");
     assert_eq!(record.nodes, [Node(2)]);
     let events = fixture.events.lock().unwrap();
     for event in events

@@ -25,6 +25,9 @@ fn compound_schedules_are_valid_and_survivable() {
             (5, 30_000),
             (7, 90_000),
         ] {
+            if seed >= 30 && nodes != 5 && !super::uses_all_seeds() {
+                continue;
+            }
             let spec = PlanSpec::new(Nemesis::Mixed, nodes, time_ms, seed);
             let schedule = schedule(&spec);
             schedule.validate(nodes, time_ms - 500).unwrap();

@@ -32,7 +32,10 @@ use super::{
     fixture::{Fixture, N1, N2},
     probe::ProbeConnection,
 };
-use crate::{measured_here, support};
+use crate::{
+    measured_here,
+    support::{self, TIMEOUT},
+};
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
@@ -343,7 +346,7 @@ pub(crate) fn affects_go_programs(sandbox: &Sandbox) {
     support::eventually("etcd logs more lines", || {
         lines().lines().count() > first + 2
     });
-    processes.terminate(N1, Duration::from_secs(5)).unwrap();
+    processes.terminate(N1, TIMEOUT).unwrap();
     // Skip one line, which may have been timestamped before the change.
     assert_log_is_ahead(&lines(), first + 1, -288, changed);
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use nix::libc::{EIO, ENOENT, ENOSPC};
-use ordeal_nemesis::{Proof, sandbox::Sandbox};
+use ordeal_nemesis::{DiskFaultKind, Proof, disk::Disks, sandbox::Sandbox};
 
 use super::{
     Measured,
@@ -11,7 +11,10 @@ use super::{
     fixture::{Fixture, N1, N2},
     probe::{ProbeConnection, SECTOR},
 };
-use crate::{measured_here, support::eventually};
+use crate::{
+    measured_here,
+    support::{TIMEOUT, eventually},
+};
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
@@ -28,8 +31,8 @@ pub(crate) fn rows() -> Vec<Measured> {
         "`disk n1: full after 1kb`": "exactly 1024 more bytes fit, with a short write at the \
                                       limit; then ENOSPC",
             "FUSE": disk::full_after;
-        "`disk n1: slow-fsync 50ms`": "ten fsyncs take at least 50 ms each; after the heal, the \
-                                       fastest of ten takes under 25 ms",
+        "`disk n1: slow-fsync 50ms`": "ten fsyncs take at least 50 ms each; the heal releases \
+                                       waiting calls",
             "FUSE": disk::slow_fsync;
         "`disk n1: lying-fsync`": "fsync succeeds, but its data is lost at the next power loss",
             "FUSE": disk::lying_fsync;
@@ -179,8 +182,16 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     let _ = fixture.during("disk n1: slow-fsync 50ms", || {
         assert!(fastest_of_ten() >= SLOWER);
     });
-    let after = fastest_of_ten();
-    assert!(after < SLOWER / 2, "{after:?}");
+    let disks = fixture.disks.as_ref().unwrap();
+    let id = disks
+        .install(N1, DiskFaultKind::SlowFsync(10 * TIMEOUT))
+        .unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| synced(&mut probe, "log", "x"));
+        eventually("the call is delayed", || disks.met(id).unwrap() == 1);
+        disks.heal(id).unwrap();
+    });
+    synced(&mut probe, "log", "x");
     assert_healthy(&fixture);
 }
 

@@ -8,16 +8,7 @@
 //! probe.receive().unwrap(); // the fault has been healed
 //! ```
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, fs, sync::Arc, time::Instant};
 
 use ordeal_nemesis::{
     Effect, Node, Proof, Schedule,
@@ -33,7 +24,7 @@ use ordeal_nemesis::{
 use tempfile::TempDir;
 
 use super::{backend::network, probe::ProbeConnection};
-use crate::support;
+use crate::support::{self, TIMEOUT};
 
 pub(crate) const N1: Node = Node(1);
 pub(crate) const N2: Node = Node(2);
@@ -140,12 +131,12 @@ impl Fixture {
 
     /// Connects to `node` from the clients' namespace.
     pub(crate) fn dial(&self, node: Node) -> ProbeConnection {
-        ProbeConnection::dial(node, Duration::from_secs(10)).unwrap()
+        ProbeConnection::dial(node, TIMEOUT).unwrap()
     }
 
     /// Connects to `to` from the namespace of `from`.
     pub(crate) fn dial_from(&self, from: Node, to: Node) -> ProbeConnection {
-        let dial = move || ProbeConnection::dial(to, Duration::from_secs(10)).unwrap();
+        let dial = move || ProbeConnection::dial(to, TIMEOUT).unwrap();
         let dialing = self.network.namespace(from).spawn("dial", dial).unwrap();
         dialing.join().unwrap()
     }
@@ -154,16 +145,15 @@ impl Fixture {
     pub(crate) fn dial_again(&self, node: Node) -> ProbeConnection {
         let mut connection = None;
         support::eventually("the node serves again", || {
-            connection = ProbeConnection::dial(node, Duration::from_secs(10)).ok();
+            connection = ProbeConnection::dial(node, TIMEOUT).ok();
             connection.is_some()
         });
         connection.expect("the connection succeeded")
     }
 
     /// Injects `fault`, runs `body` while it is active, heals it and returns its confirmation. A
-    /// disk fault is confirmed only once `body` hits it, so it counts as active as soon as the
-    /// backend lists it.
-    pub(crate) fn during(&self, fault: &str, body: impl FnOnce()) -> Proof {
+    /// disk fault is confirmed only if `body` hits it.
+    pub(crate) fn during(&self, fault: &str, body: impl FnOnce() + Send) -> Proof {
         self.during_after(fault, &|| {}, body)
     }
 
@@ -173,7 +163,7 @@ impl Fixture {
         &self,
         fault: &str,
         first: &(dyn Fn() + Sync),
-        body: impl FnOnce(),
+        body: impl FnOnce() + Send,
     ) -> Proof {
         let planned = PlannedFault {
             id: 1,
@@ -185,28 +175,20 @@ impl Fixture {
             faults: vec![planned],
         };
         schedule.validate(NODES, 60_000).unwrap();
-        let (stop, installed) = (Stop::new(), AtomicBool::new(false));
-        let sink = |event: FaultEvent| match event.what {
-            FaultPhase::Injecting => first(),
-            FaultPhase::Installed => installed.store(true, Relaxed),
-            _ => {}
+        let (stop, needs_hit) = (Stop::new(), fault.starts_with("disk "));
+        let phase = if needs_hit {
+            FaultPhase::Healing
+        } else {
+            FaultPhase::Installed
         };
-        let records = std::thread::scope(|scope| {
-            let running = scope.spawn(|| self.inject(&schedule, &stop, &sink));
-            // Heal the fault even if the measurement panics, so that the injector returns.
-            let measured = catch_unwind(AssertUnwindSafe(|| {
-                support::eventually(fault, || {
-                    let disks = self.disks.as_ref();
-                    let has_disk_fault = disks.is_some_and(|disks| !disks.ailments().is_empty());
-                    installed.load(Relaxed) || has_disk_fault || running.is_finished()
-                });
-                body();
-            }));
-            stop.request();
-            let records = running.join().unwrap();
-            measured.unwrap_or_else(|panic| resume_unwind(panic));
-            records
-        });
+        let hold = support::hold(phase, &stop, body);
+        let sink = |event: FaultEvent| {
+            if event.what == FaultPhase::Injecting {
+                first();
+            }
+            hold(&event);
+        };
+        let records = self.inject(&schedule, &stop, &sink);
         let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();
         assert!(record.healed, "{record:#?}");
         let left = (self.network.cuts(), self.network.shapings());
@@ -263,7 +245,7 @@ impl Observer for Fixture {
 
     fn serving(&self, node: Node, pid: u32) -> bool {
         let poll = move || {
-            let mut connection = ProbeConnection::dial(node, Duration::from_millis(500)).ok()?;
+            let mut connection = ProbeConnection::dial(node, TIMEOUT).ok()?;
             connection.request("pid").ok()?.ok()?.parse().ok()
         };
         let polling = self

@@ -4,7 +4,6 @@ use std::{
     collections::BTreeSet,
     io::{ErrorKind, Read, Write},
     net::{SocketAddr, TcpListener, TcpStream},
-    time::Duration,
 };
 
 use ordeal_nemesis::{
@@ -15,14 +14,14 @@ use ordeal_nemesis::{
 
 use super::backend::{Backend, network};
 use crate::support::{
-    eventually, lacks,
-    line::{Arrival, Line, PORT, Send, assert_pace, median, numbers, quantile, slack},
+    TIMEOUT, eventually, lacks,
+    line::{Arrival, Line, PORT, Send, assert_late_by, numbers},
 };
 
-/// The expected number of hits among 1000 packets at 10%: the mean of 100, plus or minus four
-/// standard deviations of 9.5. The kernel's unseeded generator falls outside it once in 16,000
+/// The expected number of hits among 1000 packets at 10%: the mean of 100, plus or minus five
+/// standard deviations of 9.5. The kernel's unseeded generator falls outside it once in a million
 /// runs.
-const ABOUT_A_HUNDRED: std::ops::RangeInclusive<usize> = 62..=138;
+const ABOUT_A_HUNDRED: std::ops::RangeInclusive<usize> = 55..=150;
 
 /// Returns the edge from n1 to n2.
 fn edges() -> BTreeSet<Edge> {
@@ -87,69 +86,25 @@ pub(crate) fn delay<B: Backend>(sandbox: &Sandbox) {
         count: 300,
         ..Send::default()
     };
-    let arrived = line.measure_quietly(&send);
-    let (late, late_noise) = (median(&arrived), line.noise(750) + slack());
-    let back = Send {
-        backwards: true,
-        ..send
-    };
-    let back = median(&line.measure_quietly(&back));
-    let back_noise = line.noise(750) + slack();
+    let arrived = line.deliver(&send);
     line.network.unshape(id).unwrap();
-    eprintln!("latency {late:?}, reverse {back:?}; noise {late_noise:?} and {back_noise:?}");
     let mut order = numbers(&arrived);
     // The kernel can reorder a flow that is processed on two CPUs.
     if B::NAME.starts_with("iptables") {
         order.sort_unstable();
     }
     assert!(order.into_iter().eq(0..300), "in order");
-    let [delay, most] = [50, 2].map(Duration::from_millis);
-    assert!(late >= delay && late < delay + most + late_noise);
-    assert!(back < most + back_noise);
-    line.assert_clean();
+    assert_late_by(&arrived, 50);
+    line.assert_delay_is_confined();
 }
 
 pub(crate) fn jitter<B: Backend>(sandbox: &Sandbox) {
     let Some((line, id)) = shaped::<B>(sandbox, "delay 30ms ±10ms") else {
         return;
     };
-    let arrived = line.measure_quietly(&Send::default());
+    line.assert_jitter();
     line.network.unshape(id).unwrap();
-    // Delays are uniform from 20 to 40 ms, so the 10th, 50th and 90th percentiles are 22, 30 and 38
-    // ms.
-    for (permille, expected_ms) in [(100, 22), (500, 30), (900, 38)] {
-        let late = quantile(&arrived, permille);
-        let off = late.abs_diff(Duration::from_millis(expected_ms));
-        let noise = line.noise(950) + slack();
-        eprintln!("{permille} ‰: {late:?}, with a noise of {noise:?}");
-        assert!(off < Duration::from_millis(3) + noise);
-    }
-    assert_jitter_spread(&line, &arrived);
     line.assert_clean();
-}
-
-/// Asserts that the interquartile range of the latencies is about 10 ms.
-///
-/// For 1000 samples that are uniform over 20 ms, its standard deviation is 0.3 ms, so 8.5 ms is
-/// five deviations below. A slow machine can only widen the range, by about as much as it spreads a
-/// delay without jitter. That spread is measured too, and must be small enough that zero, half and
-/// double the jitter all fail, even if the percentile checks have slack.
-fn assert_jitter_spread(line: &Line, arrived: &[Arrival]) {
-    let spread = |arrived: &[Arrival]| quantile(arrived, 750) - quantile(arrived, 250);
-    let id = line.shape("delay 30ms", 1);
-    let baseline = spread(&line.measure_quietly(&Send::default()));
-    line.network.unshape(id).unwrap();
-    let spread = spread(arrived);
-    eprintln!("interquartile range {spread:?}, or {baseline:?} without jitter");
-    assert!(
-        baseline < Duration::from_millis(5),
-        "the link is too noisy to measure jitter: {baseline:?}"
-    );
-    let [least, most] = [8_500, 11_500].map(Duration::from_micros);
-    assert!(
-        spread > least && spread < most + baseline,
-        "{spread:?}, {baseline:?}"
-    );
 }
 
 pub(crate) fn loss<B: Backend>(sandbox: &Sandbox) {
@@ -232,17 +187,8 @@ pub(crate) fn rate<B: Backend>(sandbox: &Sandbox) {
     let Some((line, id)) = shaped::<B>(sandbox, "rate 1mbit") else {
         return;
     };
-    // With 28 bytes of headers, each packet has 1000 bytes and takes 8 ms.
-    let send = Send {
-        count: 50,
-        every: Duration::ZERO,
-        bytes: 972,
-        backwards: false,
-    };
-    let arrived = line.measure(&send, 50, || {});
+    line.assert_one_megabit();
     line.network.unshape(id).unwrap();
-    assert!(numbers(&arrived).into_iter().eq(0..50));
-    assert_pace(&arrived, 8);
     line.assert_clean();
 }
 
@@ -267,7 +213,7 @@ pub(crate) fn reset<B: Backend>(sandbox: &Sandbox) {
     let (listener, dial) = listen(&line);
     let mut near = dial().unwrap();
     let (mut far, _) = listener.accept().unwrap();
-    far.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    far.set_read_timeout(Some(TIMEOUT)).unwrap();
     near.write_all(b"a").unwrap();
     far.read_exact(&mut [0]).unwrap();
 

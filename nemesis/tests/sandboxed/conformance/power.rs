@@ -9,6 +9,7 @@ use super::{
     fixture::{Fixture, N1, N2},
     probe::{ProbeConnection, SECTOR},
 };
+use crate::support::TIMEOUT;
 
 /// The time to wait for the FIN or RST that a kernel would send for a dead process.
 const SILENCE: Duration = Duration::from_millis(300);
@@ -39,7 +40,7 @@ pub(crate) fn power_loss_drops_unsynced_data<B: Backend>(sandbox: &Sandbox) {
             ErrorKind::WouldBlock,
             "the peer receives neither FIN nor RST"
         );
-        connection.set_timeout(Duration::from_secs(10));
+        connection.set_timeout(TIMEOUT);
         let error = connection.request("pid").unwrap_err().kind();
         assert_eq!(
             error,

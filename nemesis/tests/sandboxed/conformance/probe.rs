@@ -44,12 +44,12 @@ pub(crate) fn probe(args: &[String]) {
         began: Instant::now(),
         gap_ms: Arc::default(),
     };
-    let gap_ms = Arc::clone(&probe.gap_ms);
+    let (gap_ms, mut last) = (Arc::clone(&probe.gap_ms), probe.began);
     std::thread::spawn(move || {
         loop {
-            let began = Instant::now();
-            std::thread::sleep(Duration::from_millis(1));
-            let took = u64::try_from(began.elapsed().as_millis()).unwrap();
+            std::thread::sleep(Duration::from_millis(20));
+            let began = std::mem::replace(&mut last, Instant::now());
+            let took = u64::try_from((last - began).as_millis()).unwrap();
             gap_ms.fetch_max(took, Relaxed);
         }
     });

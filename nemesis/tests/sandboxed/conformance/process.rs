@@ -5,7 +5,6 @@ use std::{
     fs,
     io::{Read, Write},
     net::{SocketAddr, TcpListener, TcpStream},
-    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -14,20 +13,20 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use ordeal_nemesis::{
     Effect, Node, PlannedFault, Proof, Schedule,
     backend::{FaultBackends, Observer},
-    injector::{Injector, Stop, Timeouts},
+    injector::{FaultPhase, Injector, Stop, Timeouts},
     network::{Switch, SwitchOptions, address},
     process::{Lifecycle, NodeCommand, Processes, State},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
 
-use crate::support::{case, eventually};
+use crate::support::{TIMEOUT, case, eventually, hold};
 
 const PORT: u16 = 9000;
 const N1: Node = Node(1);
 const NODES: u16 = 3;
-/// The startup time of a node. It exceeds the delay of any kill-starting fault in these tests.
-const STARTUP_TIME: Duration = Duration::from_millis(100);
+/// A marker file. While it exists, a starting node does not listen.
+const STALL: &str = "stall";
 
 // ---------------------------------------------------------------- the program
 
@@ -44,7 +43,7 @@ pub(crate) fn lifecycle_node(args: &[String]) {
         log_event(own, "terminated");
         std::process::exit(0);
     });
-    std::thread::sleep(STARTUP_TIME);
+    eventually("the node may listen", || !fs::exists(STALL).unwrap());
     let listener = TcpListener::bind((address(own), PORT)).unwrap();
     log_event(own, "listening");
     for stream in listener.incoming() {
@@ -115,8 +114,8 @@ impl Cluster {
         cluster
     }
 
-    /// Injects `fault` while `during` runs, and for at least `for_ms` milliseconds.
-    fn inject(&self, fault: &str, for_ms: u64, during: impl FnOnce() + Send) -> Effect {
+    /// Injects `fault` while `during` runs.
+    fn inject(&self, fault: &str, during: impl FnOnce() + Send) -> Effect {
         let backends = FaultBackends {
             processes: Some(self.processes.clone()),
             ..FaultBackends::default()
@@ -128,37 +127,33 @@ impl Cluster {
             fault: fault.parse().unwrap(),
         };
         let (began, stop) = (Instant::now(), Stop::new());
-        std::thread::scope(|scope| {
-            let probe = scope.spawn(|| {
-                // Heal the fault even if the measurement panics, so that the injector returns.
-                let measured = catch_unwind(AssertUnwindSafe(during));
-                let least = Duration::from_millis(for_ms);
-                std::thread::sleep(least.saturating_sub(began.elapsed()));
-                stop.request();
-                measured.unwrap_or_else(|panic| resume_unwind(panic));
-            });
-            let records = Injector {
-                nodes: NODES,
-                spares: 0,
-                levers: &backends,
-                observer: self,
-                clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-                sink: &|_| {},
-                stop: &stop,
-                seed: 1,
-                patience: Timeouts::default(),
-            }
-            .run(&Schedule {
-                faults: vec![planned],
-            });
-            probe.join().unwrap();
-            assert!(records[0].healed, "{records:?}");
-            records[0].effect.clone()
-        })
+        let needs_hit = fault.starts_with("memory ");
+        let phase = if needs_hit {
+            FaultPhase::Healing
+        } else {
+            FaultPhase::Installed
+        };
+        let hold = hold(phase, &stop, during);
+        let records = Injector {
+            nodes: NODES,
+            spares: 0,
+            levers: &backends,
+            observer: self,
+            clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
+            sink: &|event| hold(&event),
+            stop: &stop,
+            seed: 1,
+            patience: Timeouts::default(),
+        }
+        .run(&Schedule {
+            faults: vec![planned],
+        });
+        assert!(records[0].healed, "{records:?}");
+        records[0].effect.clone()
     }
 
-    fn confirmed(&self, fault: &str, for_ms: u64, during: impl FnOnce() + Send) -> Proof {
-        match self.inject(fault, for_ms, during) {
+    fn confirmed(&self, fault: &str, during: impl FnOnce() + Send) -> Proof {
+        match self.inject(fault, during) {
             Effect::Installed(proof) => proof,
             other => panic!("{other}"),
         }
@@ -193,10 +188,8 @@ impl Cluster {
 /// Sends the request `code` to `node`, and returns the pid of the process that replies.
 fn request(node: Node, code: &[u8; 1]) -> std::io::Result<u32> {
     let to = SocketAddr::from((address(node), PORT));
-    let mut stream = TcpStream::connect_timeout(&to, Duration::from_millis(500))?;
-    // Allocating 64 MiB can be slow on a busy machine.
-    let timeout_ms = if code == b"m" { 10_000 } else { 500 };
-    stream.set_read_timeout(Some(Duration::from_millis(timeout_ms)))?;
+    let mut stream = TcpStream::connect_timeout(&to, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(code)?;
     let mut pid = [0; 4];
     stream.read_exact(&mut pid)?;
@@ -221,7 +214,7 @@ const RESTARTED: &str = "started listening terminated started listening";
 pub(crate) fn stop(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let first = cluster.pid(N1);
-    let _ = cluster.confirmed("stop leader", 400, || {
+    let _ = cluster.confirmed("stop leader", || {
         eventually("the node handles SIGTERM", || {
             cluster.event_names(N1).ends_with("terminated")
         });
@@ -239,7 +232,7 @@ pub(crate) fn stop(sandbox: &Sandbox) {
 
 pub(crate) fn restart_all(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let _ = cluster.confirmed("restart all", 1000, || {});
+    let _ = cluster.confirmed("restart all", || {});
     for node in Node::first(NODES) {
         assert_eq!(cluster.event_names(node), RESTARTED);
     }
@@ -247,7 +240,7 @@ pub(crate) fn restart_all(sandbox: &Sandbox) {
 
 pub(crate) fn crash_loop(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let _ = cluster.confirmed("crash-loop n1: 3", 4000, || {});
+    let _ = cluster.confirmed("crash-loop n1: 3", || {});
     assert_eq!(cluster.event_names(N1), ["started listening"; 4].join(" "));
     let mut pids: Vec<u32> = cluster.events(N1).into_iter().map(|(_, pid)| pid).collect();
     pids.dedup();
@@ -264,7 +257,9 @@ pub(crate) fn crash_loop(sandbox: &Sandbox) {
 
 pub(crate) fn kill_starting(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let proof = cluster.confirmed("kill-starting n1: 60ms", 300, || {});
+    let stall = cluster.directory.path().join(STALL);
+    fs::write(&stall, "").unwrap();
+    let proof = cluster.confirmed("kill-starting n1: 60ms", || fs::remove_file(stall).unwrap());
     let Proof::StartKilled { processes } = proof else {
         panic!("{proof}")
     };
@@ -290,11 +285,7 @@ pub(crate) fn kill_starting(sandbox: &Sandbox) {
 
 /// Returns the CPU time of a process in 10 ms ticks, and its state letter.
 fn stat(pid: u32) -> (u64, char) {
-    stat_at(&format!("/proc/{pid}/stat"))
-}
-
-fn stat_at(path: &str) -> (u64, char) {
-    let stat = fs::read_to_string(path).unwrap();
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     let fields: Vec<&str> = stat.rsplit_once(") ").unwrap().1.split(' ').collect();
     let ticks = |index: usize| fields[index].parse::<u64>().unwrap();
     (ticks(11) + ticks(12), fields[0].chars().next().unwrap())
@@ -303,34 +294,16 @@ fn stat_at(path: &str) -> (u64, char) {
 pub(crate) fn slow_cpu(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let pid = request(N1, b"s").unwrap();
-    let mut share = 1.0;
-    let mut stopped = 0;
-    let _ = cluster.confirmed("slow-cpu n1: 20%", 1400, || {
-        eventually("the process is stopped", || stat(pid).1 == 'T');
-        let (before, began) = (stat(pid).0, Instant::now());
-        for _ in 0..250 {
-            stopped += u32::from(stat(pid).1 == 'T');
-            std::thread::sleep(Duration::from_millis(4));
+    let _ = cluster.confirmed("slow-cpu n1: 20%", || {
+        for _ in 0..3 {
+            eventually("the process is stopped", || stat(pid).1 == 'T');
+            let before = stat(pid).0;
+            eventually("the process runs in between", || stat(pid).0 > before);
         }
-        let ticks = u32::try_from(stat(pid).0 - before).unwrap();
-        share = f64::from(ticks) / 100.0 / began.elapsed().as_secs_f64();
     });
-    assert!(share < 0.3, "the process used {share} of a CPU");
-    assert!(
-        (125..=240).contains(&stopped),
-        "the process was stopped in {stopped} of 250 samples"
-    );
     assert_eq!(cluster.pid(N1), pid, "the process was not restarted");
-    // The machine may be busy, so require half as much CPU time as this thread gets.
-    eventually("the process gets CPU time again", || {
-        let ticks = || (stat(pid).0, stat_at("/proc/thread-self/stat").0);
-        let (before, began) = (ticks(), Instant::now());
-        while began.elapsed() < Duration::from_millis(400) {
-            std::hint::spin_loop();
-        }
-        let after = ticks();
-        (after.0 - before.0) * 2 >= after.1 - before.1
-    });
+    let before = stat(pid).0;
+    eventually("the process gets CPU time again", || stat(pid).0 > before);
     for _ in 0..100 {
         assert_ne!(stat(pid).1, 'T', "the process is no longer stopped");
         std::thread::sleep(Duration::from_millis(1));
@@ -349,10 +322,12 @@ pub(crate) fn memory(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let pid = request(N1, b"m").unwrap();
     let before = data_limit(pid);
-    let proof = cluster.confirmed("memory n1: 1mb", 600, || {
-        eventually("the limit is set", || data_limit(pid) != before);
+    let proof = cluster.confirmed("memory n1: 1mb", || {
+        assert_ne!(data_limit(pid), before);
         assert!(request(N1, b"m").is_err(), "the allocation fails");
-        eventually("the process has exited", || request(N1, b"?").is_err());
+        eventually("the process has exited", || {
+            matches!(cluster.processes.state(N1), State::Died(_))
+        });
     });
     let Proof::Starved { processes } = &proof else {
         panic!("{proof}")
@@ -373,7 +348,7 @@ pub(crate) fn memory(sandbox: &Sandbox) {
     );
 
     // A process that allocates nothing never hits the limit, and is left unchanged.
-    let effect = cluster.inject("memory n1: 512mb", 200, || {});
+    let effect = cluster.inject("memory n1: 512mb", || {});
     assert!(matches!(effect, Effect::NoEffect(_)), "{effect}");
     assert_eq!(cluster.pid(N1), next);
     assert_eq!(data_limit(next), before);

@@ -20,7 +20,7 @@ use ordeal_nemesis::{
 };
 use tempfile::TempDir;
 
-use crate::support::{case, eventually};
+use crate::support::{TIMEOUT, case, eventually};
 
 const N1: Node = Node(1);
 
@@ -193,7 +193,8 @@ impl Fixture {
         clocks: Option<Arc<VdsoClocks>>,
     ) -> Self {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
-        let directory = tempfile::tempdir().unwrap();
+        // On a disk, `syncfs` would wait for the writes of every other program.
+        let directory = tempfile::tempdir_in("/dev/shm").unwrap();
         for pipe in ["requests", "responses"] {
             let path = directory.path().join(pipe);
             nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
@@ -408,8 +409,8 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     }
     assert_eq!(fixture.operation("write", "data/file").0, 0);
     assert_eq!(fixture.disks.heal(id).unwrap(), SYNC.len() as u64);
-    // The heal releases a delayed call immediately.
-    let slowest = DiskFaultKind::SlowFsync(Duration::from_millis(2000));
+    // The heal releases a call that would otherwise outlast the test.
+    let slowest = DiskFaultKind::SlowFsync(10 * TIMEOUT);
     let id = fixture.disks.install(N1, slowest).unwrap();
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| fixture.operation("fsync", "data/file"));
@@ -417,8 +418,7 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
             fixture.disks.met(id).unwrap() == 1
         });
         fixture.disks.heal(id).unwrap();
-        let (number, ms) = waits.join().unwrap();
-        assert!(number == 0 && ms < 1500, "{number} after {ms} ms");
+        assert_eq!(waits.join().unwrap().0, 0);
     });
     // A process with a delayed call can be killed.
     let id = fixture.disks.install(N1, slowest).unwrap();

@@ -9,7 +9,10 @@ use super::{
     fixture::{Fixture, N1, N2},
     probe::ProbeConnection,
 };
-use crate::measured_here;
+use crate::{
+    measured_here,
+    support::{TIMEOUT, eventually},
+};
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
@@ -32,9 +35,7 @@ pub(crate) fn kill(sandbox: &Sandbox) {
             assert_eq!(ended, ErrorKind::UnexpectedEof);
         }
         assert!(!Path::new("/proc").join(&before).exists());
-        let refused = ProbeConnection::dial(N1, Duration::from_secs(10))
-            .err()
-            .unwrap();
+        let refused = ProbeConnection::dial(N1, TIMEOUT).err().unwrap();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
         fixture.dial(N2).must("pid");
     });
@@ -45,10 +46,11 @@ pub(crate) fn kill(sandbox: &Sandbox) {
 fn states(pid: &str) -> Vec<char> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let letter = |task: fs::DirEntry| {
-        let stat = fs::read_to_string(task.path().join("stat")).unwrap();
-        stat.rsplit_once(") ").unwrap().1.chars().next().unwrap()
+        let stat = fs::read_to_string(task.path().join("stat")).ok()?;
+        stat.rsplit_once(") ")?.1.chars().next()
     };
-    tasks.map(|task| letter(task.unwrap())).collect()
+    // Skip threads that have exited since the listing.
+    tasks.filter_map(|task| letter(task.ok()?)).collect()
 }
 
 pub(crate) fn pause(sandbox: &Sandbox) {
@@ -61,7 +63,8 @@ pub(crate) fn pause(sandbox: &Sandbox) {
         let states = states(&before);
         assert!(states.len() > 1 && states.iter().all(|letter| *letter == 'T'));
         // The kernel accepts the connection, but the process does not respond.
-        let mut new = ProbeConnection::dial(N1, SILENCE).unwrap();
+        let mut new = ProbeConnection::dial(N1, TIMEOUT).unwrap();
+        new.set_timeout(SILENCE);
         assert_eq!(
             new.request("pid").unwrap_err().kind(),
             ErrorKind::WouldBlock
@@ -69,7 +72,8 @@ pub(crate) fn pause(sandbox: &Sandbox) {
         fixture.dial(N2).must("pid");
     });
     assert_eq!(client.must("pid"), before);
-    let gap_ms: u128 = client.must("gap").parse().unwrap();
-    assert!(gap_ms >= SILENCE.as_millis(), "{gap_ms} ms");
+    eventually("the process notices the gap", || {
+        client.must("gap").parse::<u128>().unwrap() >= SILENCE.as_millis()
+    });
     assert!(!states(&before).contains(&'T'));
 }

@@ -6,7 +6,7 @@ use std::{
     os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     process::Stdio,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use ordeal_nemesis::{
@@ -106,13 +106,9 @@ pub(crate) fn killed_sandbox_releases_its_loop_device() {
     if let Some(reason) = line.strip_prefix("lacking:") {
         return support::lacks("ext4", reason.trim());
     }
-    let (attached, start) = (attached.unwrap(), Instant::now());
-    while fs::read_to_string(line.trim()).is_ok_and(|now| now == attached) {
-        assert!(
-            start.elapsed() < Duration::from_secs(30),
-            "{line} is still attached"
-        );
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    let attached = attached.unwrap();
+    support::eventually("the device is released", || {
+        !fs::read_to_string(line.trim()).is_ok_and(|now| now == attached)
+    });
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }

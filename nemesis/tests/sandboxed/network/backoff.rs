@@ -22,7 +22,7 @@ use ordeal_nemesis::{
 
 use super::{echo, partial_install, serve_echo, switch};
 use crate::support::{
-    self,
+    self, TIMEOUT,
     probes::{at, set},
 };
 
@@ -46,7 +46,7 @@ fn own_connection(network: &Switch) -> TcpStream {
     let dialing = network.namespace(Node(2)).spawn("dial", dial).unwrap();
     let mut own = dialing.join().unwrap();
     own.set_nodelay(true).unwrap();
-    own.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    own.set_read_timeout(Some(TIMEOUT)).unwrap();
     echo(&mut own, 1).unwrap();
     own
 }
@@ -65,7 +65,7 @@ pub(crate) fn uncapped_backoff_outlasts_a_partition(sandbox: &Sandbox) {
     let unhealed = OldConnection::over(&*switch, &grudge);
     assert!(unhealed.is_none(), "connecting fails during the partition");
     let _ = switch.heal(cut).unwrap();
-    let resumed = old.await_resumption(Duration::from_secs(30));
+    let resumed = old.await_resumption(TIMEOUT);
     assert!(resumed.is_some(), "the connection resumes");
     let edge = Grudge::clients(&set(&[1]));
     assert!(
@@ -80,13 +80,14 @@ pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
     let bounded = switch(sandbox, 2);
     assert!(bounded.bounds_tcp_backoff() || !Path::new(RTO_MAX).exists());
     if bounded.bounds_tcp_backoff() {
-        let run = Run::of(&[("isolate n1", 0, 300)]);
-        let report = with_traffic(&Arc::new(bounded), |network| run.inject(network, |_| {}));
+        let run = Run::of(&[("isolate n1", 0, 60_000)]);
+        let confirm = support::hold(FaultPhase::Installed, &run.stop, || {});
+        let report = with_traffic(&Arc::new(bounded), |network| run.inject(network, confirm));
         assert_eq!(report.resumed_after(0), None);
     }
     let network = unbounded(sandbox);
     let mut own = own_connection(&network);
-    // Transmissions occur at 0, 0.2, 0.6 and 1.4 s, and the heal falls between the last two.
+    // Transmissions occur at 0, 0.2, 0.6, 1.4, 3 and 6.2 s. The heal falls between the last two.
     let sending = Mutex::new(Some(own.try_clone().unwrap()));
     let send = |event: &FaultEvent| {
         if event.what == FaultPhase::Installed
@@ -95,7 +96,7 @@ pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
             sending.write_all(&[2]).unwrap();
         }
     };
-    let run = Run::of(&[("isolate n1", 0, 900), ("isolate n1", 200, 300)]);
+    let run = Run::of(&[("isolate n1", 0, 4000), ("isolate n1", 200, 3000)]);
     let report = with_traffic(&network, |network| run.inject(network, send));
     let second = &report.records[1];
     assert!(second.effect.is_installed() && second.healed, "{second:?}");
@@ -121,13 +122,16 @@ pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
 }
 
 /// A partition length that connections would not survive with a one-second backoff cap and the
-/// default retry counts.
-const LONG: Duration = Duration::from_secs(20);
+/// default retry counts, which give up after at most 15.4 s.
+const LONG: Duration = Duration::from_secs(16);
 
 /// Covers a connection with unacknowledged data, one that its process has closed, and one that is
 /// still connecting.
 pub(crate) fn connections_survive_a_long_partition(sandbox: &Sandbox) {
     let network = Arc::new(switch(sandbox, 2));
+    if !network.bounds_tcp_backoff() {
+        return support::lacks("tcp-rto-max", "the kernel cannot cap TCP's backoff");
+    }
     let mut open = own_connection(&network);
     open.set_read_timeout(Some(2 * LONG)).unwrap();
     let listen = || TcpListener::bind((address(Node(1)), 0)).unwrap();
@@ -164,8 +168,8 @@ pub(crate) fn stopped_run_does_not_wait_for_backoff(sandbox: &Sandbox) {
             support::eventually("the partition is installed", || !network.cuts().is_empty());
             own.write_all(&[2]).unwrap();
             let cut = network.cuts()[0];
-            support::eventually("the retransmission at 0.6 s is dropped", || {
-                network.dropped(cut).unwrap().total() >= 3
+            support::eventually("the backoff has grown to seconds", || {
+                network.dropped(cut).unwrap().total() >= 5
             });
             run.stop.request();
         });

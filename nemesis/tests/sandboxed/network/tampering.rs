@@ -11,7 +11,7 @@ use std::{
 use ordeal_nemesis::{
     Edge, Effect, Grudge, Node, Schedule,
     backend::FaultBackends,
-    injector::{FaultEvent, Injector, Stop, Timeouts},
+    injector::{FaultEvent, FaultPhase, Injector, Stop, Timeouts},
     network::{Iptables, IptablesOptions, Network, NetworkError, PacketSeed, PartitionId, Variant},
     sandbox::Sandbox,
     schedule::PlannedFault,
@@ -153,7 +153,7 @@ impl Disturbed {
         let planned = PlannedFault {
             id: 1,
             at_ms: 0,
-            for_ms: 400,
+            for_ms: 60_000,
             fault: "isolate n1".parse().unwrap(),
         };
         let backends = FaultBackends {
@@ -161,13 +161,20 @@ impl Disturbed {
             ..FaultBackends::default()
         };
         let (began, stop, events) = (Instant::now(), Stop::new(), Mutex::new(Vec::new()));
+        let tamper = support::hold(FaultPhase::Healing, &stop, || {
+            self.assert_blocked(&isolate(), "while the partition is active");
+            self.tamper("-F");
+        });
         let injector = Injector {
             nodes: 3,
             spares: 0,
             levers: &backends,
             observer: &NoObserver,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-            sink: &|event: FaultEvent| events.lock().unwrap().push(event.message),
+            sink: &|event: FaultEvent| {
+                tamper(&event);
+                events.lock().unwrap().push(event.message);
+            },
             stop: &stop,
             seed: 1,
             patience: Timeouts::default(),
@@ -175,17 +182,7 @@ impl Disturbed {
         let schedule = Schedule {
             faults: vec![planned],
         };
-        let records = std::thread::scope(|scope| {
-            let running = scope.spawn(|| injector.run(&schedule));
-            support::eventually("the partition is installed", || {
-                !self.network.cuts().is_empty()
-            });
-            // This call blocks until the installation has finished.
-            let _ = self.network.dropped(self.network.cuts()[0]);
-            self.assert_blocked(&isolate(), "while the partition is active");
-            self.tamper("-F");
-            running.join().unwrap()
-        });
+        let records = injector.run(&schedule);
         let [record] = &records[..] else {
             panic!("{records:?}")
         };

@@ -20,7 +20,10 @@ use ordeal_nemesis::{
 };
 
 use super::{Fixture, N1, exists, on_sigterm, sleeps, thread_states};
-use crate::{runner::can_run, support};
+use crate::{
+    runner::can_run,
+    support::{self, TIMEOUT},
+};
 
 // ---------------------------------------------------------------- programs
 
@@ -62,7 +65,7 @@ pub(crate) fn allocates(_: &[String]) {
 pub(crate) fn prints_the_time(args: &[String]) {
     loop {
         println!("{} {}", args[0], now_s());
-        std::thread::sleep(Duration::from_millis(2));
+        std::thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -152,10 +155,7 @@ pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
     ] {
         let fixture = fixture(sandbox, text);
         fixture.start();
-        let stopped = fixture
-            .processes
-            .terminate(N1, Duration::from_secs(10))
-            .unwrap();
+        let stopped = fixture.processes.terminate(N1, TIMEOUT).unwrap();
         assert!(stopped.in_order, "{text}: {stopped:?}");
         assert!(
             stopped.gone_after_us >= 150_000,
@@ -177,7 +177,7 @@ pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
     fixture.start();
     let stopped = fixture
         .processes
-        .terminate(N1, Duration::from_millis(200))
+        .terminate(N1, Duration::from_secs(2))
         .unwrap();
     assert!(!stopped.in_order, "{stopped:?}");
     // The root's exit status is followed by a remark about the processes that were killed.
@@ -241,10 +241,7 @@ pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
 
     fixture.start();
     let server = logged(&fixture, "server ")[1];
-    let stopped = fixture
-        .processes
-        .terminate(N1, Duration::from_secs(10))
-        .unwrap();
+    let stopped = fixture.processes.terminate(N1, TIMEOUT).unwrap();
     assert!(stopped.in_order && !runs(server), "{stopped:?}");
     fixture.assert_no_deaths();
 
@@ -252,7 +249,7 @@ pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
     let server = logged(&fixture, "server ")[2];
     support::eventually("the root process has exited", || thread_states(pid) == "Z");
     kill(Pid::from_raw(server.try_into().unwrap()), Signal::SIGKILL).unwrap();
-    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(exit.pid, pid);
     // The root's exit status is followed by a remark about the daemon.
     assert!(exit.status.starts_with("exit status: 0,"), "{exit:?}");
@@ -264,7 +261,7 @@ pub(crate) fn children_of_a_failed_root_are_killed(sandbox: &Sandbox) {
         "setsid $NODE sleeps & while ! grep -q ready log; do :; done; exit 3",
     );
     let pid = fixture.start();
-    let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
     assert_eq!((exit.pid, exit.status.as_str()), (pid, "exit status: 3"));
     support::eventually("no process is left", is_alone);
 }
@@ -316,7 +313,7 @@ pub(crate) fn allocation_failure_before_a_long_dump_explains_the_exit(sandbox: &
             fixture.processes.allow_memory(N1).unwrap();
         }
         fs::write(exit, "").unwrap();
-        let exit = fixture.exits.recv_timeout(Duration::from_secs(5)).unwrap();
+        let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
         assert!(exit.mentions_out_of_memory(), "{exit:?}");
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the resources that a sandbox has leaked, by inspecting every process on the machine.
 
-use std::{fs, process::Command};
+use std::{fs, path::PathBuf, process::Command};
 
 /// An environment variable that identifies a process and all its descendants.
 pub(crate) struct EnvMarker(String);
@@ -45,24 +45,19 @@ impl HostState {
     }
 }
 
-/// Returns the processes that are in, or hold a descriptor of, one of `namespaces` (such as
-/// `net:[4026532000]`).
-pub(crate) fn holders(namespaces: &[String]) -> Vec<(u32, String)> {
+/// Returns the links in `/proc` through which other processes are in, or hold a descriptor of, one
+/// of `namespaces` (such as `net:[4026532000]`).
+pub(crate) fn holders(namespaces: &[String]) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for pid in pids() {
+    for pid in pids().into_iter().filter(|pid| *pid != std::process::id()) {
         for directory in ["ns", "fd"] {
             let Ok(entries) = fs::read_dir(format!("/proc/{pid}/{directory}")) else {
                 continue;
             };
-            for link in entries
-                .flatten()
-                .filter_map(|entry| fs::read_link(entry.path()).ok())
-            {
-                let link = link.display().to_string();
-                if namespaces.contains(&link) {
-                    found.push((pid, link));
-                }
-            }
+            let is_held = |path: &PathBuf| {
+                fs::read_link(path).is_ok_and(|to| namespaces.contains(&to.display().to_string()))
+            };
+            found.extend(entries.flatten().map(|entry| entry.path()).filter(is_held));
         }
     }
     found

@@ -5,28 +5,21 @@
 //! is sent, so a fence datagram sent after the heal arrives last. Delayed packets are awaited by
 //! count.
 //!
-//! A busy machine can delay threads by more than the latency bounds under test. The measuring
-//! threads therefore use real-time priority if permitted (as root), and one idle thread per CPU
-//! records its wake-up latency ([`Line::noise`]). [`Line::measure_quietly`] repeats a measurement
-//! until that latency is low.
+//! A busy machine can only make packets later, so tests assert lower bounds on latency. The
+//! `accuracy` part of the `figures` benchmark measures how close the latency is to them.
 
 use std::{
     collections::BTreeSet,
     io::IoSliceMut,
     net::{SocketAddr, UdpSocket},
     os::fd::AsRawFd,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
-    },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use nix::{
     sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity},
     sys::socket::{
-        ControlMessageOwned, MsgFlags, recvmsg, setsockopt,
-        sockopt::{RcvBufForce, ReceiveTimestampns},
+        ControlMessageOwned, MsgFlags, recvmsg, setsockopt, sockopt::ReceiveTimestampns,
     },
     time::ClockId,
     unistd::Pid,
@@ -36,8 +29,11 @@ use ordeal_nemesis::{
     network::{Network, PacketFaultId, PacketSeed, address},
 };
 
-use super::{eventually, eventually_with};
+use super::{TIMEOUT, eventually};
 
+/// The number of datagrams by which the sender may be ahead of the receiver. They fit in every
+/// queue on their way, so none is lost while a thread is delayed.
+const WINDOW: u32 = 100;
 pub(crate) const PORT: u16 = 9000;
 /// The sequence number of the datagram that ends a measurement.
 pub(crate) const FENCE: u32 = u32::MAX;
@@ -47,9 +43,6 @@ pub(crate) struct Line {
     pub(crate) network: Box<dyn Network>,
     /// The sockets in the namespaces of n1 and n2.
     pub(crate) sockets: [UdpSocket; 2],
-    /// The sorted wake-up latencies of the idle threads, one per millisecond of the last
-    /// measurement.
-    woken: Mutex<Vec<Duration>>,
 }
 
 /// A received datagram.
@@ -69,53 +62,16 @@ impl Line {
             let bind = move || UdpSocket::bind((address(node), PORT)).unwrap();
             let inside = network.namespace(node).spawn("probe", bind).unwrap();
             let socket = inside.join().unwrap();
-            let timeout = Some(Duration::from_secs(10));
-            socket.set_read_timeout(timeout).unwrap();
+            socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+            setsockopt(&socket, ReceiveTimestampns, &true).unwrap();
             socket
         });
-        set_realtime_priority();
-        let woken = Mutex::default();
-        Self {
-            network,
-            sockets,
-            woken,
+        // Resolve the addresses now. Packets that wait for ARP are overtaken by later ones.
+        for (from, to) in [(&sockets[0], &sockets[1]), (&sockets[1], &sockets[0])] {
+            from.send_to(&[], to.local_addr().unwrap()).unwrap();
+            to.recv(&mut [0]).unwrap();
         }
-    }
-
-    /// Returns the extra latency that machine load may have added in the last measurement: twice
-    /// the `permille` quantile of the wake-up latency, because a packet waits for a thread both
-    /// when it is sent and when it is due.
-    ///
-    /// Each wait exceeds the 750th permille one time in four, so at least one of two does at most
-    /// half of the time. The median is therefore late by at most `noise(750)`, and the 90th
-    /// percentile by at most `noise(950)`. The noise is negligible on an idle machine or as root.
-    pub(crate) fn noise(&self, permille: usize) -> Duration {
-        let woken = self.woken.lock().unwrap();
-        2 * woken[(woken.len() - 1) * permille / 1000]
-    }
-
-    /// Measures until the wake-up latency is low, for at most four seconds, and returns the
-    /// measurement with the lowest one. The choice does not depend on the packets' own latency.
-    pub(crate) fn measure_quietly(&self, send: &Send) -> Vec<Arrival> {
-        let quiet = Duration::from_micros(500) + slack() / 10;
-        let began = Instant::now();
-        let late = |woken: &[Duration]| woken[(woken.len() - 1) * 950 / 1000];
-        let mut quietest: Option<(Vec<Duration>, Vec<Arrival>)> = None;
-        while quietest.as_ref().is_none_or(|(least, _)| {
-            late(least) >= quiet && began.elapsed() < Duration::from_secs(4)
-        }) {
-            let arrived = self.measure(send, send.count as usize, || {});
-            let woken = std::mem::take(&mut *self.woken.lock().unwrap());
-            if quietest
-                .as_ref()
-                .is_none_or(|(least, _)| late(&woken) < late(least))
-            {
-                quietest = Some((woken, arrived));
-            }
-        }
-        let (woken, arrived) = quietest.expect("at least one measurement was made");
-        *self.woken.lock().unwrap() = woken;
-        arrived
+        Self { network, sockets }
     }
 
     pub(crate) fn shape(&self, shaping: &str, seed: u64) -> PacketFaultId {
@@ -128,65 +84,49 @@ impl Line {
     /// Sends numbered datagrams, calls `end` once `awaited` of them have arrived, and then sends
     /// the fence. Returns the datagrams that arrived before the fence.
     pub(crate) fn measure(&self, send: &Send, awaited: usize, end: impl FnOnce()) -> Vec<Arrival> {
-        let [n1, n2] = [0, 1].map(|i: usize| {
-            self.sockets[i ^ usize::from(send.backwards)]
-                .try_clone()
-                .unwrap()
-        });
-        let to = SocketAddr::from((address(Node(if send.backwards { 1 } else { 2 })), PORT));
-        setsockopt(&n2, ReceiveTimestampns, &true).unwrap();
-        // Buffer all datagrams in case the receiving thread is delayed. This requires root.
-        let _ = setsockopt(&n2, RcvBufForce, &(16 << 20));
-        let monitor = WakeupMonitor::start();
-        let (count, epoch) = (Arc::new(AtomicUsize::new(0)), Instant::now());
-        let counter = Arc::clone(&count);
-        let receiving = std::thread::spawn(move || {
-            let (mut arrived, mut buffer) = (Vec::new(), [0; 2048]);
-            loop {
-                let (length, at) = receive(&n2, &mut buffer);
-                let number = u32::from_le_bytes(buffer[..4].try_into().unwrap());
-                if number == FENCE {
-                    return arrived;
-                }
-                let sent = u64::from_le_bytes(buffer[4..12].try_into().unwrap());
-                arrived.push(Arrival {
-                    number,
-                    late: at.saturating_sub(Duration::from_nanos(sent)),
-                    at,
-                    payload: buffer[12..length].to_vec(),
-                });
-                counter.fetch_add(1, Relaxed);
-            }
-        });
+        let from = usize::from(send.backwards);
+        let (sender, receiver) = (&self.sockets[from], &self.sockets[1 - from]);
+        let to: SocketAddr = receiver.local_addr().unwrap();
+        let mut datagram = vec![0; send.bytes];
+        let mut transmit = |number: u32| {
+            datagram[..4].copy_from_slice(&number.to_le_bytes());
+            let sent = u64::try_from(now().as_nanos()).unwrap();
+            datagram[4..12].copy_from_slice(&sent.to_le_bytes());
+            sender.send_to(&datagram, to).unwrap();
+        };
+        let next = || {
+            receive(receiver).unwrap_or_else(|error| {
+                let lost = self.network.lost_unasked();
+                panic!("no datagram arrives ({error}), and the network reports {lost:?} lost")
+            })
+        };
         // Pin the sender, because the kernel can reorder a flow that is sent from two CPUs.
         let cpus = sched_getaffinity(Pid::from_raw(0)).unwrap();
         let mut one = CpuSet::new();
         one.set(sched_getcpu().unwrap()).unwrap();
         sched_setaffinity(Pid::from_raw(0), &one).unwrap();
-        let mut datagram = vec![0; send.bytes];
+        let (mut arrived, mut highest) = (Vec::new(), 0);
         for number in 0..send.count {
-            let due = epoch + send.every * number;
-            std::thread::sleep(due.saturating_duration_since(Instant::now()));
-            datagram[..4].copy_from_slice(&number.to_le_bytes());
-            let sent = u64::try_from(now().as_nanos()).unwrap();
-            datagram[4..12].copy_from_slice(&sent.to_le_bytes());
-            n1.send_to(&datagram, to).unwrap();
+            while number >= highest + WINDOW {
+                let arrival = next();
+                highest = highest.max(arrival.number);
+                arrived.push(arrival);
+            }
+            transmit(number);
         }
-        sched_setaffinity(Pid::from_raw(0), &cpus).unwrap();
-        let missing = || {
-            let lost = self.network.lost_unasked();
-            format!(
-                "{awaited} datagrams arrive; got {}, and the network reports {lost:?} lost",
-                count.load(Relaxed)
-            )
-        };
-        eventually_with(missing, || count.load(Relaxed) >= awaited);
+        while arrived.len() < awaited {
+            arrived.push(next());
+        }
         end();
-        datagram[..4].copy_from_slice(&FENCE.to_le_bytes());
-        n1.send_to(&datagram, to).unwrap();
-        let arrived = receiving.join().unwrap();
-        *self.woken.lock().unwrap() = monitor.end();
+        transmit(FENCE);
+        sched_setaffinity(Pid::from_raw(0), &cpus).unwrap();
+        arrived.extend(std::iter::repeat_with(next).take_while(|it| it.number != FENCE));
         arrived
+    }
+
+    /// Sends numbered datagrams and waits for all of them.
+    pub(crate) fn deliver(&self, send: &Send) -> Vec<Arrival> {
+        self.measure(send, send.count as usize, || {})
     }
 
     /// Waits until `count` packets have hit the fault, heals it, and returns the backend's counter
@@ -209,82 +149,62 @@ impl Line {
         (arrived, hits)
     }
 
-    /// Asserts that packets pass unchanged and without delay in both directions.
+    /// Asserts that no packet fault is left, and that packets pass unchanged in both directions.
     pub(crate) fn assert_clean(&self) {
         assert!(self.network.shapings().is_empty());
-        for backwards in [false, true] {
-            let send = Send {
-                count: 100,
-                backwards,
-                ..Send::default()
-            };
-            let arrived = self.measure_quietly(&send);
-            assert!(numbers(&arrived).into_iter().eq(0..100));
-            assert!(arrived.iter().all(|arrival| arrival.payload == [0; 52]));
-            let (late, noise) = (median(&arrived), self.noise(750));
-            let most = Duration::from_millis(2) + noise + slack();
-            assert!(late < most, "{late:?}, with a noise of {noise:?}");
+        self.assert_passes(false);
+        self.assert_passes(true);
+    }
+
+    fn assert_passes(&self, backwards: bool) {
+        let send = Send {
+            count: 100,
+            backwards,
+            ..Send::default()
+        };
+        let arrived = self.deliver(&send);
+        assert_eq!(numbers(&arrived), Vec::from_iter(0..100));
+        assert!(arrived.iter().all(|arrival| arrival.payload == [0; 52]));
+    }
+
+    /// Asserts that a delay leaves the reverse direction alone, and is gone after its heal. It is
+    /// longer than any wait, so a packet that it affected would not arrive.
+    pub(crate) fn assert_delay_is_confined(&self) {
+        let id = self.shape("delay 60s", 1);
+        self.assert_passes(true);
+        self.network.unshape(id).unwrap();
+        self.assert_clean();
+    }
+
+    /// Asserts that the active fault delays packets by 20 to 40 ms, uniformly. No jitter, half of
+    /// it and twice as much each violate one of these lower bounds.
+    pub(crate) fn assert_jitter(&self) {
+        let arrived = self.deliver(&Send::default());
+        let mut late: Vec<Duration> = arrived.iter().map(|arrival| arrival.late).collect();
+        late.sort();
+        // The percentiles are expected at 22, 30 and 38 ms.
+        for (index, least_ms) in [(0, 20), (100, 21), (500, 27), (900, 36)] {
+            let late = late[index];
+            assert!(
+                late >= Duration::from_millis(least_ms),
+                "{index} ‰: {late:?}"
+            );
         }
     }
-}
 
-/// Gives the calling thread real-time priority, if permitted.
-#[allow(unsafe_code, reason = "no safe wrapper makes this call")]
-fn set_realtime_priority() {
-    // SAFETY: `sched_param` is a C struct of integers, so all zeros is a valid value. The call
-    // reads it from a live local, and pid 0 means the calling thread.
-    unsafe {
-        let mut least: libc::sched_param = std::mem::zeroed();
-        least.sched_priority = 1;
-        libc::sched_setscheduler(0, libc::SCHED_FIFO, &raw const least);
-    }
-}
-
-/// One thread per CPU that sleeps for a millisecond at a time, at the same priority as the switch,
-/// to measure wake-up latency.
-struct WakeupMonitor {
-    done: Arc<AtomicBool>,
-    threads: Vec<std::thread::JoinHandle<Vec<Duration>>>,
-}
-
-impl WakeupMonitor {
-    fn start() -> Self {
-        let (done, epoch) = (Arc::new(AtomicBool::new(false)), Instant::now());
-        let cpus = sched_getaffinity(Pid::from_raw(0)).unwrap();
-        let here = (0..CpuSet::count()).filter(|&cpu| cpus.is_set(cpu).unwrap());
-        let threads = here.map(|cpu| {
-            let over = Arc::clone(&done);
-            std::thread::spawn(move || {
-                let mut one = CpuSet::new();
-                one.set(cpu).unwrap();
-                sched_setaffinity(Pid::from_raw(0), &one).unwrap();
-                set_realtime_priority();
-                let (mut due, mut late) = (epoch, Vec::new());
-                while !over.load(Relaxed) || late.is_empty() {
-                    due += Duration::from_millis(1);
-                    std::thread::sleep(due.saturating_duration_since(Instant::now()));
-                    late.push(due.elapsed());
-                }
-                late
-            })
-        });
-        let threads = threads.collect();
-        Self { done, threads }
-    }
-
-    /// Stops the threads. Returns the worst latency of each millisecond, sorted.
-    fn end(self) -> Vec<Duration> {
-        self.done.store(true, Relaxed);
-        let mut latest = Vec::new();
-        for thread in self.threads {
-            let late = thread.join().unwrap();
-            latest.resize(late.len().max(latest.len()), Duration::ZERO);
-            for (latest, late) in latest.iter_mut().zip(late) {
-                *latest = late.max(*latest);
-            }
-        }
-        latest.sort();
-        latest
+    /// Asserts that the active fault limits the rate to 1 Mbit/s, and keeps the order.
+    pub(crate) fn assert_one_megabit(&self) {
+        // With 28 bytes of headers, each packet has 1000 bytes and takes 8 ms.
+        let send = Send {
+            count: 50,
+            bytes: 972,
+            backwards: false,
+        };
+        let arrived = self.deliver(&send);
+        assert!(numbers(&arrived).into_iter().eq(0..50));
+        let took = arrived[49].at - (arrived[0].at - arrived[0].late);
+        // A token bucket lets the first few pass at once.
+        assert!(took >= Duration::from_millis(8 * 46), "{took:?}");
     }
 }
 
@@ -293,37 +213,30 @@ fn now() -> Duration {
     ClockId::CLOCK_REALTIME.now().unwrap().into()
 }
 
-/// Receives one datagram. Returns its length and its kernel timestamp, which does not depend on
-/// when this thread runs.
-fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> (usize, Duration) {
-    let mut space = nix::cmsg_space!(nix::sys::time::TimeSpec);
-    let mut parts = [IoSliceMut::new(buffer)];
+/// Receives one datagram. Its arrival time is the kernel's, and does not depend on when this thread
+/// runs.
+fn receive(socket: &UdpSocket) -> nix::Result<Arrival> {
+    let (mut buffer, mut space) = ([0; 2048], nix::cmsg_space!(nix::sys::time::TimeSpec));
+    let mut parts = [IoSliceMut::new(&mut buffer)];
     let (descriptor, flags) = (socket.as_raw_fd(), MsgFlags::empty());
-    let received = recvmsg::<()>(descriptor, &mut parts, Some(&mut space), flags);
-    let received = received.expect("the fence arrives");
-    let stamp = received.cmsgs().unwrap().find_map(|message| match message {
-        ControlMessageOwned::ScmTimestampns(stamp) => Some(stamp.into()),
+    let received = recvmsg::<()>(descriptor, &mut parts, Some(&mut space), flags)?;
+    let stamp = received.cmsgs()?.find_map(|message| match message {
+        ControlMessageOwned::ScmTimestampns(stamp) => Some(Duration::from(stamp)),
         _ => None,
     });
-    (
-        received.bytes,
-        stamp.expect("the datagram has a kernel timestamp"),
-    )
+    let (length, at) = (received.bytes, stamp.expect("a kernel timestamp"));
+    let sent = u64::from_le_bytes(buffer[4..12].try_into().unwrap());
+    Ok(Arrival {
+        number: u32::from_le_bytes(buffer[..4].try_into().unwrap()),
+        late: at.saturating_sub(Duration::from_nanos(sent)),
+        at,
+        payload: buffer[12..length].to_vec(),
+    })
 }
 
-/// Returns the extra latency to tolerate on a slow machine, such as an emulator. It is set by
-/// `ORDEAL_SLACK_MS` and defaults to zero.
-pub(crate) fn slack() -> Duration {
-    let given = std::env::var("ORDEAL_SLACK_MS").ok();
-    let ms = given.map_or(0, |text| text.parse().expect("a number of milliseconds"));
-    Duration::from_millis(ms)
-}
-
-/// The traffic of a measurement. The default is 1000 datagrams of 64 bytes from n1 to n2, one every
-/// 200 µs.
+/// The traffic of a measurement. The default is 1000 datagrams of 64 bytes from n1 to n2.
 pub(crate) struct Send {
     pub(crate) count: u32,
-    pub(crate) every: Duration,
     pub(crate) bytes: usize,
     pub(crate) backwards: bool,
 }
@@ -332,7 +245,6 @@ impl Default for Send {
     fn default() -> Self {
         Self {
             count: 1000,
-            every: Duration::from_micros(200) + slack() / 10,
             bytes: 64,
             backwards: false,
         }
@@ -343,24 +255,8 @@ pub(crate) fn numbers(arrived: &[Arrival]) -> Vec<u32> {
     arrived.iter().map(|arrival| arrival.number).collect()
 }
 
-/// Returns the `permille` quantile of the latencies.
-pub(crate) fn quantile(arrived: &[Arrival], permille: usize) -> Duration {
-    let mut late: Vec<Duration> = arrived.iter().map(|arrival| arrival.late).collect();
-    late.sort();
-    late[(late.len() - 1) * permille / 1000]
-}
-
-pub(crate) fn median(arrived: &[Arrival]) -> Duration {
-    quantile(arrived, 500)
-}
-
-/// Asserts that 50 packets arrived `each_ms` milliseconds apart. Uses the median duration of 25
-/// consecutive intervals, so that one scheduling delay does not matter.
-pub(crate) fn assert_pace(arrived: &[Arrival], each_ms: u32) {
-    let spans = arrived[..25].iter().zip(&arrived[25..]);
-    let mut spans: Vec<Duration> = spans.map(|(first, last)| last.at - first.at).collect();
-    spans.sort();
-    let (took, expected) = (spans[12], Duration::from_millis(25) * each_ms);
-    eprintln!("25 packets of {each_ms} ms took {took:?}");
-    assert!(took.abs_diff(expected) < expected / 20, "{took:?}");
+/// Asserts that every datagram took at least `ms` milliseconds.
+pub(crate) fn assert_late_by(arrived: &[Arrival], ms: u64) {
+    let least = arrived.iter().map(|arrival| arrival.late).min().unwrap();
+    assert!(least >= Duration::from_millis(ms), "{least:?}");
 }

@@ -4,7 +4,6 @@ use std::{
     collections::BTreeSet,
     io::ErrorKind,
     net::{IpAddr, SocketAddr, UdpSocket},
-    time::Duration,
 };
 
 use ordeal_nemesis::{
@@ -12,7 +11,7 @@ use ordeal_nemesis::{
     network::{CLIENT_ADDRESS, Network},
 };
 
-use super::line::PORT;
+use super::{TIMEOUT, line::PORT};
 
 pub(crate) fn at(end: Endpoint) -> SocketAddr {
     let address = match end {
@@ -45,9 +44,7 @@ impl Probes {
     pub(crate) fn new(network: &dyn Network) -> Self {
         let open = |end| {
             let socket = UdpSocket::bind(at(end)).unwrap();
-            socket
-                .set_read_timeout(Some(Duration::from_secs(5)))
-                .unwrap();
+            socket.set_read_timeout(Some(TIMEOUT)).unwrap();
             (end, socket)
         };
         let mut sockets = vec![open(Endpoint::Clients)];
@@ -120,7 +117,7 @@ impl Probes {
     }
 
     pub(crate) fn receive(&self, to: Endpoint) -> (u8, Edge) {
-        self.try_receive(to).expect("a datagram arrives within 5 s")
+        self.try_receive(to).expect("a datagram arrives")
     }
 
     pub(crate) fn try_receive(&self, to: Endpoint) -> Option<(u8, Edge)> {

@@ -16,6 +16,11 @@ use crate::storage::{Damage, recover};
 const OWNER: u64 = 42;
 const SMALL: u64 = 4096;
 
+/// Returns `all` seeds if `ORDEAL_SEEDS` is set, and otherwise the first.
+fn seeds(all: u64) -> std::ops::Range<u64> {
+    0..std::env::var_os("ORDEAL_SEEDS").map_or(1, |_| all)
+}
+
 fn open(dir: &Path) -> Result<(Wal, Recovered, Repair), StorageError> {
     Wal::open(dir, store(dir, OWNER), OWNER, true, SMALL)
 }

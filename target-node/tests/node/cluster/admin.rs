@@ -130,6 +130,9 @@ fn net_rules_drop_hold_and_duplicate_matching_messages() {
     let cut = leader % 3 + 1;
     let node = cluster.node(leader);
     node.put("x", &json!(0)).ok();
+    let has_caught_up =
+        || (cluster.node(cut).status()?["applied"] == node.status()?["applied"]).then_some(());
+    eventually("the follower applies the first write", has_caught_up);
     let lost = json!({"action": "drop", "to": [cut], "types": ["append"]});
     node.admin_post("/v1/admin/net-rules", &lost).ok();
     let kept = cluster.node(cut).status().unwrap()["last"].clone();
@@ -141,9 +144,7 @@ fn net_rules_drop_hold_and_duplicate_matching_messages() {
 
     node.admin("DELETE", "/v1/admin/net-rules", &Value::Null)
         .ok();
-    eventually("the follower catches up", || {
-        (cluster.node(cut).status()?["applied"] == node.status()?["applied"]).then_some(())
-    });
+    eventually("the follower catches up", has_caught_up);
 
     let held = json!({"action": "hold", "on": "receive", "from": [leader], "types": ["append"]});
     cluster
@@ -212,7 +213,7 @@ fn crash_failpoint_kills_the_node_without_data_loss() {
         .admin_post("/v1/admin/failpoints", &crash)
         .ok();
     assert_eq!(set["set"][0]["site"], "after_apply");
-    let timeout = std::time::Duration::from_secs(5);
+    let timeout = super::process::TIMEOUT;
     let put = json!({"key": "x", "value": 1}).to_string();
     let address = cluster.node(leader).client;
     let response = super::process::exchange(address, "POST", "/v1/kv/put", put.as_bytes(), timeout);
@@ -237,7 +238,7 @@ fn log_error_stops_the_node_without_acknowledging() {
         .admin_post("/v1/admin/failpoints", &error)
         .ok();
     let body = json!({"key": "x", "value": "lost"}).to_string();
-    let timeout = std::time::Duration::from_secs(5);
+    let timeout = super::process::TIMEOUT;
     let address = cluster.node(1).client;
     let response =
         super::process::exchange(address, "POST", "/v1/kv/put", body.as_bytes(), timeout);

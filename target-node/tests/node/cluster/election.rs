@@ -17,6 +17,7 @@ fn isolated_leader_steps_down_without_raising_its_term() {
     cluster.node(leader).put("x", &json!(0)).ok();
     let others: Vec<usize> = (1..=3).filter(|&id| id != leader).collect();
     others.iter().for_each(|&id| cluster.kill(id));
+    cluster.resume_clocks();
     let after = eventually("the isolated leader starts a pre-vote", || {
         let status = cluster.node(leader).status()?;
         (status["role"] == "pre_candidate").then_some(status)

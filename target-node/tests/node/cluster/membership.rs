@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use target_node::trace::Record;
 use target_node::trace::audit::audit;
 
-use super::process::{Cluster, Node, eventually, node_command};
+use super::process::{Cluster, FOLLOWER_RATE, Node, eventually, node_command};
 use super::trace::wait_for_truncation;
 
 pub(crate) fn cases() -> Vec<crate::Case> {
@@ -18,9 +18,9 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         nodes_join_and_leave_without_disruption,
         readded_node_with_empty_disk_catches_up,
         removed_leader_commits_its_removal_and_steps_down,
-        multi_node_change_requires_joint_consensus,
+        multi_node_change_requires_joint_consensus: 4,
         truncated_membership_change_is_rolled_back,
-        direct_change_causes_split_brain_unlike_joint_consensus,
+        direct_change_causes_split_brain_unlike_joint_consensus: 6,
         traces_of_membership_changes_pass_the_audit,
     ]
 }
@@ -28,16 +28,37 @@ pub(crate) fn cases() -> Vec<crate::Case> {
 const ALGORITHMS: [&str; 3] = ["joint", "single", "direct-unsafe"];
 const EFFECTS: [&str; 2] = ["append", "apply"];
 
+/// Runs `test` with each algorithm and each moment of taking effect, concurrently.
+fn in_each_mode(test: fn(&'static str, &'static str)) {
+    std::thread::scope(|scope| {
+        for algorithm in ALGORITHMS {
+            for effect in EFFECTS {
+                let thread = std::thread::Builder::new().name(format!("{algorithm} on {effect}"));
+                thread
+                    .spawn_scoped(scope, move || test(algorithm, effect))
+                    .unwrap();
+            }
+        }
+    });
+}
+
 /// Starts a cluster in which nodes 1 to 3 are voters and the other nodes wait to be added.
 fn start(size: usize, algorithm: &'static str, effect: &'static str) -> Cluster {
-    Cluster::start_each(size, |id| {
+    let cluster = Cluster::start_each(size, |id| {
         let role: &[&str] = match id {
             1..=3 => &["--initial-voters", "1,2,3"],
             _ => &["--join"],
         };
         let flags = ["--conf-change", algorithm, "--conf-effective", effect];
         [&flags[..], role].concat()
-    })
+    });
+    for node in &cluster.nodes {
+        eventually("the node starts", || node.status());
+        if node.id > 3 {
+            node.set_clock_rate(FOLLOWER_RATE);
+        }
+    }
+    cluster
 }
 
 /// Retries a membership change until it is accepted. Every rejection must be a definite
@@ -90,8 +111,7 @@ fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
     let leader = cluster.leader_of(members);
     let before = term(cluster.node(leader));
     // Make the removed node's election timer expire often, and also force it to campaign.
-    node.admin_post("/v1/admin/clock", &json!({"rate": 50.0}))
-        .ok();
+    node.set_clock_rate(50.0);
     for number in 0..20 {
         let _ = node.admin_post("/v1/admin/campaign", &json!({"pre": false}));
         let put = cluster.node(leader).put("y", &json!(number));
@@ -104,8 +124,7 @@ fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
             cluster.log(outsider)
         );
     }
-    node.admin_post("/v1/admin/clock", &json!({"rate": 1.0}))
-        .ok();
+    node.set_clock_rate(1.0);
     assert_eq!(cluster.leader_of(members), leader);
     assert_eq!(term(cluster.node(leader)), before);
 }
@@ -168,41 +187,39 @@ fn initial_voters_must_match_and_persist_across_restarts() {
 }
 
 fn nodes_join_and_leave_without_disruption() {
-    for algorithm in ALGORITHMS {
-        for effect in EFFECTS {
-            let cluster = start(4, algorithm, effect);
-            let leader = cluster.leader_of(&[1, 2, 3]);
-            let node = cluster.node(leader);
-            node.put("x", &json!("kept")).ok();
-            assert!(cluster.node(4).status().unwrap().get("leader").is_none());
+    in_each_mode(|algorithm, effect| {
+        let cluster = start(4, algorithm, effect);
+        let leader = cluster.leader_of(&[1, 2, 3]);
+        let node = cluster.node(leader);
+        node.put("x", &json!("kept")).ok();
+        assert!(cluster.node(4).status().unwrap().get("leader").is_none());
 
-            change(node, "/v1/cluster/add-learner", &json!({"id": 4}));
-            wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3], &[4]);
-            let local = json!({"key": "x", "consistency": "local"});
-            eventually("the learner has the log", || {
-                let read = cluster.node(4).post("/v1/kv/get", &local);
-                (read.status == 200 && read.body["value"] == "kept").then_some(())
-            });
-            check_learner(&cluster, leader, 4);
-            change(node, "/v1/cluster/promote", &json!({"id": 4}));
-            wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
+        change(node, "/v1/cluster/add-learner", &json!({"id": 4}));
+        wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3], &[4]);
+        let local = json!({"key": "x", "consistency": "local"});
+        eventually("the learner has the log", || {
+            let read = cluster.node(4).post("/v1/kv/get", &local);
+            (read.status == 200 && read.body["value"] == "kept").then_some(())
+        });
+        check_learner(&cluster, leader, 4);
+        change(node, "/v1/cluster/promote", &json!({"id": 4}));
+        wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
 
-            let removed = leader % 3 + 1;
-            let remaining: Vec<usize> = (1..=4).filter(|&id| id != removed).collect();
-            change(node, "/v1/cluster/remove", &json!({"id": removed}));
-            wait_for(&cluster, &remaining, &remaining, &[]);
-            check_outside(&cluster, removed, &remaining);
+        let removed = leader % 3 + 1;
+        let remaining: Vec<usize> = (1..=4).filter(|&id| id != removed).collect();
+        change(node, "/v1/cluster/remove", &json!({"id": removed}));
+        wait_for(&cluster, &remaining, &remaining, &[]);
+        check_outside(&cluster, removed, &remaining);
 
-            // Add the removed node again, with its old data.
-            change(node, "/v1/cluster/add-learner", &json!({"id": removed}));
-            change(node, "/v1/cluster/promote", &json!({"id": removed}));
-            wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
-            eventually("the re-added node serves reads", || {
-                let read = cluster.node(removed).get("y");
-                (read.status == 200 && read.body["value"] == 19).then_some(())
-            });
-        }
-    }
+        // Add the removed node again, with its old data.
+        change(node, "/v1/cluster/add-learner", &json!({"id": removed}));
+        change(node, "/v1/cluster/promote", &json!({"id": removed}));
+        wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
+        eventually("the re-added node serves reads", || {
+            let read = cluster.node(removed).get("y");
+            (read.status == 200 && read.body["value"] == 19).then_some(())
+        });
+    });
 }
 
 /// The leader keeps replicating to a removed node for two election timeouts. If the node is added
@@ -240,25 +257,23 @@ fn readded_node_with_empty_disk_catches_up() {
 }
 
 fn removed_leader_commits_its_removal_and_steps_down() {
-    for algorithm in ALGORITHMS {
-        for effect in EFFECTS {
-            let cluster = start(3, algorithm, effect);
-            let first = cluster.leader();
-            cluster.node(first).put("x", &json!(1)).ok();
-            let remaining: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
-            change(
-                cluster.node(first),
-                "/v1/cluster/remove",
-                &json!({"id": first}),
-            );
-            wait_for(&cluster, &remaining, &remaining, &[]);
-            let second = cluster.leader_of(&remaining);
-            assert_ne!(second, first);
-            assert_eq!(cluster.node(second).get("x").ok()["value"], 1);
-            cluster.node(second).put("x", &json!(2)).ok();
-            check_outside(&cluster, first, &remaining);
-        }
-    }
+    in_each_mode(|algorithm, effect| {
+        let cluster = start(3, algorithm, effect);
+        let first = cluster.leader();
+        cluster.node(first).put("x", &json!(1)).ok();
+        let remaining: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
+        change(
+            cluster.node(first),
+            "/v1/cluster/remove",
+            &json!({"id": first}),
+        );
+        wait_for(&cluster, &remaining, &remaining, &[]);
+        let second = cluster.leader_of(&remaining);
+        assert_ne!(second, first);
+        assert_eq!(cluster.node(second).get("x").ok()["value"], 1);
+        cluster.node(second).put("x", &json!(2)).ok();
+        check_outside(&cluster, first, &remaining);
+    });
 }
 
 fn multi_node_change_requires_joint_consensus() {
@@ -315,44 +330,42 @@ fn last_on_disk(data: &Path) -> Value {
 /// An uncommitted change that only the leader has blocks the next change. If a new leader truncates
 /// it, the previous configuration applies again.
 fn truncated_membership_change_is_rolled_back() {
-    for algorithm in ALGORITHMS {
-        for effect in EFFECTS {
-            let mut cluster = start(4, algorithm, effect);
-            let first = cluster.leader_of(&[1, 2, 3]);
-            let node = cluster.node(first);
-            node.put("x", &json!(1)).ok();
-            let lost = json!({"action": "drop", "types": ["append"]});
-            node.admin_post("/v1/admin/net-rules", &lost).ok();
-            let status = node
-                .admin_post("/v1/cluster/add-voter", &json!({"id": 4}))
-                .ok();
-            let is_in_effect = status["voters"] == json!([1, 2, 3, 4]);
-            assert_eq!(is_in_effect, effect == "append", "{status}");
-            let second = node.admin_post("/v1/cluster/remove", &json!({"id": 4}));
-            assert_eq!(second.error(), (409, "CONFCHANGE_PENDING", true));
+    in_each_mode(|algorithm, effect| {
+        let mut cluster = start(4, algorithm, effect);
+        let first = cluster.leader_of(&[1, 2, 3]);
+        let node = cluster.node(first);
+        node.put("x", &json!(1)).ok();
+        let lost = json!({"action": "drop", "types": ["append"]});
+        node.admin_post("/v1/admin/net-rules", &lost).ok();
+        let status = node
+            .admin_post("/v1/cluster/add-voter", &json!({"id": 4}))
+            .ok();
+        let is_in_effect = status["voters"] == json!([1, 2, 3, 4]);
+        assert_eq!(is_in_effect, effect == "append", "{status}");
+        let second = node.admin_post("/v1/cluster/remove", &json!({"id": 4}));
+        assert_eq!(second.error(), (409, "CONFCHANGE_PENDING", true));
 
-            // Wait until the entry is durable, or the crash would leave nothing to truncate.
-            let last = node.status().unwrap()["last"].clone();
-            let data = cluster.data(first);
-            eventually("the change is on the leader's disk", || {
-                (last_on_disk(&data) == last).then_some(())
-            });
-            cluster.kill(first);
-            let others: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
-            let next = cluster.leader_of(&others);
-            cluster.node(next).put("x", &json!(2)).ok();
-            let trace = cluster.dir.path().join("trace.ndjson");
-            cluster.restart_with(first, &["--trace", trace.to_str().unwrap()]);
-            wait_for(&cluster, &[1, 2, 3], &[1, 2, 3], &[]);
-            wait_for_truncation(&trace);
-            eventually("the old leader reads the new value", || {
-                let read = cluster.node(first).get("x");
-                (read.status == 200 && read.body["value"] == 2).then_some(())
-            });
-            // Node 4 may have received heartbeats, but no entries.
-            assert_eq!(cluster.node(4).status().unwrap()["last"], 0);
-        }
-    }
+        // Wait until the entry is durable, or the crash would leave nothing to truncate.
+        let last = node.status().unwrap()["last"].clone();
+        let data = cluster.data(first);
+        eventually("the change is on the leader's disk", || {
+            (last_on_disk(&data) == last).then_some(())
+        });
+        cluster.kill(first);
+        let others: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
+        let next = cluster.leader_of(&others);
+        cluster.node(next).put("x", &json!(2)).ok();
+        let trace = cluster.dir.path().join("trace.ndjson");
+        cluster.restart_with(first, &["--trace", trace.to_str().unwrap()]);
+        wait_for(&cluster, &[1, 2, 3], &[1, 2, 3], &[]);
+        wait_for_truncation(&trace);
+        eventually("the old leader reads the new value", || {
+            let read = cluster.node(first).get("x");
+            (read.status == 200 && read.body["value"] == 2).then_some(())
+        });
+        // Node 4 may have received heartbeats, but no entries.
+        assert_eq!(cluster.node(4).status().unwrap()["last"], 0);
+    });
 }
 
 /// Partitions the leader and nodes 4 and 5 from the other two voters, and changes the voters to the
@@ -434,9 +447,7 @@ fn traces_of_membership_changes_pass_the_audit() {
         let cluster = start(5, "joint", effect);
         for id in 1..=5 {
             let trace = json!({"on": true, "file": file(id)});
-            let node = cluster.node(id);
-            eventually("the node starts", || node.status());
-            node.admin_post("/v1/admin/trace", &trace).ok();
+            cluster.node(id).admin_post("/v1/admin/trace", &trace).ok();
         }
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);

@@ -8,13 +8,13 @@ use super::trace::wait_for_truncation;
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
         async_failover_loses_unreplicated_writes,
-        sync_waits_for_missing_backup_unlike_semisync,
+        sync_waits_for_missing_backup_unlike_semisync: 7,
         quorum_serves_with_any_majority_and_rejects_without,
         quorum_supports_conditional_operations_when_enabled,
         data_directory_of_another_replication_mode_is_rejected,
         each_mode_rejects_only_its_unsupported_admin_commands,
         quorum_replica_takes_and_recovers_from_a_snapshot,
-        reads_can_go_backward_without_read_repair,
+        reads_can_go_backward_without_read_repair: 4,
     ]
 }
 
@@ -64,15 +64,17 @@ fn sync_waits_for_missing_backup_unlike_semisync() {
     });
     assert_eq!(cluster.node(3).get("x").ok()["value"], 2);
 
-    let flags = ["--replication", "semisync", "--semisync-timeout-ms", "100"];
+    let flags = ["--replication", "semisync", "--semisync-timeout-ms", "4000"];
     let mut cluster = Cluster::start(3, &flags);
     cluster.leader();
     cluster.kill(3);
     cluster.node(1).put("x", &json!(1)).ok();
     assert_eq!(cluster.node(1).status().unwrap()["is_alone"], false);
     cluster.kill(2);
+    cluster.node(1).set_clock_rate(20.0);
     cluster.node(1).put("x", &json!(2)).ok();
     assert_eq!(cluster.node(1).status().unwrap()["is_alone"], true);
+    cluster.node(1).set_clock_rate(1.0);
     cluster.restart(2);
     eventually("the primary waits for its backups again", || {
         (cluster.node(1).status()?["is_alone"] == false).then_some(())
@@ -95,6 +97,9 @@ fn quorum_serves_with_any_majority_and_rejects_without() {
     cluster.kill(3);
     cluster.node(2).put("x", &json!(2)).ok();
     cluster.kill(1);
+    eventually("the node notices that it is alone", || {
+        (cluster.node(2).get("x").status == 503).then_some(())
+    });
     let rejected = cluster.node(2).put("x", &json!(3));
     assert_eq!(rejected.error(), (503, "NO_QUORUM", true));
     cluster.restart(3);

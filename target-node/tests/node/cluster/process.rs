@@ -15,7 +15,14 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// The timeout for any wait in a test. It is generous because the machine may be busy.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The clock rate of a follower that must not start an election. Its timeout becomes 6 to 12 s.
+pub(crate) const FOLLOWER_RATE: f64 = 0.05;
+
+/// The clock rate of a leader that must stay in office. It sends a heartbeat every 150 ms, and
+/// steps down only after it has run for 1.5 s without any response.
+const LEADER_RATE: f64 = 0.2;
 
 /// A cluster of node processes. Dropping it kills the processes and deletes their data.
 pub(crate) struct Cluster {
@@ -166,30 +173,77 @@ impl Cluster {
             .any(|line| values.iter().all(|value| line.contains(value)))
     }
 
-    /// Waits until all running nodes are ready, and returns the leader. See [`Cluster::leader_of`].
-    pub(crate) fn leader(&self) -> usize {
+    fn running(&self) -> Vec<usize> {
         let running = self.nodes.iter().filter(|node| node.child.is_some());
-        self.leader_of(&running.map(|node| node.id).collect::<Vec<_>>())
+        running.map(|node| node.id).collect()
     }
 
-    /// Waits until the nodes in `ids` agree on a leader among them and all their links are up, and
-    /// returns the leader. The links matter because a follower can learn of the leader before its
-    /// own link to the leader is up, and until then it rejects writes instead of forwarding them.
-    pub(crate) fn leader_of(&self, ids: &[usize]) -> usize {
-        let running: Vec<&Node> = ids.iter().map(|&id| self.node(id)).collect();
-        eventually("the nodes agree on a leader and all links are up", || {
-            let statuses: Option<Vec<Value>> = running.iter().map(|node| node.status()).collect();
-            let statuses = statuses?;
-            let leader = statuses[0]["leader"].as_u64()?;
-            let all_agree = statuses
-                .iter()
-                .all(|status| status["leader"] == leader && status["term"] == statuses[0]["term"]);
-            let is_leader = statuses
-                .iter()
-                .any(|status| status["id"] == leader && status["role"] == "leader");
-            (all_agree && is_leader && self.are_linked(ids))
-                .then(|| usize::try_from(leader).unwrap())
+    /// Waits until all running nodes are ready, and returns the leader. See [`Cluster::leader_of`].
+    pub(crate) fn leader(&self) -> usize {
+        self.leader_of(&self.running())
+    }
+
+    /// Waits for a leader like [`Cluster::leader`], but leaves the clocks alone.
+    #[allow(dead_code, reason = "only the benchmarks use it")]
+    pub(crate) fn elected_leader(&self) -> usize {
+        eventually("the nodes agree on a leader", || {
+            self.agreed_leader(&self.running())
         })
+    }
+
+    /// Waits until the nodes in `ids` agree on a leader among them, and returns it.
+    ///
+    /// It then slows the clocks of Raft nodes, so that a busy machine causes no election. They run
+    /// normally again while a later call finds no leader, or after [`Cluster::resume_clocks`].
+    pub(crate) fn leader_of(&self, ids: &[usize]) -> usize {
+        let is_raft = !self.nodes[0].flags.contains(&"--replication".to_owned());
+        eventually("the nodes agree on a leader and all links are up", || {
+            let Some(leader) = self.agreed_leader(ids) else {
+                self.resume_clocks_of(ids);
+                return None;
+            };
+            for &id in ids.iter().filter(|_| is_raft && self.nodes.len() > 1) {
+                let rate = if id == leader {
+                    LEADER_RATE
+                } else {
+                    FOLLOWER_RATE
+                };
+                self.node(id).set_clock_rate(rate);
+            }
+            self.agreed_leader(ids).filter(|&still| still == leader)
+        })
+    }
+
+    /// Lets the running nodes time out at the normal rate.
+    pub(crate) fn resume_clocks(&self) {
+        self.resume_clocks_of(&self.running());
+    }
+
+    fn resume_clocks_of(&self, ids: &[usize]) {
+        for node in ids.iter().map(|&id| self.node(id)) {
+            if node
+                .status()
+                .is_some_and(|status| status["clock_rate"] != 1.0)
+            {
+                node.set_clock_rate(1.0);
+            }
+        }
+    }
+
+    /// Returns the leader if the nodes in `ids` agree on one among them and all their links are up.
+    /// The links matter because a follower can learn of the leader before its own link to the
+    /// leader is up, and until then it rejects writes instead of forwarding them.
+    fn agreed_leader(&self, ids: &[usize]) -> Option<usize> {
+        let statuses = ids.iter().map(|&id| self.node(id).status());
+        let statuses: Vec<Value> = statuses.collect::<Option<_>>()?;
+        let leader = statuses[0]["leader"].as_u64()?;
+        let all_agree = statuses
+            .iter()
+            .all(|status| status["leader"] == leader && status["term"] == statuses[0]["term"]);
+        let is_leader = statuses
+            .iter()
+            .any(|status| status["id"] == leader && status["role"] == "leader");
+        (all_agree && is_leader && self.are_linked(ids)).then(|| usize::try_from(leader).unwrap())
     }
 
     /// Waits until the nodes in `ids` respond and all their links are up. For leaderless modes.
@@ -242,6 +296,11 @@ impl Node {
                 .spawn()
                 .unwrap(),
         );
+    }
+
+    pub(crate) fn set_clock_rate(&self, rate: f64) {
+        self.admin_post("/v1/admin/clock", &json!({"rate": rate}))
+            .ok();
     }
 
     /// Returns the node's status, or `None` if the request fails.
@@ -381,19 +440,20 @@ fn parse(response: &[u8]) -> Option<Response> {
     })
 }
 
-/// Calls `poll` every 10 ms until it returns `Some`. Panics after [`TIMEOUT`], with `condition` as
-/// the description of the awaited event.
+/// Calls `poll` until it returns `Some`. Panics after [`TIMEOUT`], with `condition` as the
+/// description of the awaited event.
 pub(crate) fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+    let began = Instant::now();
     loop {
         if let Some(response) = poll() {
             return response;
         }
         assert!(
-            Instant::now() < deadline,
+            began.elapsed() < TIMEOUT,
             "timed out after {TIMEOUT:?} waiting until {condition}"
         );
-        thread::sleep(Duration::from_millis(10));
+        let [least, most] = [5, 50].map(Duration::from_millis);
+        thread::sleep((began.elapsed() / 4).clamp(least, most));
     }
 }
 

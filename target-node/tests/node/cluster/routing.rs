@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::process::{Cluster, eventually, exchange, mask_numbers};
+use super::process::{Cluster, FOLLOWER_RATE, eventually, exchange, mask_numbers};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -15,7 +15,7 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         leader_hint_uses_the_advertised_address,
         writes_wait_during_a_leadership_transfer,
         writes_resume_after_a_failed_transfer,
-        oversized_forwarded_response_fails_without_breaking_link,
+        oversized_forwarded_response_fails_without_breaking_link => last,
         forwarded_write_is_indeterminate_after_leader_crash,
     ]
 }
@@ -89,6 +89,8 @@ fn writes_wait_during_a_leadership_transfer() {
     let held = json!({"action": "drop", "to": [second], "types": ["timeout_now"]});
     let node = cluster.node(first);
     node.admin_post("/v1/admin/net-rules", &held).ok();
+    // The transfer must not time out.
+    node.set_clock_rate(FOLLOWER_RATE);
     node.admin_post("/v1/cluster/transfer", &json!({"to": second}))
         .ok();
     let term = node.status().unwrap()["term"].as_u64().unwrap();
@@ -135,11 +137,14 @@ fn writes_resume_after_a_failed_transfer() {
 }
 
 /// A response that exceeds the peer frame limit fails without breaking the link. The same request
-/// succeeds if it is sent to the leader.
+/// succeeds if it is sent to the leader. Building it takes a part of the node's request timeout.
 fn oversized_forwarded_response_fails_without_breaking_link() {
-    // Building the response can stall the leader for longer than the default election timeout.
-    let cluster = Cluster::start(3, &["--profile", "etcd-default"]);
+    let cluster = Cluster::start(3, &[]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
+    // Building the response can stall the leader for seconds.
+    for id in (1..=3).filter(|&id| id != leader) {
+        cluster.node(id).set_clock_rate(0.01);
+    }
     let (leader, follower) = (cluster.node(leader), cluster.node(follower));
     // JSON needs six bytes for this character, which shortens the stall.
     let append = json!({"key": "l", "element": "\u{1}".repeat(170_000)});

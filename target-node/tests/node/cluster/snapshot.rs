@@ -24,8 +24,12 @@ fn lagging_node_installs_snapshot_and_all_recover_from_one() {
         let key = format!("key {}", value % 7);
         cluster.node(leader).put(&key, &json!(value)).ok();
     }
-    let status = cluster.node(leader).status().unwrap();
-    assert!(number(&status, "snapshot") > 100, "{status}");
+    let status = eventually("the leader takes a late snapshot", || {
+        cluster
+            .node(leader)
+            .status()
+            .filter(|status| number(status, "snapshot") > 100)
+    });
     assert!(
         number(&status, "first") + 5 > number(&status, "snapshot"),
         "{status}"

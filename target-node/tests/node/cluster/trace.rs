@@ -11,7 +11,7 @@ use super::process::{Cluster, eventually};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
-        traces_of_crashing_cluster_pass_the_audit,
+        traces_of_crashing_cluster_pass_the_audit: 4,
         trace_can_be_started_fetched_and_stopped,
     ]
 }

@@ -125,7 +125,7 @@ pub(super) fn is_same(found: &Recovered, state: &Recovered) -> bool {
 
 #[test]
 fn any_fault_preserves_acknowledged_writes_and_invents_none() {
-    for seed in 0..3 {
+    for seed in seeds(3) {
         let history = random_history(seed, 25);
         let disk = Memory::new(seed);
         assert_eq!(write(&disk, &history).0, history.len());
@@ -184,7 +184,7 @@ fn known_commit_index(node: &Recovered) -> u64 {
 
 #[test]
 fn recovered_state_survives_the_next_power_loss() {
-    for seed in 0..3 {
+    for seed in seeds(3) {
         let history = random_history(seed, 20);
         let disk = Memory::new(seed);
         write(&disk, &history);

@@ -282,7 +282,7 @@ pub(super) fn apply_batch(node: &mut Recovered, batch: &Batch) {
 
 #[test]
 fn random_histories_are_recovered_after_purging() {
-    for seed in 0..8 {
+    for seed in seeds(8) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let dir = tempfile::tempdir().unwrap();
         let (mut wal, mut node, _) = open(dir.path()).unwrap();
