@@ -60,6 +60,14 @@ impl Failure {
     }
 }
 
+impl From<ordeal_workloads::check::HistoryError> for Failure {
+    fn from(error: ordeal_workloads::check::HistoryError) -> Self {
+        Failure::harness(format!(
+            "internal error: the harness recorded a malformed history: {error}"
+        ))
+    }
+}
+
 impl From<PlanError> for Failure {
     fn from(error: PlanError) -> Self {
         Failure::usage(error)

@@ -12,6 +12,7 @@ mod alias;
 mod args;
 mod campaign;
 mod capacity;
+mod checks;
 mod clock;
 mod command;
 mod compat;
@@ -22,6 +23,7 @@ mod evidence;
 mod external;
 mod facts;
 mod failure;
+mod finished;
 #[cfg(test)]
 mod fuzz;
 mod guarantees;

@@ -13,6 +13,7 @@
 //! A campaign identifies each run by a hash of its stored plan. Any change to the stored text of an
 //! existing plan therefore makes a resumed campaign repeat finished runs.
 
+mod capabilities;
 mod closing;
 mod disk;
 mod draft;
@@ -34,6 +35,7 @@ mod validation;
 mod worker;
 mod workload;
 
+pub(crate) use capabilities::Capabilities;
 pub(crate) use closing::ClosingSteps;
 pub(crate) use disk::DiskSetting;
 pub(crate) use draft::{Draft, read};
@@ -59,8 +61,7 @@ use crate::maelstrom;
 use crate::span::Span;
 use crate::target::parts::Parts;
 use crate::target::system::Description;
-use crate::target::{System, Targets, Times};
-use ordeal_nemesis::Node;
+use crate::target::{System, Targets};
 use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
 use ordeal_nemesis::network::{BackendPreference, TcpBackoff};
@@ -72,7 +73,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The version of the plan format.
 pub(crate) const FORMAT: u32 = 1;
@@ -218,10 +218,9 @@ impl Plan {
 
     /// Returns the settings that select the requests of the workload.
     pub(crate) fn request_settings(&self) -> RequestSettings {
-        let system = self.system.as_ref();
         RequestSettings::default()
             .with_key_lifetimes(self.key_lifetimes)
-            .with_deletes(system.is_some_and(|system| system.client.deletes))
+            .with_deletes(self.capabilities().has_deletes)
     }
 
     /// Returns the name of the workload as reports show it.
@@ -229,16 +228,11 @@ impl Plan {
         if let Some(test) = &self.maelstrom {
             return test.workload.name();
         }
-        if self.has_test_commands() {
+        if !self.capabilities().has_history {
             return "test-commands";
         }
         let custom = self.custom.as_ref();
         custom.map_or(self.workload.as_str(), |custom| &custom.name)
-    }
-
-    /// Returns true if the target's Antithesis test commands replace the workload.
-    pub(crate) fn has_test_commands(&self) -> bool {
-        self.system.as_ref().is_some_and(|it| it.test_commands)
     }
 
     /// Returns the meaning of the workload's operation names.
@@ -285,18 +279,6 @@ impl Plan {
             Some(system) => system.model(self.nodes),
             None => ClusterModel::new(self.topology()),
         }
-    }
-
-    /// Returns the fixed primary, if the target has no failover.
-    pub(crate) fn fixed_primary(&self) -> Option<Node> {
-        let system = self.system.as_ref();
-        system.filter(|system| !system.failover).map(|_| Node(1))
-    }
-
-    /// Returns the time that the target may take to elect a new leader.
-    pub(crate) fn election_timeout(&self) -> Duration {
-        let system = self.system.as_ref();
-        system.map_or_else(Times::default, Description::times).elect
     }
 
     /// Returns the name of the scenario if there is one, and of the nemesis otherwise.

@@ -86,8 +86,8 @@ impl<'a> Report<'a> {
 pub(crate) struct RunView<'a> {
     /// The verdict of the run.
     pub(crate) verdict: &'a Verdict,
-    /// Whether the workload is the user's own.
-    pub(crate) is_custom: bool,
+    /// Whether the names of operations and anomalies have their built-in meaning.
+    pub(crate) has_built_in_operations: bool,
     /// The client operations, from `history.jsonl`.
     pub(crate) clients: &'a HistoryView,
     /// The planned faults and their outcomes, timed on the same clock as the history.

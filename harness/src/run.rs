@@ -46,7 +46,6 @@ mod worker;
 mod injection;
 mod injection_context;
 mod scenario;
-mod unhealed;
 
 // Recording and the live log.
 mod live;
@@ -54,19 +53,9 @@ mod recorder;
 mod recording;
 mod watch;
 
-// Checks.
-mod check;
-mod coverage;
-mod finished;
-mod page_cache;
-mod recovery;
-mod steps;
-
-pub(crate) use check::{attach_operations, check_run, restore_values, unplanned_deaths};
 pub use deployment::{Backends, Deployment, ExitHandler, Fact, StepResult, UndoRecorder};
 pub(crate) use disks::DiskKind;
 pub(crate) use error::{DeclarationError, RunError};
-pub(crate) use finished::open_with_verdict;
 pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
 pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use setting::{RunSetting, Site};
@@ -92,10 +81,10 @@ pub(crate) async fn run(
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
-    let has_test_commands = plan.has_test_commands();
+    let has_history = plan.capabilities().has_history;
     let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
-        if has_test_commands {
+        if !has_history {
             return runner.run_test_commands().await;
         }
         runner.crash_first_start().await?;

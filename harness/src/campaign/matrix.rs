@@ -274,7 +274,8 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 impl Case {
     fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>) -> Self {
         // A mix is named after its file.
-        let mix = choice[1].filter(|name| names::is_path(name) && plan.custom.is_none());
+        let is_built_in = plan.capabilities().has_built_in_operations;
+        let mix = choice[1].filter(|name| names::is_path(name) && is_built_in);
         let mix = mix.and_then(|path| Path::new(path).file_stem());
         let mix = mix.map(|stem| stem.to_string_lossy().into_owned());
         let [target, workload, nemesis] = [

@@ -1,8 +1,8 @@
 //! The outcome of one run of a campaign, as stored in its journal.
 
 use super::matrix::CaseEntry;
+use crate::checks::unplanned_deaths;
 use crate::evidence::{Evidence, NodeDeath, StoredRun};
-use crate::run::unplanned_deaths;
 use crate::store::HistoryError;
 use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
@@ -350,7 +350,7 @@ mod tests {
             opened.evidence.plan.load(),
             ordeal_workloads::check::DEFAULT_BUDGET,
         );
-        let checked = crate::run::check_run("earlier", &opened.evidence, &*load, &effort);
+        let checked = crate::finished::check_run("earlier", &opened.evidence, &*load, &effort);
         let mut verdict = checked.unwrap().verdict;
         verdict.consistency.validity = Validity::Valid;
         verdict.progress.findings[0].validity = Validity::Invalid;

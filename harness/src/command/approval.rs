@@ -166,7 +166,7 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
         return Ok(true);
     }
     // Commands that can reach an external cluster never run unapproved.
-    let unattended = plan.external().map(|_| false);
+    let unattended = (!plan.capabilities().needs_sandbox).then_some(false);
     let answer = || yes.then_some(true).or_else(ask).or(unattended);
     confirm(&commands, &record(), answer)
 }

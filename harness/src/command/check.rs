@@ -9,11 +9,11 @@ mod text;
 
 use super::source::{foreign_format, history_in, incomplete_run_warning, unknown_format};
 use crate::args::{CheckArgs, Limit};
+use crate::checks::attach_operations;
 use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
 use crate::guarantees::Guarantees;
 use crate::plan::{Plan, components};
-use crate::run::attach_operations;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, check_file};

@@ -4,8 +4,8 @@ use super::run_report::{store, with_report};
 use crate::args::ReportArgs;
 use crate::console::{exit_after_printing, print};
 use crate::failure::Failure;
+use crate::finished::open_with_verdict;
 use crate::report;
-use crate::run::open_with_verdict;
 use crate::verdict::Exit;
 use std::path::Path;
 

@@ -9,6 +9,7 @@ use crate::console::{exit_after_printing, print_document, print_error_line};
 use crate::custom::{self, CustomError};
 use crate::evidence::{Evidence, RECORD_FILE};
 use crate::failure::Failure;
+use crate::finished::check_run;
 use crate::plan::{self, Plan, PlanError, ResolvedPlan};
 use crate::run::{self, Interrupt, Provider, RunError, RunSetting, on_signals};
 use crate::store::StoreError;
@@ -242,7 +243,7 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
 
 /// Returns the plan and the first `operations` requests of each worker. Probes no backend.
 fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations: u32) -> String {
-    if is_generated && plan.nemesis.is_combined() && plan.external().is_none() {
+    if is_generated && plan.nemesis.is_combined() && plan.capabilities().needs_sandbox {
         print_error_line(format_args!(
             "ordeal: this schedule uses every fault class of {}; a real run generates a new one \
              without any class that this machine does not support (see `ordeal doctor`)",
@@ -321,7 +322,7 @@ fn store_and_check(
         counted(evidence.history.len(), "event")
     ));
     let (name, workload) = (setting.directory.name(), &*setting.workload);
-    let mut verdict = run::check_run(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
+    let mut verdict = check_run(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
     // A signal that arrives during checking must also stop a series of runs.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {

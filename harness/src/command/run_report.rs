@@ -79,7 +79,7 @@ pub(super) fn with_report<T>(
     let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
     Ok(render(&Report::new(RunView {
         verdict,
-        is_custom: evidence.plan.custom.is_some(),
+        has_built_in_operations: evidence.plan.capabilities().has_built_in_operations,
         clients: &clients,
         faults: &faults,
         observations: &evidence.cluster,

@@ -47,7 +47,7 @@ pub(super) fn set_up(
         let site = ProvidedSite(provider.clone());
         parts = site.replace_programs(parts);
         Box::new(site)
-    } else if plan.external().is_some() {
+    } else if !plan.capabilities().needs_sandbox {
         // Clients and commands need the user's own network and identity.
         Box::new(ExternalSite)
     } else {

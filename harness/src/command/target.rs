@@ -178,7 +178,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
     let mut plan = draft.validate(targets, || 1)?;
-    if plan.system.is_some() {
+    if plan.capabilities().declares_admin_commands {
         schedule_declared(&mut plan);
     }
     let temporary = match args.results {

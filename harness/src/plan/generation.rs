@@ -3,8 +3,7 @@
 
 use super::error::ListProblem;
 use super::timing::SpanRange;
-use super::{DiskSetting, Plan, PlanError};
-use crate::target::system::Description;
+use super::{Capabilities, DiskSetting, Plan, PlanError};
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultPlan, FaultSpec, takes_out_leader};
@@ -38,6 +37,7 @@ pub(super) fn declared_ms(model: &ClusterModel) -> u64 {
 struct Generation<'a> {
     plan: &'a Plan,
     model: ClusterModel,
+    capabilities: Capabilities,
     /// Whether admin commands are part of the admin group's schedule, and not separate episodes.
     has_compound_commands: bool,
     detects_corruption: bool,
@@ -49,12 +49,13 @@ pub(super) fn draw(
     time_ms: u64,
     detects_corruption: bool,
 ) -> Result<FaultPlan, PlanError> {
-    let model = plan.model();
-    let is_full = plan.system.is_none() || controls_elections(&model.admin);
+    let (model, capabilities) = (plan.model(), plan.capabilities());
+    let is_full = !capabilities.declares_admin_commands || controls_elections(&model.admin);
     let generation = Generation {
         plan,
         has_compound_commands: plan.admin_commands && is_full,
         model,
+        capabilities,
         detects_corruption,
     };
     let schedule = generation.combined(time_ms)?;
@@ -112,13 +113,7 @@ impl Generation<'_> {
     /// Returns the groups on which a fault can have an effect.
     fn active_groups(&self) -> Vec<&str> {
         let mut groups = self.model.topology.groups();
-        groups.retain(|group| {
-            !self
-                .plan
-                .system
-                .as_ref()
-                .is_some_and(|it| it.is_idle(group))
-        });
+        groups.retain(|group| !self.plan.is_idle(group));
         groups
     }
 
@@ -159,7 +154,7 @@ impl Generation<'_> {
             .map_or(Ok(schedules), Err)
     }
 
-    /// Removes the faults that a described target does not support in `group`. A nemesis that the
+    /// Removes the faults that the target does not support in `group`. A nemesis that the
     /// user named keeps those that no group supports, so that they are reported.
     fn supported(&self, mut schedule: FaultPlan, group: &str) -> FaultPlan {
         let (plan, model) = (self.plan, &self.model);
@@ -167,7 +162,7 @@ impl Generation<'_> {
             group == model.topology.admin_group(),
             plan.unsupported_in(group),
         );
-        let is_flexible = plan.system.is_some() && plan.nemesis.is_combined();
+        let is_flexible = self.capabilities.declares_admin_commands && plan.nemesis.is_combined();
         schedule.faults.retain(|one| match one.fault.admin_kind() {
             Some(kind) => is_admin && (!is_flexible || model.admin.contains(&kind)),
             None => one
@@ -222,7 +217,8 @@ impl Generation<'_> {
         let (exposing, gap_ms) = exposures(spec, |fault| self.supports(fault, group));
         let mut gap_start_ms = None;
         if !plan.has_released_defaults {
-            (schedule, gap_start_ms) = with_opening(schedule, spec, !plan.is_bundled(), gap_ms);
+            let is_slow = !self.capabilities.keeps_planned_times;
+            (schedule, gap_start_ms) = with_opening(schedule, spec, is_slow, gap_ms);
         }
         if self.detects_corruption {
             schedule = planner::with_bit_rot(schedule, spec);
@@ -240,7 +236,8 @@ impl Generation<'_> {
     fn supports(&self, fault: &FaultSpec, group: &str) -> bool {
         let (plan, model, without) = (self.plan, &self.model, self.without(group));
         if let Some(kind) = fault.admin_kind() {
-            let is_declared = plan.system.is_none() || model.admin.contains(&kind);
+            let is_declared =
+                !self.capabilities.declares_admin_commands || model.admin.contains(&kind);
             return plan.admin_commands && is_declared && group == model.topology.admin_group();
         }
         let has = |class| !without.contains(&class);
@@ -282,10 +279,7 @@ impl Plan {
 
     /// Returns the fault classes that a role of `group` is not designed to tolerate.
     pub(super) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
-        let (topology, roles) = (
-            self.topology(),
-            self.system.iter().flat_map(Description::roles),
-        );
+        let (topology, roles) = (self.topology(), self.declared_roles().into_iter());
         let roles = roles.filter(|role| topology.group(Some(&role.name)) == group);
         roles
             .flat_map(|role| role.unsupported_faults.into_keys())

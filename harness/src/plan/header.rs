@@ -1,7 +1,6 @@
 //! The header that a run prints before it starts: one line for each fact of its plan.
 
 use super::{BackendChoices, Plan};
-use crate::target::system::Description;
 use ordeal_checker::render::{counted, grouped};
 use ordeal_workloads::WorkloadName;
 use std::fmt;
@@ -28,7 +27,8 @@ impl Plan {
         let defects = list(&self.defects, ", ").map(|all| format!("{all} (violation expected)"));
         let promotion = |after| format!("after a majority has had no primary for {after}");
         let stop = || "at the first violation".to_owned();
-        let of_clients = |text| (!self.has_test_commands()).then_some(text);
+        let capabilities = self.capabilities();
+        let of_clients = |text| capabilities.has_history.then_some(text);
         let binary = self.node_binary.as_ref();
         let network = backends.network.clone();
         let network = network.or_else(|| Some(self.network.to_string()));
@@ -64,12 +64,12 @@ impl Plan {
             ("excluded", excluded),
             (
                 "leader",
-                self.describe_substitute_leader(self.reports_leader()),
+                self.describe_substitute_leader(capabilities.reports_leader),
             ),
             ("promote", self.promote_after.map(promotion)),
             ("phases", Some(phases)),
             ("stop", self.stop_on_violation.then(stop)),
-            ("network", network.filter(|_| self.external().is_none())),
+            ("network", network.filter(|_| capabilities.needs_sandbox)),
             ("expiry", self.describe_expiry()),
             ("disks", backends.disk.clone()),
             ("seed", Some(self.seed.to_string())),
@@ -79,7 +79,7 @@ impl Plan {
     fn describe_cluster(&self) -> String {
         let cluster = format!("{}, {}", self.target, counted(self.nodes, "node"));
         match self.processes() - self.nodes {
-            0 if self.external().is_some() => format!("{cluster}, external"),
+            0 if !self.capabilities().needs_sandbox => format!("{cluster}, external"),
             0 => cluster,
             spares => format!("{cluster} and {}", counted(spares, "spare")),
         }
@@ -100,7 +100,7 @@ impl Plan {
     }
 
     fn describe_workload(&self) -> String {
-        if self.has_test_commands() {
+        if !self.capabilities().has_history {
             return format!("test commands, up to {} in parallel", self.concurrency);
         }
         if let Some(custom) = &self.custom {
@@ -112,7 +112,7 @@ impl Plan {
         let workload = self.workload;
         match &self.mix {
             Some(mix) => format!("{workload}: {mix}"),
-            None if workload == WorkloadName::REGISTER && !self.has_cas() => {
+            None if workload == WorkloadName::REGISTER && !self.capabilities().has_cas => {
                 format!("{workload}: {REGISTER_WITHOUT_CAS}")
             }
             // The summary names the strictest level.
@@ -149,13 +149,6 @@ impl Plan {
             count => format!("{faults} in {count} classes"),
         };
         format!("{}: {faults}", self.nemesis)
-    }
-
-    /// Returns false if the plan's target description does not report the leader. A target in Rust
-    /// is assumed to report it.
-    pub(super) fn reports_leader(&self) -> bool {
-        let system = self.system.as_ref();
-        system.is_none_or(Description::reports_leader)
     }
 
     /// Returns true if some fault targets the leader although the target does not report one.

@@ -105,11 +105,11 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
 }
 
 /// Returns true if admin commands are generated between the faults. This requires the `mixed`
-/// nemesis with its default timing. A target in Rust must support all commands for elections and
-/// membership changes.
+/// nemesis with its default timing. A target that does not declare its commands one by one must
+/// support all of those for elections and membership changes.
 fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
     let supported = target.orders(&plan.node_flags);
-    let is_declared = plan.system.is_some() && !supported.is_empty();
+    let is_declared = plan.capabilities().declares_admin_commands && !supported.is_empty();
     plan.has_extra_faults() && (is_declared || controls_elections(&supported))
 }
 
@@ -217,7 +217,8 @@ fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults
         };
         // A description can declare some of a class's operations, and only those are generated.
         let is_other = |other: &AdminCommandKind| *other != AdminCommandKind::Membership;
-        if class == FaultClass::Admin && plan.system.is_some() && supported.iter().any(is_other) {
+        let is_declared = plan.capabilities().declares_admin_commands;
+        if class == FaultClass::Admin && is_declared && supported.iter().any(is_other) {
             continue;
         }
         let reason = || plan.unsupported_command_reason(*kind);

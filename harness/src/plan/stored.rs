@@ -36,7 +36,9 @@ impl Plan {
     /// Serializes the plan in its stored form.
     pub(crate) fn to_toml(&self) -> String {
         let text = toml::to_string(self).expect("a plan serializes to TOML");
-        if self.uses_protocol_2() || !self.needs_substitute_leader(self.reports_leader()) {
+        if self.uses_protocol_2()
+            || !self.needs_substitute_leader(self.capabilities().reports_leader)
+        {
             return text;
         }
         // Frozen wording; see `uses_protocol_2`.
@@ -94,7 +96,7 @@ impl Plan {
             return invalid(error);
         }
         let workload = Some(plan.workload.as_str())
-            .filter(|_| plan.maelstrom.is_none() && !plan.has_test_commands());
+            .filter(|_| plan.maelstrom.is_none() && plan.capabilities().has_history);
         if let Err(error) = check_custom(workload, plan.custom.as_ref()) {
             return invalid(error);
         }

@@ -2,7 +2,7 @@
 
 use super::{Draft, Plan};
 use crate::span::Span;
-use crate::target::{Raft, Target};
+use crate::target::Target;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -52,7 +52,7 @@ impl Plan {
             .faults
             .iter()
             .any(|it| it.fault.trigger.is_some());
-        let is_paced = !self.is_bundled() || self.is_sweep() || has_triggers;
+        let is_paced = !self.capabilities().keeps_planned_times || self.is_sweep() || has_triggers;
         let default = is_paced && !self.schedule.faults.is_empty();
         let [elections, recovery] = written.map(|key| key.unwrap_or(default));
         let elects = self.has_visible_failover() && target.tells_leader();
@@ -61,26 +61,14 @@ impl Plan {
         timing.await_recovery = recovery && timing.fault_interval.is_none();
     }
 
-    /// Returns true if the nodes are the bundled one.
-    pub(super) fn is_bundled(&self) -> bool {
-        self.has_bundled_api() && self.node_binary.is_none()
-    }
-
-    fn has_bundled_api(&self) -> bool {
-        self.system.is_none() && self.target == Raft.name()
-    }
-
     /// Returns true if some group can replace its leader, and reports which node leads.
     pub(crate) fn has_visible_failover(&self) -> bool {
-        let is_other_mode =
-            |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
-        let needs_promotion = self.has_bundled_api() && self.node_flags.iter().any(is_other_mode);
         let topology = self.topology();
         topology
             .groups()
             .iter()
             .any(|group| topology.can_fail_over(group))
-            && (!needs_promotion || self.promote_after.is_some())
+            && (!self.capabilities().needs_promotion || self.promote_after.is_some())
     }
 
     /// Returns the text whose hash identifies the plan in a campaign. It omits the keys for

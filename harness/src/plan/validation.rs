@@ -269,6 +269,7 @@ fn with_faults(
 /// Returns `plan` if the target supports every admin command that its faults use.
 fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
     let supported = target.orders(&plan.node_flags);
+    let is_declared = plan.capabilities().declares_admin_commands;
     let faults = plan.faults().into_owned();
     let needed = faults
         .faults
@@ -276,7 +277,7 @@ fn check_admin_commands(plan: Plan, target: &dyn Target) -> Result<Plan, PlanErr
         .filter_map(|one| one.fault.admin_kind());
     match needed.filter(|kind| !supported.contains(kind)).min() {
         None => Ok(plan),
-        Some(kind) if plan.system.is_some() => Err(PlanError::Invalid(format!(
+        Some(kind) if is_declared => Err(PlanError::Invalid(format!(
             "target {} does not support the admin command `{kind}`; remove the faults that use it, \
              or declare it under [admin]",
             plan.target

@@ -12,7 +12,6 @@
 use super::draft::LONG_TIMEOUT_CLIENTS;
 use super::error::within;
 use super::{Draft, Plan, PlanError};
-use crate::target::system::UnsupportedOperation;
 use ordeal_checker::history::Outcome;
 use ordeal_workloads::set::WORKERS_MAX;
 use ordeal_workloads::workload::{Generator, Workload};
@@ -210,17 +209,6 @@ impl Plan {
         (count, if self.readers == 0 { count } else { 0 })
     }
 
-    /// Returns true if the target supports compare-and-set.
-    pub(crate) fn has_cas(&self) -> bool {
-        let system = self.system.as_ref();
-        system.is_none_or(|system| {
-            !system
-                .client
-                .unsupported
-                .contains(&UnsupportedOperation::Cas)
-        })
-    }
-
     /// Returns all workers. Standard workers, long-timeout workers and readers are each assigned to
     /// nodes round-robin.
     pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
@@ -228,8 +216,9 @@ impl Plan {
             usize::from(self.topology().serving_count()),
             self.op_timeout.0,
         );
-        // The operations of a custom workload are never rewritten.
-        let has_cas = self.has_cas() || self.custom.is_some();
+        let capabilities = self.capabilities();
+        // Only built-in operations can be rewritten.
+        let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
         let has_large_values = self.scenario.is_none();
         let (bursty, short_timeout) = self.special_role_counts();
         let full_timeout = self.concurrency - short_timeout;

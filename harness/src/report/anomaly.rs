@@ -46,7 +46,8 @@ impl<'a> ExplainedAnomaly<'a> {
     fn of(run: &RunView<'a>, (axis, validity, anomaly): RankedAnomaly<'a>) -> Self {
         let history: &'a [Operation] = &run.clients.operations;
         // The names of a custom workload's operations and anomalies imply nothing.
-        let prefix = (!run.is_custom)
+        let prefix = run
+            .has_built_in_operations
             .then(|| LinearizablePrefix::of(anomaly, history))
             .flatten();
         let blocked = prefix.as_ref().and_then(LinearizablePrefix::impossible);
@@ -57,7 +58,7 @@ impl<'a> ExplainedAnomaly<'a> {
         witnesses.sort_by_key(|one| Some(*one) != repair.or(blocked));
         let voice = Voice::of(run.verdict);
         let claim = |anomaly, witnesses: &[_], history, voice| {
-            if run.is_custom {
+            if !run.has_built_in_operations {
                 return custom_claim(anomaly, witnesses, voice);
             }
             claim(anomaly, witnesses, history, voice)

@@ -9,7 +9,7 @@ use super::loss::{LostWrite, lost_write_invocations};
 use super::plot::Series;
 use super::record::{RecordedOperations, Selection};
 use super::sentence::anomalies;
-use crate::run::restore_values;
+use crate::checks::restore_values;
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, EventKind, Process, Time};

@@ -108,7 +108,7 @@ impl Sample {
     pub(super) fn render<T>(&self, renderer: impl Fn(&Report<'_>) -> T) -> T {
         renderer(&Report::new(RunView {
             verdict: &self.verdict,
-            is_custom: false,
+            has_built_in_operations: true,
             clients: &self.clients(),
             faults: &self.faults,
             observations: &self.observations,

@@ -72,13 +72,16 @@ impl DeployedCluster {
             clocks,
             ..
         } = deployment.backends();
+        let capabilities = plan.capabilities();
         let tasks = Arc::new(Tasks {
             driver: parts.driver.clone(),
             network: network.clone(),
             cluster: cluster.clone(),
             error: setting.declaration_error.clone(),
             state: Mutex::default(),
-            runtime: plan.system.is_some().then(tokio::runtime::Handle::current),
+            runtime: capabilities
+                .has_client_programs
+                .then(tokio::runtime::Handle::current),
         });
         let nodes = Arc::new(Nodes::new(
             &*deployment,
@@ -92,7 +95,7 @@ impl DeployedCluster {
             nodes: nodes.clone(),
             roster: roster.clone(),
             kinds,
-            is_polled: plan.system.is_some(),
+            is_polled: capabilities.needs_polls_for_admin,
             start_timeout: parts.target.times().serve,
             leaders: Mutex::default(),
         });

@@ -4,7 +4,6 @@ use super::error::RunError;
 use crate::image::{Watched, WatchedDisks};
 use crate::plan::Plan;
 use crate::store::RunDirectory;
-use crate::target::system::Description;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::VdsoClocks;
 use ordeal_nemesis::disk::{DiskBackend, Disks, FileSystem, FuseDisks, LoopDisks, SeccompDisks};
@@ -53,7 +52,7 @@ impl DiskKind {
     ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
         let (disks, prepare) = self.mount(plan, sandbox, directory, clocks)?;
         let (topology, mut containers) = (plan.topology(), BTreeMap::new());
-        let roles = plan.system.iter().flat_map(Description::roles);
+        let roles = plan.declared_roles().into_iter();
         for role in roles.filter(|role| role.image.is_some()) {
             let nodes = Node::first(plan.processes());
             for node in nodes.filter(|node| topology.role_of(*node).name == role.name) {

@@ -38,7 +38,7 @@ impl InjectionContext {
     /// Returns a number that grows while the cluster acknowledges writes. Test commands report
     /// none, so their faults wait only until the nodes are up.
     fn progress(&self) -> u64 {
-        if self.plan.has_test_commands() {
+        if !self.plan.capabilities().has_history {
             self.clock.now().0
         } else {
             self.counters.ok_writes()

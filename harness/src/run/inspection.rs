@@ -52,7 +52,7 @@ pub(crate) async fn inspect(
     let recordings = Recordings::start(&setting.directory, &plan)?;
     let (start, requests) = (
         setting.clock.now(),
-        (plan.has_cas(), plan.request_settings()),
+        (plan.capabilities().has_cas, plan.request_settings()),
     );
     let has_declared = !plan.schedule.faults.is_empty();
     let mut runner = Runner::start(plan, setting, &recordings)?;

@@ -1,6 +1,6 @@
 //! Decides during a run whether crashed nodes will stay down, so that the run can end early.
 
-use super::check::{EXCUSED_WITHIN, may_excuse};
+use crate::checks::{EXCUSED_WITHIN, may_excuse};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::FaultPhase;
 use ordeal_nemesis::internal::{FaultUpdate, Topology};

@@ -17,7 +17,7 @@ pub(super) struct Recordings {
     pub(super) faults: Recording<FaultLine>,
     /// `cluster.jsonl`.
     pub(super) cluster: Recording<Observation>,
-    /// `events.jsonl`, if the target has a description.
+    /// `events.jsonl`, if the nodes can have events.
     events: Option<Recording<NodeEvent>>,
     /// `clocks.jsonl`, if the plan has clock faults.
     pub(super) clocks: Option<Recording<ClockReading>>,
@@ -29,16 +29,15 @@ impl Recordings {
     /// # Errors
     /// If a file cannot be created.
     pub(super) fn start(directory: &RunDirectory, plan: &Plan) -> Result<Self, StoreError> {
+        let has_events = plan.capabilities().has_node_events;
         let clocks = || record(directory, "clocks.jsonl");
         Ok(Recordings {
             directory: directory.clone(),
             history: record_history(directory)?,
             faults: record(directory, "faults.jsonl")?,
             cluster: record(directory, "cluster.jsonl")?,
-            events: plan
-                .system
-                .as_ref()
-                .map(|_| record(directory, "events.jsonl"))
+            events: has_events
+                .then(|| record(directory, "events.jsonl"))
                 .transpose()?,
             clocks: plan.sets_clocks().then(clocks).transpose()?,
         })

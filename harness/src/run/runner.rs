@@ -13,7 +13,6 @@ mod roles;
 mod test_commands;
 
 use super::audit::Audit;
-use super::check::may_excuse;
 use super::cluster_view::ClusterView;
 use super::deployed_cluster::DeployedCluster;
 use super::error::RunError;
@@ -26,6 +25,7 @@ use super::recording::Recordings;
 use super::setting::RunSetting;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
+use crate::checks::may_excuse;
 use crate::evidence::{FaultLine, RunRecord};
 use crate::facts::NodeEventKind;
 use crate::plan::Plan;

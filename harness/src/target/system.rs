@@ -25,7 +25,7 @@ mod task;
 pub(crate) mod template;
 
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
-pub(crate) use description::{External, key_prefix};
+pub(crate) use description::{External, Role, key_prefix};
 pub(crate) use installation::search_path;
 pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};

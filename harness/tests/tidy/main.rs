@@ -130,16 +130,22 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
         &[3],
     ),
     (
-        "raft_core",
+        "pure_core",
         "target-node/src/raft/log.rs",
         "use std::{fmt, fs::File};\n",
         &[1],
     ),
     (
-        "raft_core",
+        "pure_core",
         "target-node/src/raft.rs",
         "fn f() {\n    tokio::spawn(g());\n}\n",
         &[2],
+    ),
+    (
+        "pure_core",
+        "harness/src/checks.rs",
+        "use std::time::{Duration, Instant};\n",
+        &[1],
     ),
     ("first_line", "checker/src/a.rs", "use std::fmt;\n", &[1]),
     (

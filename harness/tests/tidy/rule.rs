@@ -40,6 +40,24 @@ const RAFT_FORBIDDEN: &[&str] = &[
     "crate::server",
     "crate::peer",
 ];
+/// Items that the checks must not use. They receive the history and all other evidence as inputs.
+const CHECKS_FORBIDDEN: &[&str] = &[
+    "tokio",
+    "std::fs",
+    "std::io",
+    "std::env",
+    "std::process",
+    "std::time::Instant",
+    "std::time::SystemTime",
+    "crate::clock::RunClock",
+    "crate::run",
+    "crate::store",
+];
+/// The modules that must be pure, each with the items that it must not use.
+const PURE_CORES: &[(&str, &[&str])] = &[
+    ("target-node/src/raft", RAFT_FORBIDDEN),
+    ("harness/src/checks", CHECKS_FORBIDDEN),
+];
 /// Terms that are not used in the field, each with its replacement.
 const NONSTANDARD_TERMS: &[(&str, &str)] = &[
     ("convict", "report a violation"),
@@ -148,7 +166,7 @@ pub(crate) const RULES: &[(&str, Rule)] = &[
     ("manifest", manifest),
     ("layering", layering),
     ("node_interface", node_interface),
-    ("raft_core", raft_core),
+    ("pure_core", pure_core),
     ("first_line", first_line),
     ("columns", columns),
     ("file_length", file_length),
@@ -240,20 +258,22 @@ fn node_interface(source: &Source) -> Vec<Offense> {
     offenses
 }
 
-/// The Raft core performs no I/O, and does not read clocks or generate random numbers.
-fn raft_core(source: &Source) -> Vec<Offense> {
-    let core = source.path.strip_prefix("target-node/src/raft");
-    if !core.is_some_and(|rest| rest.starts_with(['.', '/'])) {
+/// The [`PURE_CORES`] perform no I/O, and do not read clocks or generate random numbers.
+fn pure_core(source: &Source) -> Vec<Offense> {
+    let Some((core, forbidden)) = PURE_CORES.iter().find(|(core, _)| {
+        let rest = source.path.strip_prefix(core);
+        rest.is_some_and(|rest| rest.starts_with(['.', '/']))
+    }) else {
         return Vec::new();
-    }
+    };
     let mut offenses = Vec::new();
     for (line, path) in paths_in(&source.code) {
-        let foreign = RAFT_FORBIDDEN.iter().find(|foreign| {
+        let foreign = forbidden.iter().find(|foreign| {
             path.strip_prefix(**foreign)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
         });
         if let Some(foreign) = foreign {
-            offenses.push(source.offense(line, format!("the Raft core may not use {foreign}")));
+            offenses.push(source.offense(line, format!("{core} may not use {foreign}")));
         }
     }
     offenses

@@ -67,6 +67,12 @@ pub(super) enum Unbound {
 }
 
 impl Template {
+    /// Returns true if the template consists of the placeholder for all nodes.
+    #[doc(hidden)]
+    pub fn is_all(&self) -> bool {
+        self.words().eq(["$all"])
+    }
+
     /// Returns the placeholder names in order, without the `$`.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.words().filter_map(|word| {

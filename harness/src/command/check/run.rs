@@ -6,9 +6,9 @@ use super::{CheckedFile, invalid_level};
 use crate::args::CheckArgs;
 use crate::evidence::{Evidence, is_finished, resolve_run};
 use crate::failure::Failure;
+use crate::finished::check_run;
 use crate::plan::Plan;
 use crate::report;
-use crate::run;
 use std::path::{Path, PathBuf};
 
 /// Returns the directory of the finished run at `path`, or `None` if there is none or `args` select
@@ -43,7 +43,7 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     is_applied.map_err(|reason| invalid_level(run, &reason))?;
     approval::require_workload(plan.custom.as_ref(), args.yes)?;
     let workload = plan.load();
-    let checked = run::check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
+    let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
     let (verdict, note) = match opened.verdict {
         Some(stored) if !opened.is_complete => {
             (checked.verdict.merge_stored(stored), Some(LEGACY_NOTE))

@@ -192,9 +192,9 @@ fn with_system(keys: &str) -> String {
 
 #[test]
 fn description_can_disable_compare_and_set() {
-    assert!(plan(&with_system("")).unwrap().has_cas());
+    assert!(plan(&with_system("")).unwrap().capabilities().has_cas);
     let unsupported = with_system("client.unsupported = ['cas']");
-    assert!(!plan(&unsupported).unwrap().has_cas());
+    assert!(!plan(&unsupported).unwrap().capabilities().has_cas);
 }
 
 /// The description in a plan may have been edited by hand.

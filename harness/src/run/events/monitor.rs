@@ -44,7 +44,7 @@ pub(in crate::run) struct OutputMonitor {
 impl OutputMonitor {
     /// Returns true if a run of `plan` has a use for the nodes' output.
     pub(in crate::run) fn is_needed(plan: &Plan) -> bool {
-        plan.system.is_some() || has_log_trigger(plan)
+        plan.capabilities().has_node_events || has_log_trigger(plan)
     }
 
     /// Starts reading the files of the nodes of `plan`.
@@ -54,10 +54,7 @@ impl OutputMonitor {
         stream: EventStream,
         cluster: Arc<ClusterView>,
     ) -> io::Result<Self> {
-        let patterns = plan
-            .system
-            .as_ref()
-            .map(|system| Patterns::of(&system.logs));
+        let patterns = plan.log_patterns().map(Patterns::of);
         let (directory, error) = (&setting.directory, setting.declaration_error.clone());
         let has_trigger = has_log_trigger(plan);
         let interval = if has_trigger {

@@ -3,7 +3,6 @@
 use super::InspectionResult;
 use crate::plan::Plan;
 use crate::target::parts::Status;
-use crate::target::system::Description;
 use ordeal_nemesis::internal::{FaultEffect, FaultPlan, FaultReport, NOTHING_TO_SNAPSHOT};
 use ordeal_nemesis::planner::internal::{Episode, default_episodes, sequence};
 
@@ -14,13 +13,13 @@ const TIME_MS: u64 = 3_600_000;
 /// and a crash of each group that has a recovery step.
 /// An external cluster gets no faults.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
-    if plan.external().is_some() {
+    if !plan.capabilities().needs_sandbox {
         return;
     }
     // This seed selects a removal, which also adds the node again.
     let model = plan.model();
     let mut episodes = default_episodes(&model, 1, true).concat();
-    let roles = plan.system.iter().flat_map(Description::roles);
+    let roles = plan.declared_roles().into_iter();
     for role in roles.filter(|role| role.recover.is_some()) {
         let text = match model.topology.roles.len() {
             1 => "kill all".to_owned(),

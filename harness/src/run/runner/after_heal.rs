@@ -1,10 +1,10 @@
 //! The phases after the last heal: the recovery probe and the final reads.
 
 use super::{Runner, next_probe};
+use crate::checks::member_doubt;
 use crate::clock::{RunClock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
-use crate::run::unhealed::member_doubt;
 use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};

@@ -4,9 +4,9 @@
 //! disk is read until it restarts. The replicas lead first, since a restart can repair their state.
 
 use super::Runner;
+use crate::checks::has_remaining_fault;
 use crate::facts::{Closing, Unhealed};
 use crate::run::error::RunError;
-use crate::run::unhealed::has_remaining_fault;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{AdminCommandKind, Observer as _};
 use ordeal_nemesis::internal::{FaultReport, ScheduledFault};

@@ -27,9 +27,9 @@ impl Runner<'_> {
     /// up if no further read has converged within the recovery bound.
     pub(super) async fn converge(&mut self, requests: &[Request]) -> Result<(), RunError> {
         self.live.phase("convergence");
-        // Repeated reads would move a Maelstrom node to newer states of a service, and so hide a
-        // stale final read. Such nodes get only the settle time.
-        if self.plan.maelstrom.is_some() {
+        // A read that changes later ones could hide a stale final read, so only the settle time
+        // applies.
+        if !self.plan.capabilities().can_repeat_reads {
             return Ok(());
         }
         let reads = requests.iter().filter(|request| request.is_read());

@@ -18,8 +18,9 @@ impl Runner<'_> {
     /// Reads the objects that the run starts with, without recording that. The prefix is new, so a
     /// sample suffices: data shows that the client ignores the prefix.
     pub(super) async fn require_empty_keys(&mut self, deadline: Instant) -> Result<(), RunError> {
-        // A custom workload has no reference model that would give the initial results.
-        if self.plan.external().is_none() || self.plan.custom.is_some() {
+        let capabilities = self.plan.capabilities();
+        // Only built-in operations have a reference model that gives the initial results.
+        if capabilities.starts_empty || !capabilities.has_built_in_operations {
             return Ok(());
         }
         let mut node = 0;

@@ -25,7 +25,7 @@ impl Runner<'_> {
         self.set_up(start, within).await?;
         self.require_empty_keys(start + within).await?;
         let mut last = "no node reported itself as leader".to_owned();
-        if self.plan.system.is_some() {
+        if self.plan.capabilities().has_client_programs {
             last += "; the client's stderr is in clients.log";
         }
         let has_one_leader = self.cluster.reports_leader() && self.plan.topology().roles.len() == 1;

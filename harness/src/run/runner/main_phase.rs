@@ -1,13 +1,12 @@
 //! The phases in which the workers run: the warm-up without faults, then the main phase with them.
 
 use super::Runner;
+use crate::checks::{backoff_ms, has_remaining_fault};
 use crate::facts::{LostFiles, Unhealed};
 use crate::plan::Plan;
 use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use crate::run::injection_context::InjectionContext;
-use crate::run::recovery::backoff_ms;
-use crate::run::unhealed::has_remaining_fault;
 use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
@@ -48,7 +47,7 @@ impl Runner<'_> {
     /// Creates a connected session for each worker. This precedes the timed phases, because
     /// starting many client processes can take several seconds on a busy machine.
     async fn connect_workers(&self) -> Result<Vec<ClientSession>, RunError> {
-        if self.plan.has_test_commands() {
+        if !self.plan.capabilities().has_history {
             return Ok(Vec::new());
         }
         let connecting = self.plan.each_worker().map(|worker| {

@@ -156,7 +156,7 @@ impl Runner<'_> {
             })
         };
         let mut groups = topology.groups();
-        groups.retain(|_| topology.roles.len() > 1 || self.plan.has_test_commands());
+        groups.retain(|_| topology.roles.len() > 1 || !self.plan.capabilities().has_history);
         loop {
             let found: Vec<StalledGroup> =
                 groups.iter().filter_map(|group| stalled(group)).collect();

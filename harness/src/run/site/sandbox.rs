@@ -9,7 +9,6 @@ use crate::run::guard::disk_full_error;
 use crate::run::load_monitor::{CpuMeter, meter_of_all_processes};
 use crate::run::setting::{RunSetting, Site, Watchers};
 use crate::target::NodeSpec;
-use crate::target::system::Description;
 use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
@@ -173,7 +172,7 @@ fn prepare_files(
     let programs = &setting.parts.programs;
     let prepared = programs.begin(setting.directory.path(), addresses, plan.nodes);
     prepared.map_err(RunError::Unfit)?;
-    if plan.system.as_ref().is_some_and(Description::has_own_hosts) {
+    if plan.capabilities().needs_host_names {
         name_hosts(setting, addresses).map_err(RunError::Hosts)?;
     }
     Ok(())

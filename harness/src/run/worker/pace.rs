@@ -90,7 +90,7 @@ impl WorkerPace {
             rests: worker.pauses_between_bursts().then_some(now),
             skips: worker.drops_overdue_requests(),
             sprints: worker.starts_bursts_unpaced(plan),
-            is_steady: plan.maelstrom.is_some(),
+            is_steady: plan.capabilities().needs_steady_rate,
         }
     }
 

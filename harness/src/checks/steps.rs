@@ -3,7 +3,7 @@
 //! A missed step means that the scenario did not run as written, so it affects coverage. A failed
 //! expectation is a property of the target, so it affects progress.
 
-use crate::evidence::Evidence;
+use super::survey::Survey;
 use crate::facts::{Expectations, FailedStep, Overload, ScenarioOutcome, ScenarioProgress};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
@@ -25,8 +25,8 @@ fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
     steps.iter().map(|step| Anomaly::new(kind, step)).collect()
 }
 
-/// Checks that every step ran. Returns `None` if the plan has no scenario.
-pub(super) fn check_completion(evidence: &Evidence) -> Option<Finding> {
+/// Checks that every step ran.
+pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let scenario = evidence.plan.scenario.as_ref()?;
     Some(coverage(
         scenario.script.steps.len(),
@@ -58,7 +58,7 @@ fn coverage(planned: usize, steps: &[StepEvent], interrupted: bool) -> Finding {
 }
 
 /// Checks that no `expect` step failed. Returns `None` if the plan has no such step.
-pub(super) fn check_expectations(evidence: &Evidence) -> Option<Finding> {
+pub(super) fn expectations(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let scenario = evidence.plan.scenario.as_ref()?;
     let steps = scenario.script.steps.iter();
     let expected = steps

@@ -4,15 +4,14 @@
 //! check fails, it is repeated with those operations treated as indeterminate, and that result
 //! counts. A history that passes the first time needs no such allowance.
 
+use super::History;
 use super::corrupt_reads::CorruptReads;
-use crate::custom::Checks;
 use crate::evidence::Evidence;
 use crate::facts::PermittedLosses;
 use crate::failure::Failure;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Process};
-use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_nemesis::internal::{FaultEffect, FaultKind};
 use ordeal_workloads::catalogue::{found_nothing, kind_of};
 use ordeal_workloads::check::{CheckResult, HistoryCheck, check_all};
@@ -21,32 +20,69 @@ use ordeal_workloads::{Axis, Kind};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the result of each check of `workload`, with its axis.
+/// The results of a workload's own checks.
+#[derive(Default)]
+pub(crate) struct WorkloadResults {
+    results: Vec<(Axis, CheckResult)>,
+    /// The violations that the loss window permits, if a check was repeated for it.
+    permitted: Option<PermittedLosses>,
+}
+
+impl WorkloadResults {
+    pub(crate) fn new(results: Vec<(Axis, CheckResult)>) -> Self {
+        WorkloadResults {
+            results,
+            permitted: None,
+        }
+    }
+
+    pub(super) fn findings(&self, axis: Axis) -> impl Iterator<Item = &Finding> {
+        let results = self.results.iter().filter(move |it| it.0 == axis);
+        results.map(|(_, result)| &result.finding)
+    }
+
+    /// Returns the diagrams of the conflicting operations, if any check drew one.
+    pub(crate) fn explanation(self) -> Option<String> {
+        let diagrams = Vec::from_iter(self.results.into_iter().filter_map(|it| it.1.explanation));
+        (!diagrams.is_empty()).then(|| diagrams.join("\n"))
+    }
+
+    /// Reports the permitted losses. A window that covers every operation leaves too little to
+    /// check.
+    pub(super) fn losses(&self) -> Option<Finding> {
+        let permitted = self.permitted?;
+        let validity = if permitted.in_window < permitted.operations {
+            Validity::Valid
+        } else {
+            Validity::Unknown
+        };
+        Some(Finding::new("loss_window", validity, &permitted))
+    }
+}
+
+/// Runs the checks of a built-in `workload`.
 ///
 /// # Errors
 /// If the history cannot be read or is malformed.
-pub(super) fn check_history(
+pub(crate) fn check_history(
     evidence: &Evidence,
+    history: History<'_>,
     workload: &dyn Workload,
     budget: &Budget,
-) -> Result<Vec<(Axis, CheckResult)>, Failure> {
-    if let Some(custom) = &evidence.plan.custom {
-        let events = evidence.history.events()?.map(|event| Ok(event?));
-        return Checks::of_run(custom, events, budget);
+) -> Result<WorkloadResults, Failure> {
+    let plan = &evidence.plan;
+    if !plan.capabilities().has_history {
+        return Ok(WorkloadResults::default());
     }
     let run = |checks: &[HistoryCheck], at_risk: &Periods, kept: &BTreeSet<u64>| {
-        let (history, plan) = (&evidence.history, &evidence.plan);
-        check_all(checks, budget, history.len(), || {
-            // Return the memory of the previous checks to the OS, which matters for long histories.
-            release_free_memory();
+        check_all(checks, budget, evidence.history.len(), || {
             let mut view = HistoryView {
                 at_risk,
                 kept,
                 splits_sessions: plan.guarantees.needs_sessions() && !evidence.record.has_sessions,
                 splits: BTreeMap::new(),
             };
-            let events = history.events()?;
-            Ok::<_, Failure>(events.map(move |event| Ok(view.rewrite(event?))))
+            Ok::<_, Failure>(history()?.map(move |event| Ok(view.rewrite(event?))))
         })
     };
     let checks = evidence.plan.checks(workload);
@@ -55,15 +91,15 @@ pub(super) fn check_history(
     let has_failed =
         |(_, result): &(Axis, CheckResult)| result.finding.validity == Validity::Invalid;
     let Some(window) = evidence.plan.guarantees.loss_window else {
-        return Ok(results);
+        return Ok(WorkloadResults::new(results));
     };
     let failed = checks.into_iter().zip(&results);
     let failed = Vec::from_iter(failed.filter_map(|(check, one)| has_failed(one).then_some(check)));
     let at_risk = Periods::around_failures(evidence, crate::clock::nanos(window.0));
     if failed.is_empty() || at_risk.0.is_empty() {
-        return Ok(results);
+        return Ok(WorkloadResults::new(results));
     }
-    let (mut permitted, corrupt) = survey(evidence, workload, &at_risk)?;
+    let (mut permitted, corrupt) = survey(plan.workload.as_str(), history, workload, &at_risk)?;
     permitted.window_ms = window.as_millis();
     let repeated = run(&failed, &at_risk, &corrupt)?;
     for ((axis, old), new) in results.iter_mut().filter(|it| has_failed(it)).zip(repeated) {
@@ -76,26 +112,20 @@ pub(super) fn check_history(
         }
         *old = new;
     }
-    // A window that covers every operation leaves too little to check.
-    let validity = if permitted.in_window < permitted.operations {
-        Validity::Valid
-    } else {
-        Validity::Unknown
-    };
-    let finding = Finding::new("loss_window", validity, &permitted);
-    results.push((Axis::Durability, finding.into()));
-    Ok(results)
+    let permitted = Some(permitted);
+    Ok(WorkloadResults { results, permitted })
 }
 
-/// Counts the operations that are `at_risk`. Also returns the completions of the corrupt reads.
+/// Counts the operations of the workload `name` that are `at_risk`. Also returns the completions of
+/// the corrupt reads.
 fn survey(
-    evidence: &Evidence,
+    name: &str,
+    history: History<'_>,
     workload: &dyn Workload,
     at_risk: &Periods,
 ) -> Result<(PermittedLosses, BTreeSet<u64>), Failure> {
     let (mut counts, mut corrupt) = (PermittedLosses::default(), CorruptReads::default());
-    let name = evidence.plan.workload.as_str();
-    for event in evidence.history.events()? {
+    for event in history()? {
         let event = event?;
         corrupt.observe(&event, workload.part_of(&event).unwrap_or(name));
         if is_revocable(&event) {

@@ -103,22 +103,3 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
         anomaly.faults = active.map(|fault| u64::from(fault.planned.id)).collect();
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::evidence::tests::run_without_verdict;
-    use crate::run::open_with_verdict;
-
-    #[test]
-    fn stale_read_names_its_operations_nodes_and_faults() {
-        let run = tempfile::tempdir().unwrap();
-        run_without_verdict(run.path());
-        let (_, verdict) = open_with_verdict(run.path()).unwrap();
-        let anomaly = &verdict.consistency.findings[0].anomalies[0];
-        let read = &anomaly.operations[0];
-        assert_eq!((read.event, read.f.as_str()), (288, "read"));
-        assert_eq!(read.result, 24001);
-        assert_eq!(anomaly.nodes, ["n3", "n1"]);
-        assert_eq!(anomaly.faults.len(), 1);
-    }
-}

@@ -23,6 +23,9 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// The name of the check.
+pub(super) const RATE: &str = "rate";
+
 /// The lowest rate, in operations per second, that the check suggests. Lower rates test too little.
 const SUGGESTED_RATE_MIN: u64 = 30;
 
@@ -160,8 +163,7 @@ impl RequestRate {
                 median_latency_ms: achieved.median_ns / 1_000_000,
             },
         };
-        // Maelstrom's rate is only an upper limit.
-        let validity = if share < UNKNOWN_BELOW && plan.maelstrom.is_none() {
+        let validity = if share < UNKNOWN_BELOW && plan.capabilities().must_reach_rate {
             Validity::Unknown
         } else {
             Validity::Valid
@@ -186,7 +188,7 @@ fn missed(rate: u32, share: f64, validity: Validity, cause: RateCause) -> Findin
         achieved_per_s: per_second(rate, share),
         cause,
     };
-    let mut finding = Finding::new("rate", validity, &facts);
+    let mut finding = Finding::new(RATE, validity, &facts);
     finding.statistics.extend([
         ("planned_per_s".into(), json!(rate)),
         ("asked_per_s".into(), json!(facts.achieved_per_s)),

@@ -25,14 +25,14 @@ const NOTICED_WITHIN_NS: u64 = 10_000_000_000;
 ///
 /// # Errors
 /// If the history cannot be read.
-pub(super) fn finding<I: Iterator<Item = Result<Event, Failure>>>(
+pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
     axis: Axis,
-    findings: &[Finding],
+    findings: impl IntoIterator<Item = &'a Finding>,
     faults: &[FaultReport],
     history: impl FnOnce() -> Result<I, Failure>,
 ) -> Result<Option<Finding>, Failure> {
     let invalid = findings
-        .iter()
+        .into_iter()
         .filter(|one| one.validity == Validity::Invalid);
     let mut suspects = BTreeSet::<u64>::new();
     for anomaly in invalid.flat_map(|finding| &finding.anomalies) {

@@ -1,90 +1,23 @@
-//! The progress checks: every node must recover within the bound after the last heal, no node may
-//! exit unexpectedly, and a scenario's expectations must hold.
+//! The progress checks: every node must recover within the bound after the last heal, and no node
+//! may exit unexpectedly.
 
+use super::page_cache;
+use super::survey::Survey;
 use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath, RunRecord};
-use crate::facts::{Crashes, NodeCrash, Overload, Promptness, StalledGroup, StalledGroups};
-use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryTracker};
-use crate::run::{page_cache, steps};
-use crate::verdict::AxisVerdict;
+use crate::facts::{Crashes, NodeCrash, Overload, StalledGroups};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::FaultReport;
-use ordeal_workloads::Request;
-use ordeal_workloads::pairing::Operation;
 use std::time::Duration;
 
-/// The state of the progress checks during one pass over a run's history.
-pub(super) struct ProgressChecker<'a> {
-    evidence: &'a Evidence,
-    recovery: RecoveryTracker<'a>,
-    diagnosis: Diagnosis<'a>,
+/// Checks that every node served the probe in time.
+pub(super) fn recovery(survey: &Survey<'_>) -> Finding {
+    survey.recovery.finding(overload(survey.evidence))
 }
 
-impl<'a> ProgressChecker<'a> {
-    /// Creates the checks. `probe` holds the write and the read that a node must serve to count as
-    /// recovered.
-    pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
-        let plan = &evidence.plan;
-        let kinds = probe
-            .each_ref()
-            .map(|request| ProbedKind::of(request, plan));
-        let last_heal = evidence.record.phases.last_heal;
-        ProgressChecker {
-            evidence,
-            recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0)
-                .with_operations(plan.kinds()),
-            diagnosis: Diagnosis::new(&evidence.record),
-        }
-    }
-
-    pub(super) fn record(&mut self, operation: &Operation) {
-        self.recovery.record(operation);
-        self.diagnosis.record(operation);
-    }
-
-    /// Returns the progress verdict and, if all nodes recovered, the time that the slowest one
-    /// took.
-    pub(super) fn finish(self) -> (AxisVerdict, Option<Duration>) {
-        let record = &self.evidence.record;
-        let at = &record.phases;
-        let probed_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
-        let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
-        let mut recovery = Recovery {
-            diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
-            backoff_ms: record.faults.iter().filter_map(recovery::backoff_ms).max(),
-            unhealed: record.unhealed(),
-            member_doubt: record.member_doubt.clone(),
-            ..self.recovery.finish(&record.served).probed_for(probed_for)
-        };
-        if record.has_died_out {
-            // The other nodes were not given the time to serve, because they could not have.
-            for (node, recovery) in (1..).map(Node).zip(&mut recovery.nodes) {
-                if record.deaths.iter().all(|it| it.death.node != node) {
-                    recovery.promptness = Promptness::Untested;
-                }
-            }
-        }
-        (axis(self.evidence, &recovery), recovery.all_after())
-    }
-}
-
-fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
-    let record = &evidence.record;
-    let overload = excusing_overload(record, evidence.plan.recovery_bound.0);
-    let stalled = stalled_groups(&record.stalled_groups, overload.is_some());
-    let mut findings = vec![recovery.finding(overload)];
-    findings.extend(stalled);
-    let crashes = unplanned_deaths(evidence);
-    findings.extend(deaths(&crashes));
-    findings.extend(page_cache::crash_finding(
-        &crashes,
-        &record.faults,
-        &record.lost_files,
-    ));
-    findings.extend(steps::check_expectations(evidence));
-    AxisVerdict::of(findings)
+fn overload(evidence: &Evidence) -> Option<Overload> {
+    excusing_overload(&evidence.record, evidence.plan.recovery_bound.0)
 }
 
 /// Returns the overload that can explain a missed recovery `bound`. It explains no outage that
@@ -102,8 +35,9 @@ fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
 }
 
 /// Returns a finding if some groups did not recover. It is unknown if the machine was overloaded.
-fn stalled_groups(groups: &[StalledGroup], is_overloaded: bool) -> Option<Finding> {
-    let validity = if is_overloaded {
+pub(super) fn groups(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
+    let groups = &evidence.record.stalled_groups;
+    let validity = if overload(evidence).is_some() {
         Validity::Unknown
     } else {
         Validity::Invalid
@@ -112,7 +46,7 @@ fn stalled_groups(groups: &[StalledGroup], is_overloaded: bool) -> Option<Findin
         "groups",
         validity,
         &StalledGroups {
-            groups: groups.to_vec(),
+            groups: groups.clone(),
         },
     );
     finding.anomalies.extend(groups.iter().map(|group| {
@@ -125,7 +59,7 @@ fn stalled_groups(groups: &[StalledGroup], is_overloaded: bool) -> Option<Findin
 
 /// The time after a disk, damage or memory fault is healed during which a node may still exit
 /// because of it.
-pub(in crate::run) const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
+pub(crate) const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns true if `time` is close enough to the fault for a node to give up because of it.
 pub(super) fn excuses(record: &FaultReport, time: Time) -> bool {
@@ -151,7 +85,8 @@ pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
 
 /// Returns an invalid finding if any node exited unexpectedly, even if the cluster stayed
 /// available.
-fn deaths(deaths: &[&NodeDeath]) -> Option<Finding> {
+pub(super) fn deaths(survey: &Survey<'_>) -> Option<Finding> {
+    let deaths = unplanned_deaths(survey.evidence);
     if deaths.is_empty() {
         return None;
     }
@@ -173,11 +108,17 @@ fn deaths(deaths: &[&NodeDeath]) -> Option<Finding> {
     Some(finding)
 }
 
+/// Returns a finding if a failed fsync may have caused an unexpected exit.
+pub(super) fn crash_cause(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
+    let (crashes, record) = (unplanned_deaths(evidence), &evidence.record);
+    page_cache::crash_finding(&crashes, &record.faults, &record.lost_files)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_checker::history::Time;
-    use ordeal_workloads::WorkloadName;
+    use crate::checks::tests::Run;
+    use crate::verdict::AxisVerdict;
     use serde_json::json;
     use std::path::Path;
 
@@ -194,8 +135,7 @@ mod tests {
         evidence.record.machine_load = serde_json::from_value(machine_load).unwrap();
         let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
         evidence.record.statuses = serde_json::from_value(statuses).unwrap();
-        let probe = WorkloadName::REGISTER.build(1).probes(0);
-        ProgressChecker::new(&evidence, &probe).finish().0
+        Run::of(evidence).verdict().progress
     }
 
     #[test]

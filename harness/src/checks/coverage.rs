@@ -9,19 +9,19 @@ mod request;
 mod service;
 mod timing;
 
-use super::steps;
 use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
 use crate::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
 };
+use crate::maelstrom::{MESSAGES, STABILITY};
 use crate::verdict::{AxisVerdict, CLOSING};
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
-use rate::RequestRate;
+use rate::{RATE, RequestRate};
 use request::TimedRequest;
 use serde_json::json;
 use service::ServiceCoverage;
@@ -33,7 +33,7 @@ pub(super) struct Coverage<'a> {
     evidence: &'a Evidence,
     workload: &'a dyn Workload,
     kinds: OperationKinds,
-    service: ServiceCoverage<'a>,
+    pub(super) service: ServiceCoverage<'a>,
     request_rate: RequestRate,
     activity: Activity<'a>,
 }
@@ -68,43 +68,64 @@ impl<'a> Coverage<'a> {
         }
     }
 
-    /// Returns the number of main-phase operations that succeeded while a confirmed fault was
-    /// active.
-    pub(super) fn ok_during_faults(&self) -> u64 {
-        self.service.ok_during_faults()
-    }
-
-    /// Returns the coverage axis. `events` is the finding on log events and reached assertions.
-    pub(super) fn finish(self, events: Option<Finding>) -> AxisVerdict {
+    pub(super) fn faults(&self) -> Finding {
         let (evidence, record) = (self.evidence, &self.evidence.record);
-        let faults = check_faults(
+        check_faults(
             &record.faults,
             record.interrupted.is_some(),
             record.unhealed(),
             evidence.plan.admin_commands,
             &Unreached::of(evidence),
-        );
-        let mut findings = vec![faults, self.service.finding()];
-        findings.extend(timing::check_failover(evidence));
-        findings.extend(steps::check_completion(evidence));
-        findings.extend(check_triggers(evidence));
-        let rate = self.request_rate.finding(evidence);
-        findings.extend(rate.clone());
-        findings.extend(self.activity.finding());
-        findings.extend(events);
-        findings.extend(crash_points::finding(record));
-        let closing = record.closing.iter();
-        findings.extend(closing.map(|it| Finding::new(CLOSING, Validity::Valid, it)));
-        let axis = AxisVerdict::of(findings);
-        match rate {
-            // The summary mentions a missed rate even if another finding is worse.
-            Some(rate) if rate.validity != axis.validity => AxisVerdict {
-                summary: format!("{}; {}", axis.summary, rate.details),
-                ..axis
-            },
-            _ => axis,
-        }
+        )
     }
+
+    pub(super) fn failover(&self) -> Option<Finding> {
+        timing::check_failover(self.evidence)
+    }
+
+    /// Returns an unknown finding if a fault's trigger never fired. A step does not wait for that.
+    pub(super) fn triggers(&self) -> Option<Finding> {
+        let mut faults = self.evidence.record.faults.iter();
+        let missed =
+            faults.find(|it| it.planned.fault.trigger.is_some() && !it.effect.is_installed())?;
+        let facts = UnconfirmedFault {
+            fault: missed.into(),
+            effect: missed.effect.clone(),
+            healed: missed.healed,
+        };
+        Some(Finding::new("triggers", Validity::Unknown, &facts))
+    }
+
+    pub(super) fn rate(&self) -> Option<Finding> {
+        self.request_rate.finding(self.evidence)
+    }
+
+    pub(super) fn activity(&self) -> Option<Finding> {
+        self.activity.finding()
+    }
+
+    pub(super) fn crash_points(&self) -> Option<Finding> {
+        crash_points::finding(&self.evidence.record)
+    }
+
+    pub(super) fn closing(&self) -> Option<Finding> {
+        let closing = self.evidence.record.closing.as_ref()?;
+        Some(Finding::new(CLOSING, Validity::Valid, closing))
+    }
+}
+
+/// Combines the coverage findings. The summary omits measurements, and mentions a missed rate even
+/// if another finding is worse.
+pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
+    let is_measurement = |it: &Finding| [MESSAGES, STABILITY].contains(&&*it.check);
+    let (measurements, findings): (Vec<_>, _) = findings.into_iter().partition(is_measurement);
+    let mut axis = AxisVerdict::of(findings);
+    let rate = axis.findings.iter().find(|it| it.check == RATE);
+    if let Some(rate) = rate.filter(|rate| rate.validity != axis.validity) {
+        axis.summary = format!("{}; {}", axis.summary, rate.details);
+    }
+    axis.findings.extend(measurements);
+    axis
 }
 
 /// Checks that every planned fault class has a confirmed fault, and that all faults were healed.
@@ -170,21 +191,6 @@ fn check_faults(
     finding
 }
 
-/// Returns an unknown finding if a scenario has a fault whose trigger never fired. Its step does
-/// not wait for that.
-fn check_triggers(evidence: &Evidence) -> Option<Finding> {
-    evidence.plan.scenario.as_ref()?;
-    let mut faults = evidence.record.faults.iter();
-    let missed =
-        faults.find(|it| it.planned.fault.trigger.is_some() && !it.effect.is_installed())?;
-    let facts = UnconfirmedFault {
-        fault: missed.into(),
-        effect: missed.effect.clone(),
-        healed: missed.healed,
-    };
-    Some(Finding::new("triggers", Validity::Unknown, &facts))
-}
-
 /// Returns the anomaly for a fault that was not confirmed or not healed.
 fn fault_anomaly(record: &FaultReport) -> Anomaly {
     let kind = match (&record.effect, record.healed) {
@@ -206,8 +212,9 @@ fn fault_anomaly(record: &FaultReport) -> Anomaly {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+    use crate::checks::tests::Run;
     use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
     use ordeal_nemesis::internal::ScheduledFault;
     use ordeal_nemesis::proof::Dropped;
@@ -233,7 +240,7 @@ mod tests {
     }
 
     /// Returns the record of a confirmed fault in a cluster of at most five nodes.
-    pub(super) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
+    pub(in crate::checks) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
         let fault: Fault = fault.parse().unwrap();
         let nodes = fault
             .targets()
@@ -318,7 +325,7 @@ mod tests {
     }
 
     /// Returns the evidence of a stored three-node run, for tests to modify.
-    pub(super) fn evidence() -> Evidence {
+    pub(in crate::checks) fn evidence() -> Evidence {
         let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         Evidence::open(&earlier).unwrap().evidence
     }
@@ -337,7 +344,7 @@ mod tests {
         evidence.record.faults = vec![record("isolate n2", (5 * SECOND, 15 * SECOND))];
         let mixed = WorkloadName::MIXED.build(4);
         let mut streams: Vec<_> = (0..4).map(|worker| mixed.generator(1, worker)).collect();
-        let mut coverage = Coverage::new(&evidence, &*mixed);
+        let mut run = Run::of(evidence);
         for number in 0..20 * rate {
             let request = streams[number as usize % 4].next_request();
             let error = fails(&request, number);
@@ -357,18 +364,18 @@ mod tests {
                 phase: None,
             };
             let end = error.map_or(EventKind::Ok, |_| EventKind::Fail);
-            coverage.record(&Operation {
-                invocation: event(EventKind::Invoke, start),
-                completion: Some(Event {
-                    error: error.map(|code| EventError {
-                        code: code.into(),
-                        message: String::new(),
-                    }),
-                    ..event(end, start + 1)
+            let completion = Event {
+                error: error.map(|code| EventError {
+                    code: code.into(),
+                    message: String::new(),
                 }),
-            });
+                ..event(end, start + 1)
+            };
+            run.events
+                .extend([event(EventKind::Invoke, start), completion]);
         }
-        coverage.finish(None)
+        run.workload = mixed;
+        run.verdict().coverage
     }
 
     #[test]

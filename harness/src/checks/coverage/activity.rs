@@ -30,13 +30,18 @@ const TRACE_STATISTICS: [&str; 5] = [
 
 /// A period in which a node reported itself as leader at every status poll.
 pub(super) struct Leadership<'a> {
-    pub(super) node: &'a str,
+    node: &'a str,
     /// The leader's term, or 0 if the target has no terms.
     term: u64,
     pub(super) during: Range<Time>,
 }
 
 impl Leadership<'_> {
+    /// Returns true if the leader is one of `nodes`.
+    pub(super) fn is_among(&self, nodes: &[Node]) -> bool {
+        self.node.parse().is_ok_and(|node| nodes.contains(&node))
+    }
+
     /// Returns the group that the node led.
     pub(super) fn group<'t>(&self, topology: &'t Topology) -> &'t str {
         &topology.role_of(self.node.parse().unwrap_or(Node(1))).group
@@ -181,7 +186,7 @@ fn overlaps<'a>(all: &[Leadership<'a>]) -> BTreeMap<&'a str, Vec<Range<Time>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::coverage::tests::evidence;
+    use crate::checks::coverage::tests::evidence;
     use serde_json::json;
 
     const MS: u64 = 1_000_000;

@@ -1,10 +1,10 @@
 //! The checks on evidence from inside the nodes: log patterns, SDK assertions and state digests.
 
 use super::progress::excuses;
-use crate::evidence::Evidence;
+use super::survey::Survey;
 use crate::facts::{AssertionSummary, ReachedEvents};
 use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
-use crate::verdict::{AxisVerdict, EVENTS};
+use crate::verdict::EVENTS;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::{FaultKind, FaultReport};
 use std::collections::BTreeSet;
@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 /// The maximum number of anomalies in the finding.
 const ANOMALIES_MAX: usize = 100;
 
-/// Returns the `assertions` axis, or `None` if the target gave nothing to check.
-pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
+/// Returns the finding, or `None` if the target gave nothing to check.
+pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     let (mut properties, mut seen) = (BTreeSet::new(), BTreeSet::new());
     let (mut violations, mut excused) = (Vec::new(), 0);
     for event in &evidence.events {
@@ -31,7 +31,7 @@ pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
             violations.push((kind, key, event));
         }
     }
-    let system = evidence.plan.system.as_ref();
+    let logs = evidence.plan.log_patterns();
     let succeeded = evidence.events.iter().filter(|event| {
         let success = CommandOutcome::Succeeded;
         matches!(event.kind, NodeEventKind::TestCommand { outcome, .. } if outcome == success)
@@ -40,7 +40,7 @@ pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
         first: violations.first().map(|(.., event)| (*event).clone()),
         violations: violations.len(),
         properties: properties.len(),
-        patterns: system.map_or(0, |system| system.logs.fail.len()),
+        patterns: logs.map_or(0, |logs| logs.fail.len()),
         excused,
         digests: evidence.record.digests_compared,
         commands: Some(succeeded.count() as u64).filter(|count| *count > 0),
@@ -62,7 +62,7 @@ pub(super) fn axis(evidence: &Evidence) -> Option<AxisVerdict> {
             anomaly
         });
     finding.anomalies = anomalies.collect();
-    Some(AxisVerdict::of(vec![finding]))
+    Some(finding)
 }
 
 /// Returns the kind of anomaly that an event is, and the name of its property if it has one.
@@ -92,18 +92,15 @@ fn is_excused(event: &NodeEvent, faults: &[FaultReport]) -> bool {
 }
 
 /// Returns true if a fault of this class can explain an error in a node's log.
-pub(in crate::run) fn may_excuse(class: FaultKind) -> bool {
+pub(crate) fn may_excuse(class: FaultKind) -> bool {
     use FaultKind::{Custom, Damage, Disk, Memory};
     matches!(class, Disk | Damage | Memory | Custom)
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.
-pub(super) fn reached(evidence: &Evidence) -> Option<Finding> {
-    let declared = evidence
-        .plan
-        .system
-        .iter()
-        .flat_map(|system| system.logs.events.keys());
+pub(super) fn reached(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
+    let logs = evidence.plan.log_patterns();
+    let declared = logs.into_iter().flat_map(|logs| logs.events.keys());
     let mut facts = ReachedEvents {
         counts: declared.map(|name| (name.clone(), 0)).collect(),
     };

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// Returns true if a backend reports an `active` fault, or if a heal failed and the target cannot
 /// have caused the failure.
-pub(super) fn has_remaining_fault(records: &[FaultReport], active: &ActiveFaults) -> bool {
+pub(crate) fn has_remaining_fault(records: &[FaultReport], active: &ActiveFaults) -> bool {
     let backend_failed = |record: &FaultReport| !record.healed && !target_can_block_heal(record);
     !active.is_empty() || records.iter().any(backend_failed)
 }
@@ -30,7 +30,7 @@ fn target_can_block_heal(record: &FaultReport) -> bool {
 ///
 /// Without a leader, the members count as original if all of them agree, so that a cluster that
 /// cannot elect is still reported.
-pub(super) fn member_doubt(
+pub(crate) fn member_doubt(
     records: &[FaultReport],
     nodes: &[Node],
     statuses: impl FnOnce() -> Vec<NodeStatus>,

@@ -12,10 +12,11 @@
 mod diagnosis;
 mod tracker;
 
-pub(crate) use diagnosis::Diagnosis;
-pub(crate) use tracker::{ProbedKind, RecoveryTracker};
+use diagnosis::Diagnosis;
+use tracker::{ProbedKind, RecoveryTracker};
 
 use crate::clock::millis;
+use crate::evidence::Evidence;
 use crate::facts::{
     MemberDoubt, NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary,
     Unhealed,
@@ -24,6 +25,8 @@ use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::FaultReport;
 use ordeal_nemesis::{Node, Proof};
+use ordeal_workloads::Request;
+use ordeal_workloads::pairing::Operation;
 use serde_json::json;
 use std::time::Duration;
 
@@ -65,6 +68,58 @@ pub(crate) fn backoff_ms(record: &FaultReport) -> Option<u64> {
     match record.effect.proof() {
         Some(Proof::Cut(dropped) | Proof::AskedAlone { dropped, .. }) => dropped.resumed_after_ms,
         _ => None,
+    }
+}
+
+/// The state of the `recovery` check during one pass over a run's history.
+pub(super) struct RecoveryObserver<'a> {
+    evidence: &'a Evidence,
+    recovery: RecoveryTracker<'a>,
+    diagnosis: Diagnosis<'a>,
+}
+
+impl<'a> RecoveryObserver<'a> {
+    /// Starts a pass. `probe` holds the write and the read that a node must serve.
+    pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
+        let plan = &evidence.plan;
+        let kinds = probe
+            .each_ref()
+            .map(|request| ProbedKind::of(request, plan));
+        let last_heal = evidence.record.phases.last_heal;
+        RecoveryObserver {
+            evidence,
+            recovery: RecoveryTracker::after(last_heal, kinds, plan.recovery_bound.0)
+                .with_operations(plan.kinds()),
+            diagnosis: Diagnosis::new(&evidence.record),
+        }
+    }
+
+    pub(super) fn record(&mut self, operation: &Operation) {
+        self.recovery.record(operation);
+        self.diagnosis.record(operation);
+    }
+
+    pub(super) fn finish(self) -> Recovery {
+        let record = &self.evidence.record;
+        let at = &record.phases;
+        let probed_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
+        let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
+        let mut recovery = Recovery {
+            diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
+            backoff_ms: record.faults.iter().filter_map(backoff_ms).max(),
+            unhealed: record.unhealed(),
+            member_doubt: record.member_doubt.clone(),
+            ..self.recovery.finish(&record.served).probed_for(probed_for)
+        };
+        if record.has_died_out {
+            // The other nodes were not given the time to serve, because they could not have.
+            for (node, recovery) in (1..).map(Node).zip(&mut recovery.nodes) {
+                if record.deaths.iter().all(|it| it.death.node != node) {
+                    recovery.promptness = Promptness::Untested;
+                }
+            }
+        }
+        recovery
     }
 }
 

@@ -1,40 +1,26 @@
-//! The verdict of a run of Antithesis test commands, which has no history.
+//! The checks of a run that has no history, because the target's own test commands drive it.
 
-use crate::evidence::Evidence;
+use super::survey::Survey;
 use crate::facts::{CommandCounts, CommandCoverage, CommandOutcome, NodeEventKind, WithoutHistory};
-use crate::verdict::{AxisVerdict, NO_HISTORY, RECOVERY, TEST_COMMANDS, Verdict};
+use crate::verdict::{NO_HISTORY, RECOVERY, TEST_COMMANDS};
 use ordeal_checker::finding::{Finding, Validity};
 use std::collections::BTreeMap;
 
-/// The coverage checks that are based on the operations of clients.
-const OF_OPERATIONS: [&str; 3] = ["operations", "rate", "activity"];
+/// Returns the finding that stands for the workload's checks.
+pub(super) fn no_history(_: &Survey<'_>) -> Finding {
+    Finding::new(NO_HISTORY, Validity::Valid, &WithoutHistory::NotChecked)
+}
 
-/// Replaces the findings of `verdict` that require a history.
-pub(super) fn revise(verdict: &mut Verdict, evidence: &Evidence) {
-    let valid = |check, facts| Finding::new(check, Validity::Valid, &facts);
-    for axis in [&mut verdict.consistency, &mut verdict.durability] {
-        *axis = AxisVerdict::of(vec![valid(NO_HISTORY, WithoutHistory::NotChecked)]);
-    }
-    let record = &evidence.record;
-    let mut progress = std::mem::take(&mut verdict.progress.findings);
-    // Otherwise, the finding says that recovery was not checked.
-    if record.unhealed().is_none() {
-        progress.retain(|finding| finding.check != RECOVERY);
-        let has_recovered = record.stalled_groups.is_empty();
-        progress.extend(has_recovered.then(|| valid(RECOVERY, WithoutHistory::NodesUp)));
-    }
-    verdict.progress = AxisVerdict::of(progress);
-    let mut findings = std::mem::take(&mut verdict.coverage.findings);
-    findings.retain(|finding| !OF_OPERATIONS.contains(&&*finding.check));
-    findings.push(coverage(evidence));
-    verdict.coverage = AxisVerdict::of(findings);
-    verdict.timing.recovery_ms = None;
+/// Returns a valid finding if every group worked after the last heal. Otherwise `groups` fails.
+pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
+    let has_recovered = survey.evidence.record.stalled_groups.is_empty();
+    has_recovered.then(|| Finding::new(RECOVERY, Validity::Valid, &WithoutHistory::NodesUp))
 }
 
 /// Counts the commands. The result is unknown if no driver succeeded after the first fault began,
 /// or if a command did not end by itself although no fault killed it. `anytime_` commands stand in
 /// for the drivers of a template that has none.
-fn coverage(evidence: &Evidence) -> Finding {
+pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
     let faults = evidence.record.faults.iter();
     let faults =
         faults.filter(|it| it.effect.is_installed() && !it.planned.fault.is_background_latency());

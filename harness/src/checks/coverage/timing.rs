@@ -114,8 +114,7 @@ fn is_cut_short(evidence: &Evidence, fault: &FaultReport) -> bool {
 pub(super) fn check_failover(evidence: &Evidence) -> Option<Finding> {
     let (plan, record) = (&evidence.plan, &evidence.record);
     let leaders = leaderships(&evidence.cluster, Time(u64::MAX));
-    let is_planned = plan.scenario.is_none() && record.interrupted.is_none();
-    if !is_planned || !plan.has_visible_failover() || leaders.is_empty() {
+    if leaders.is_empty() {
         return None;
     }
     let topology = plan.topology();
@@ -133,10 +132,7 @@ pub(super) fn check_failover(evidence: &Evidence) -> Option<Finding> {
             leader.group(&topology) == group(fault)
                 && leader.during.end.0 > *from
                 && leader.during.start.0 <= to.saturating_add(nanos(timeout))
-                && fault
-                    .nodes
-                    .iter()
-                    .all(|node| node.to_string() != leader.node)
+                && !leader.is_among(&fault.nodes)
         })
     });
     let lengths = faults

@@ -84,7 +84,7 @@ fn expects_outage(plan: &Plan) -> bool {
         Step::Expect {
             that: Condition::NoOk(nodes),
             ..
-        } => nodes.to_string() == "$all",
+        } => nodes.is_all(),
         _ => false,
     })
 }
@@ -234,7 +234,7 @@ fn starved_workloads(parts: &PartCounts) -> Vec<Shortfall> {
 }
 
 /// The state of the `operations` check during one pass over the history.
-pub(super) struct ServiceCoverage<'a> {
+pub(in crate::checks) struct ServiceCoverage<'a> {
     evidence: &'a Evidence,
     period: RequiredPeriod,
     /// The periods in which a confirmed fault was active.
@@ -285,7 +285,7 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    pub(super) fn ok_during_faults(&self) -> u64 {
+    pub(in crate::checks) fn ok_during_faults(&self) -> u64 {
         self.during
     }
 
@@ -318,7 +318,7 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    pub(super) fn finding(self) -> Finding {
+    pub(in crate::checks) fn finding(&self) -> Finding {
         let at = &self.evidence.record.phases;
         let duration_s = at.healed.0.saturating_sub(at.main.0) / 1_000_000_000;
         let required = required_successes(duration_s, self.evidence.plan.rate, self.invoked);

@@ -42,10 +42,8 @@ impl<'a> Exercised<'a> {
             FaultKind::Upgrade => !model.upgrades.is_empty(),
             _ => true,
         });
-        let declared = match &plan.system {
-            Some(system) => &system.workloads,
-            None => &record.declared_workloads,
-        };
+        let declared = plan.declared_workloads();
+        let declared = declared.unwrap_or(&record.declared_workloads);
         let workloads = declared.iter().filter(|name| !name.is_mix());
         let workloads = workloads.filter(|name| !self.served.contains(name.as_str()));
         NotExercised {
@@ -58,7 +56,7 @@ impl<'a> Exercised<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::check::check_run;
+    use crate::finished::check_run;
     use ordeal_workloads::WorkloadName;
     use ordeal_workloads::check::DEFAULT_BUDGET;
     use std::path::Path;

@@ -1,0 +1,137 @@
+//! The rules that decide a verdict. They are pure functions of a run's evidence: they read no clock
+//! and open no file. `crate::finished` supplies their input.
+//!
+//! ```text
+//!   Input ──one pass over the history──▶ Survey ──each check that applies──▶ findings ──▶ Verdict
+//! ```
+//!
+//! `checks/list.rs` has every check with its precondition. A check only adds findings, and sees
+//! none of another's.
+
+mod assertions;
+mod corrupt_reads;
+mod coverage;
+mod exercised;
+mod history;
+mod list;
+mod page_cache;
+mod progress;
+mod recovery;
+mod steps;
+mod survey;
+mod test_commands;
+#[cfg(test)]
+mod tests;
+mod unhealed;
+mod witness;
+
+pub(crate) use assertions::may_excuse;
+pub(crate) use history::{WorkloadResults, check_history};
+pub(crate) use progress::{EXCUSED_WITHIN, unplanned_deaths};
+pub(crate) use recovery::backoff_ms;
+pub(crate) use unhealed::{has_remaining_fault, member_doubt};
+pub(crate) use witness::{attach_operations, restore_values};
+
+use crate::clock::millis;
+use crate::evidence::Evidence;
+use crate::failure::Failure;
+use crate::maelstrom::MessageCounts;
+use crate::verdict::{AxisVerdict, Exit, FORMAT, OperationCounts, Timing, Verdict};
+use list::{Axis, findings};
+use ordeal_checker::finding::Finding;
+use ordeal_checker::history::Event;
+use ordeal_workloads::Request;
+use ordeal_workloads::workload::Workload;
+use survey::Survey;
+
+/// The events of a history, in order.
+pub(crate) type Events = Box<dyn Iterator<Item = Result<Event, Failure>>>;
+
+/// A function that starts a new pass over a history, which need not fit in memory.
+pub(crate) type History<'a> = &'a dyn Fn() -> Result<Events, Failure>;
+
+/// Everything that a verdict depends on.
+pub(crate) struct Input<'a> {
+    pub(crate) evidence: &'a Evidence,
+    pub(crate) history: History<'a>,
+    pub(crate) workload: &'a dyn Workload,
+    /// The write and the read that a node must serve to count as recovered.
+    pub(crate) probe: [Request; 2],
+    /// The results of the workload's own checks.
+    pub(crate) results: WorkloadResults,
+    /// The messages that each node counted. It is empty unless all nodes did.
+    pub(crate) messages: Vec<MessageCounts>,
+}
+
+/// Returns the verdict of the run named `run`, with a checking time of zero.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> {
+    let survey = Survey::of(input)?;
+    let (plan, record) = (&input.evidence.plan, &input.evidence.record);
+    let axis = |axis| findings(axis, &survey).map(AxisVerdict::of);
+    let optional = |axis: AxisVerdict| (!axis.findings.is_empty()).then_some(axis);
+    let recovered_after = survey.recovery.all_after();
+    let recovered_after = recovered_after.filter(|_| survey.capabilities.has_history);
+    let mut verdict = Verdict {
+        format: FORMAT,
+        ordeal: env!("CARGO_PKG_VERSION").to_owned(),
+        run: run.to_owned(),
+        seed: plan.seed,
+        target: plan.target.clone(),
+        workload: plan.workload_name().to_owned(),
+        nemesis: plan.nemesis_name(),
+        defects: plan.defects.clone(),
+        guarantees: plan.guarantees.clone(),
+        convergence: record.convergence,
+        consistency: axis(Axis::Consistency)?,
+        durability: axis(Axis::Durability)?,
+        progress: axis(Axis::Progress)?,
+        coverage: coverage::merge(findings(Axis::Coverage, &survey)?),
+        assertions: optional(axis(Axis::Assertions)?),
+        trace: optional(axis(Axis::Trace)?),
+        operations: OperationCounts {
+            ok_during_faults: survey.coverage.service.ok_during_faults(),
+            ..survey.outcomes.all
+        },
+        interrupted: record.interrupted.clone(),
+        signal: record.signal,
+        lost_files: Vec::new(),
+        sync_ignored: record.sync_ignored,
+        timing: Timing {
+            first_write_ms: record.phases.first_write.0 / 1_000_000,
+            main_ms: record.phases.healed.0.saturating_sub(record.phases.main.0) / 1_000_000,
+            recovery_ms: recovered_after.map(millis),
+            checking_ms: 0,
+        },
+        responders_known: record.responders_known,
+        not_exercised: Some(survey.not_exercised.clone()),
+    };
+    attach_witnesses(&mut verdict, input)?;
+    Ok(verdict)
+}
+
+/// Adds the operations, nodes and active faults to the anomalies of `verdict`, and the files that
+/// were lost if it is not valid. This changes no result.
+fn attach_witnesses(verdict: &mut Verdict, input: &Input<'_>) -> Result<(), Failure> {
+    let record = &input.evidence.record;
+    if verdict.exit() != Exit::Valid {
+        verdict.lost_files.clone_from(&record.lost_files);
+    }
+    let axes = [
+        &mut verdict.consistency,
+        &mut verdict.durability,
+        &mut verdict.progress,
+    ];
+    let axes = axes
+        .into_iter()
+        .chain(&mut verdict.assertions)
+        .chain(&mut verdict.trace);
+    let mut findings: Vec<&mut Finding> = axes.flat_map(|axis| &mut axis.findings).collect();
+    attach_operations(findings.iter_mut().map(|it| &mut **it), input.history)?;
+    for finding in findings {
+        witness::attach_faults(finding, &record.faults);
+    }
+    Ok(())
+}

@@ -1,0 +1,170 @@
+//! The list of all checks, and the conditions under which each applies. `docs/verdicts.md` explains
+//! their rules.
+
+use super::survey::Survey;
+use super::{assertions, page_cache, progress, steps, test_commands};
+use crate::failure::Failure;
+use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
+use Rule::{Fsyncs, Maybe, One, Workload};
+use ordeal_checker::finding::Finding;
+use ordeal_workloads::Axis as WorkloadAxis;
+
+/// A category of findings in a verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Axis {
+    Consistency,
+    Durability,
+    Progress,
+    Coverage,
+    Assertions,
+    Trace,
+}
+
+/// A function that returns the findings of one check.
+#[derive(Clone, Copy)]
+pub(super) enum Rule {
+    /// Always has a finding.
+    One(fn(&Survey<'_>) -> Finding),
+    /// Has a finding only if there is something to report.
+    Maybe(fn(&Survey<'_>) -> Option<Finding>),
+    /// Takes the findings of the workload's own checks, which the workload names.
+    Workload(WorkloadAxis),
+    /// Looks for failed fsyncs that may have cost the writes that the workload found missing.
+    Fsyncs(WorkloadAxis),
+}
+
+/// The axis of a check, the name of its finding, its precondition and its rule.
+type Check = (Axis, &'static str, fn(&Survey<'_>) -> bool, Rule);
+
+/// All checks, in the order of their findings.
+#[rustfmt::skip]
+pub(super) const CHECKS: &[Check] = &[
+    // axis       name                applies if         rule
+    (Consistency, "*",                has_history,       Workload(WorkloadAxis::Consistency)),
+    (Consistency, "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Consistency)),
+    (Consistency, "no_history",       lacks_history,     One(test_commands::no_history)),
+
+    (Durability,  "*",                has_history,       Workload(WorkloadAxis::Durability)),
+    (Durability,  "loss_window",      has_loss_window,   Maybe(|it| it.input.results.losses())),
+    (Durability,  "final_reads",      reads_under_fault, Maybe(|it| it.final_reads())),
+    (Durability,  "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Durability)),
+    (Durability,  "no_history",       lacks_history,     One(test_commands::no_history)),
+
+    (Progress,    "recovery",         needs_probe,       One(progress::recovery)),
+    (Progress,    "groups",           always,            Maybe(progress::groups)),
+    (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
+    (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
+    (Progress,    "expectations",     has_scenario,      Maybe(steps::expectations)),
+    (Progress,    "availability",     is_measured,       Maybe(availability)),
+    (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
+
+    (Coverage,    "faults",           always,            One(|it| it.coverage.faults())),
+    (Coverage,    "operations",       has_history,       One(|it| it.coverage.service.finding())),
+    (Coverage,    "failover",         must_fail_over,    Maybe(|it| it.coverage.failover())),
+    (Coverage,    "scenario",         has_scenario,      Maybe(steps::completion)),
+    (Coverage,    "triggers",         has_scenario,      Maybe(|it| it.coverage.triggers())),
+    (Coverage,    "rate",             has_history,       Maybe(|it| it.coverage.rate())),
+    (Coverage,    "activity",         has_history,       Maybe(|it| it.coverage.activity())),
+    (Coverage,    "events",           always,            Maybe(assertions::reached)),
+    (Coverage,    "crash_points",     always,            Maybe(|it| it.coverage.crash_points())),
+    (Coverage,    "closing",          always,            Maybe(|it| it.coverage.closing())),
+    (Coverage,    "messages",         is_measured,       Maybe(messages)),
+    (Coverage,    "stability",        is_measured,       Maybe(stability)),
+    (Coverage,    "test_commands",    lacks_history,     One(test_commands::coverage)),
+
+    (Assertions,  "assertions",       always,            Maybe(assertions::check)),
+    (Trace,       "trace",            always,            Maybe(trace)),
+];
+
+/// Runs the checks of `axis` that apply.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(super) fn findings(axis: Axis, survey: &Survey<'_>) -> Result<Vec<Finding>, Failure> {
+    let (input, mut found) = (survey.input, Vec::new());
+    for (.., rule) in CHECKS.iter().filter(|it| it.0 == axis && it.2(survey)) {
+        match *rule {
+            One(rule) => found.push(rule(survey)),
+            Maybe(rule) => found.extend(rule(survey)),
+            Workload(axis) => found.extend(input.results.findings(axis).cloned()),
+            Fsyncs(axis) => {
+                let (own, faults) = (input.results.findings(axis), &input.evidence.record.faults);
+                found.extend(page_cache::finding(axis, own, faults, input.history)?);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn always(_: &Survey<'_>) -> bool {
+    true
+}
+
+fn has_history(survey: &Survey<'_>) -> bool {
+    survey.capabilities.has_history
+}
+
+fn lacks_history(survey: &Survey<'_>) -> bool {
+    !has_history(survey)
+}
+
+/// Returns true if the names of operations and anomalies have their built-in meaning.
+fn knows_operations(survey: &Survey<'_>) -> bool {
+    has_history(survey) && survey.capabilities.has_built_in_operations
+}
+
+fn has_loss_window(survey: &Survey<'_>) -> bool {
+    has_history(survey) && survey.evidence.plan.guarantees.loss_window.is_some()
+}
+
+fn is_unhealed(survey: &Survey<'_>) -> bool {
+    survey.recovery.unhealed.is_some()
+}
+
+/// Returns true if a fault was still active during the final reads.
+fn reads_under_fault(survey: &Survey<'_>) -> bool {
+    has_history(survey) && is_unhealed(survey)
+}
+
+/// Returns true if the nodes must serve a probe, or a remaining fault left recovery untested.
+fn needs_probe(survey: &Survey<'_>) -> bool {
+    has_history(survey) || is_unhealed(survey)
+}
+
+/// Returns true if the nodes have recovered once they answer status polls.
+fn needs_only_polls(survey: &Survey<'_>) -> bool {
+    !needs_probe(survey)
+}
+
+fn has_scenario(survey: &Survey<'_>) -> bool {
+    survey.evidence.plan.scenario.is_some()
+}
+
+/// Returns true if a schedule ran to its end on a cluster that can be seen to replace its leader.
+fn must_fail_over(survey: &Survey<'_>) -> bool {
+    let (plan, record) = (&survey.evidence.plan, &survey.evidence.record);
+    !has_scenario(survey) && record.interrupted.is_none() && plan.has_visible_failover()
+}
+
+fn is_measured(survey: &Survey<'_>) -> bool {
+    survey.measurements.is_some()
+}
+
+fn availability(survey: &Survey<'_>) -> Option<Finding> {
+    let has_faults = !survey.evidence.record.faults.is_empty();
+    survey.measurements.as_ref()?.availability(has_faults)
+}
+
+fn messages(survey: &Survey<'_>) -> Option<Finding> {
+    let counts = survey.input.messages.clone();
+    survey.measurements.as_ref()?.messages(counts)
+}
+
+fn stability(survey: &Survey<'_>) -> Option<Finding> {
+    survey.measurements.as_ref()?.stability()
+}
+
+/// Returns the result that the target's auditor recorded during the run.
+fn trace(survey: &Survey<'_>) -> Option<Finding> {
+    survey.evidence.record.trace.clone()
+}

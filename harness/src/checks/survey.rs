@@ -1,0 +1,108 @@
+//! Collects what the checks need to know about a history, in one pass.
+
+use super::Input;
+use super::coverage::Coverage;
+use super::exercised::Exercised;
+use super::recovery::{Recovery, RecoveryObserver};
+use crate::evidence::Evidence;
+use crate::facts::FinalReads;
+use crate::failure::Failure;
+use crate::maelstrom::Measurements;
+use crate::plan::Capabilities;
+use crate::verdict::{NotExercised, OperationCounts};
+use ordeal_checker::finding::{Finding, Validity};
+use ordeal_checker::history::{Event, EventKind};
+use ordeal_workloads::pairing::{Operation, Pairing};
+
+/// The argument of every check and precondition.
+pub(super) struct Survey<'a> {
+    pub(super) input: &'a Input<'a>,
+    pub(super) evidence: &'a Evidence,
+    pub(super) capabilities: Capabilities,
+    pub(super) outcomes: OutcomeCounts,
+    pub(super) coverage: Coverage<'a>,
+    pub(super) recovery: Recovery,
+    /// The measurements, if the plan asks for any.
+    pub(super) measurements: Option<Measurements<'a>>,
+    pub(super) not_exercised: NotExercised,
+}
+
+impl<'a> Survey<'a> {
+    pub(super) fn of(input: &'a Input<'a>) -> Result<Self, Failure> {
+        let evidence = input.evidence;
+        let mut outcomes = OutcomeCounts::default();
+        let mut coverage = Coverage::new(evidence, input.workload);
+        let mut recovery = RecoveryObserver::new(evidence, &input.probe);
+        let mut exercised = Exercised::new(evidence, input.workload);
+        let mut measurements = evidence.plan.measurements();
+        let mut record = |operation: &Operation| {
+            coverage.record(operation);
+            recovery.record(operation);
+            exercised.record(operation);
+        };
+        let mut pairing = Pairing::default();
+        for event in (input.history)()? {
+            let event = event?;
+            outcomes.count(&event);
+            if let Some(operation) = pairing.observe(event) {
+                record(&operation);
+                measurements.iter_mut().for_each(|it| it.record(&operation));
+            }
+        }
+        pairing.into_pending().for_each(|pending| record(&pending));
+        Ok(Survey {
+            input,
+            evidence,
+            capabilities: evidence.plan.capabilities(),
+            outcomes,
+            coverage,
+            recovery: recovery.finish(),
+            measurements,
+            not_exercised: exercised.finish(),
+        })
+    }
+
+    /// Checks the final reads of a run in which a fault was still active. Reads that succeeded are
+    /// still evidence, but if none did, durability is unknown.
+    pub(super) fn final_reads(&self) -> Option<Finding> {
+        let facts = FinalReads {
+            answered: self.outcomes.final_reads_ok,
+            unanswered: self.outcomes.final_reads_failed,
+            unhealed: self.evidence.record.unhealed()?,
+        };
+        let validity = match facts.answered {
+            0 => Validity::Unknown,
+            _ => Validity::Valid,
+        };
+        let mut finding = Finding::new("final_reads", validity, &facts);
+        finding.statistics.extend([
+            ("answered".into(), facts.answered.into()),
+            ("unanswered".into(), facts.unanswered.into()),
+        ]);
+        Some(finding)
+    }
+}
+
+/// The number of operations with each outcome, in total and among the final reads.
+#[derive(Debug, Default)]
+pub(super) struct OutcomeCounts {
+    pub(super) all: OperationCounts,
+    final_reads_ok: u64,
+    final_reads_failed: u64,
+}
+
+impl OutcomeCounts {
+    fn count(&mut self, event: &Event) {
+        let is_ok = event.kind == EventKind::Ok;
+        match event.kind {
+            EventKind::Invoke => return,
+            EventKind::Ok => self.all.ok += 1,
+            EventKind::Fail => self.all.fail += 1,
+            EventKind::Info => self.all.info += 1,
+        }
+        if event.phase.as_deref() == Some("final") {
+            self.final_reads_ok += u64::from(is_ok);
+            self.final_reads_failed += u64::from(!is_ok);
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Tests the list of checks on constructed evidence. Each test changes a run that passes, and
+//! asserts the exit code and every finding that differs.
+
+mod preconditions;
+mod rules;
+
+use super::coverage::tests::{evidence, record};
+use super::list::CHECKS;
+use super::{Events, History, Input, WorkloadResults, check_history};
+use crate::evidence::{Evidence, Milestones, Observation, RunRecord};
+use crate::maelstrom::MessageCounts;
+use crate::plan::Draft;
+use crate::target::Targets;
+use crate::verdict::Verdict;
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_checker::history::{Event, EventKind, Time};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{FaultEffect, FaultReport};
+use ordeal_workloads::check::DEFAULT_BUDGET;
+use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Axis, WorkloadName};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const MS: u64 = 1_000_000;
+
+/// The inputs of a verdict, all in memory.
+pub(super) struct Run {
+    evidence: Evidence,
+    pub(super) workload: Box<dyn Workload>,
+    pub(super) events: Vec<Event>,
+    /// The workload's findings on consistency and durability, or `None` to run its checks.
+    own: Option<[Finding; 2]>,
+    messages: Vec<MessageCounts>,
+}
+
+fn parse<T: DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).unwrap()
+}
+
+/// Returns a confirmed fault that is active between two times in milliseconds.
+fn fault(id: u32, text: &str, (from, to): (u64, u64)) -> FaultReport {
+    let mut fault = record("isolate n2", (from * MS, to * MS));
+    (fault.planned.id, fault.planned.fault) = (id, text.parse().unwrap());
+    fault.effect = record("kill n2", (0, 0)).effect;
+    fault.nodes = vec![Node(if text.contains("leader") { 1 } else { 2 })];
+    fault
+}
+
+fn unconfirmed(id: u32, text: &str) -> FaultReport {
+    FaultReport {
+        effect: FaultEffect::NoEffect("nothing happened".into()),
+        ..fault(id, text, (7000, 7100))
+    }
+}
+
+fn leader(node: &str, ms: u64) -> Observation {
+    Observation {
+        time: Time(ms * MS),
+        node: node.into(),
+        role: "leader".into(),
+        term: None,
+    }
+}
+
+impl Run {
+    /// Returns a run with an empty history, which the workload finds valid.
+    pub(super) fn of(evidence: Evidence) -> Self {
+        Run {
+            evidence,
+            workload: WorkloadName::REGISTER.build(2),
+            events: Vec::new(),
+            own: Some([(); 2].map(|()| Finding::new("*", Validity::Valid, &""))),
+            messages: Vec::new(),
+        }
+    }
+
+    /// Returns a valid run of 10 s on three nodes, where n1 leads and n2 is down from 2 s to 6 s.
+    /// Every 100 ms, a client writes the time to a register, and 50 ms later another one reads it.
+    fn clean() -> Self {
+        let plan = "workload = 'register'\nnemesis = 'none'\nnodes = 3\nconcurrency = 2\n\
+                    rate = 20\ntime = '10s'\nnode_flags = []";
+        let plan: Draft = toml::from_str(plan).unwrap();
+        let mut run = Run::of(evidence());
+        run.evidence.plan = plan.validate(&Targets::default(), || 1).unwrap();
+        run.evidence.cluster = vec![leader("n1", 0)];
+        run.evidence.record = RunRecord {
+            phases: Milestones {
+                last_heal: Time(6000 * MS),
+                stopped: Time(10_000 * MS),
+                healed: Time(10_000 * MS),
+                recovered: Time(11_000 * MS),
+                ..Milestones::default()
+            },
+            faults: vec![fault(1, "kill n2", (2000, 6000))],
+            served: vec![Some(Time(10_500 * MS)); 3],
+            ..RunRecord::default()
+        };
+        for ms in (0..10_000).step_by(100) {
+            run.perform(ms, "write", ms, None);
+            run.perform(ms + 50, "read", ms, None);
+        }
+        run.perform(11_000, "read", 9900, Some("final"));
+        run
+    }
+
+    fn perform(&mut self, ms: u64, f: &str, value: u64, phase: Option<&str>) {
+        let argument = Some(value).filter(|_| f == "write");
+        for (kind, value, time) in [("invoke", argument, ms), ("ok", Some(value), ms + 1)] {
+            self.events.push(parse(json!({
+                "index": self.events.len(), "time": time * MS, "process": ms / 50 % 2, "type": kind,
+                "f": f, "key": 1, "value": value, "node": format!("n{}", ms / 50 % 3 + 1),
+                "phase": phase,
+            })));
+        }
+    }
+
+    /// Makes the operations fail that `select` accepts, given their name and time in milliseconds.
+    fn fail(&mut self, select: impl Fn(&str, u64) -> bool) {
+        let ends = self.events.iter_mut().filter(|it| it.kind == EventKind::Ok);
+        for event in ends.filter(|it| select(&it.f, it.time.0 / MS - 1)) {
+            event.kind = EventKind::Fail;
+        }
+    }
+
+    fn record(&mut self) -> &mut RunRecord {
+        &mut self.evidence.record
+    }
+
+    fn overload(&mut self) {
+        let load = &mut self.record().machine_load;
+        load.record_delay(Time(7000 * MS), Duration::from_secs(3));
+    }
+
+    fn leave_unhealed(&mut self) {
+        self.record().probe_skip_reason = Some("fault 1 is active".into());
+    }
+
+    /// Gives the target a description with `keys`.
+    fn describe(&mut self, keys: &str) {
+        let text = format!("name = 't'\nport = 1\ncommand = ['t']\n{keys}");
+        self.evidence.plan.system = Some(toml::from_str(&text).unwrap());
+    }
+
+    /// Adds an event of n2 at `ms`.
+    fn emit(&mut self, ms: u64, mut event: Value) {
+        (event["time"], event["node"]) = (json!(ms * MS), json!("n2"));
+        self.evidence.events.push(parse(event));
+    }
+
+    /// Gives the run a scenario of one expectation, which ends with `status`.
+    fn expect(&mut self, status: &str) {
+        let scenario = "name = 's'\nsummary = 's'\nstep = [{ expect = 'leader' }]";
+        self.evidence.plan.scenario = Some(toml::from_str(scenario).unwrap());
+        let step = json!({ "time_ns": 1, "step": 1, "what": status, "text": "", "message": "" });
+        self.evidence.steps = vec![parse(step)];
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        let history: History<'_> =
+            &|| Ok(Box::new(self.events.clone().into_iter().map(Ok)) as Events);
+        let (evidence, workload) = (&self.evidence, &*self.workload);
+        let results = match self.own.clone() {
+            Some([consistency, durability]) => WorkloadResults::new(vec![
+                (Axis::Consistency, consistency.into()),
+                (Axis::Durability, durability.into()),
+            ]),
+            None => check_history(evidence, history, workload, &DEFAULT_BUDGET).unwrap(),
+        };
+        let input = Input {
+            evidence,
+            history,
+            workload,
+            probe: workload.probes(0),
+            results,
+            messages: self.messages.clone(),
+        };
+        super::verdict("run", &input).unwrap()
+    }
+}
+
+/// Returns each finding as `axis.check`, followed by `?` if it is unknown or `!` if invalid.
+fn outline(verdict: &Verdict) -> Vec<String> {
+    let mut outline = Vec::new();
+    for (axis, result) in verdict.all_axes() {
+        let rows = CHECKS.iter();
+        let rows = rows.filter(|row| format!("{:?}", row.0).eq_ignore_ascii_case(axis));
+        let names = Vec::from_iter(rows.map(|row| row.1));
+        for finding in &result.findings {
+            let name = names.iter().find(|name| finding.check == **name);
+            let mark = match finding.validity {
+                Validity::Valid => "",
+                Validity::Unknown => "?",
+                Validity::Invalid => "!",
+            };
+            outline.push(format!("{axis}.{}{mark}", name.unwrap_or(&"*")));
+        }
+    }
+    outline
+}
+
+/// Returns the exit code, the findings that a clean run lacks, and after `-` the checks that
+/// only a clean run has.
+fn outcome(verdict: &Verdict) -> String {
+    let own = outline(verdict);
+    let added = own.iter().filter(|it| !CLEAN.contains(&it.as_str()));
+    let is_absent = |name: &&&str| !own.iter().any(|it| it.starts_with(**name));
+    let removed = CLEAN.iter().filter(is_absent).map(|it| format!("-{it}"));
+    let mut words = vec![verdict.exit().code().to_string()];
+    words.extend(added.cloned().chain(removed));
+    words.join(" ")
+}
+
+const CLEAN: [&str; 6] = [
+    "consistency.*",
+    "durability.*",
+    "progress.recovery",
+    "coverage.faults",
+    "coverage.operations",
+    "coverage.activity",
+];
+
+/// Asserts the [`outcome`] of a clean run after `change`, and returns its verdict.
+#[track_caller]
+fn expect(expected: &str, change: impl FnOnce(&mut Run)) -> Verdict {
+    let mut run = Run::clean();
+    change(&mut run);
+    let verdict = run.verdict();
+    assert_eq!(outcome(&verdict), expected);
+    verdict
+}

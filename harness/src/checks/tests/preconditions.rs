@@ -1,0 +1,237 @@
+//! Tests when each check applies, and how the findings combine into an exit code.
+
+use super::*;
+
+#[test]
+fn clean_run_passes_and_is_measured() {
+    assert_eq!(outline(&Run::clean().verdict()), CLEAN);
+    let verdict = expect("0", |run| run.own = None);
+    let counts = json!({ "ok": 201, "fail": 0, "info": 0, "ok_during_faults": 80 });
+    assert_eq!(json!(verdict.operations), counts);
+    let timing = verdict.timing;
+    assert_eq!((timing.main_ms, timing.recovery_ms), (10_000, Some(251)));
+}
+
+#[test]
+fn workload_findings_decide_their_own_axis() {
+    for (index, validity, outcome) in [
+        (0, Validity::Invalid, "1 consistency.*!"),
+        (0, Validity::Unknown, "2 consistency.*?"),
+        (1, Validity::Invalid, "1 durability.*!"),
+        (1, Validity::Unknown, "2 durability.*?"),
+    ] {
+        expect(outcome, |run| {
+            run.own.as_mut().unwrap()[index].validity = validity;
+        });
+    }
+}
+
+#[test]
+fn only_a_run_that_fails_lists_its_lost_files() {
+    let lost = || parse(json!([{ "fault": 1, "node": "n2", "files": ["wal"] }]));
+    let valid = expect("0", |run| run.record().lost_files = lost());
+    assert_eq!(valid.lost_files, []);
+    let stuck = expect("3 progress.recovery!", |run| {
+        (run.record().lost_files, run.record().served[0]) = (lost(), None);
+    });
+    assert_eq!(stuck.lost_files.len(), 1);
+}
+
+#[test]
+fn failed_fsyncs_explain_only_built_in_operations() {
+    let lose = |run: &mut Run| {
+        let mut fsync = fault(1, "disk n2: fsync-error", (2000, 3000));
+        fsync.met_by = vec![(Node(2), 7)];
+        run.record().faults = vec![fsync, fault(2, "power-loss n2", (4000, 6000))];
+        // The write at 3.9 s is event 156, and is missing from the read at 4.05 s.
+        run.events.drain(160..162);
+        run.events[161].value = json!(3800);
+        let anomalies = [("nonlinearizable", 162), ("lost_write", 156)];
+        for (finding, (kind, event)) in run.own.iter_mut().flatten().zip(anomalies) {
+            finding.validity = Validity::Invalid;
+            finding.anomalies = vec![Anomaly::new(kind, &"").with_events([event])];
+        }
+    };
+    let hinted = "1 consistency.*! consistency.failed_fsyncs! durability.*! \
+                  durability.failed_fsyncs!";
+    expect(hinted, lose);
+    expect("1 consistency.*! durability.*!", |run| {
+        lose(run);
+        run.evidence.plan.custom = Some(parse(json!({ "name": "own", "reads": ["read"] })));
+    });
+}
+
+#[test]
+fn loss_window_permits_only_nearby_rollbacks() {
+    let stale = |outcome, window: &str, faults: Value, value: u64| {
+        expect(outcome, |run| {
+            run.own = None;
+            // This is the result of the read at 2.25 s, shortly after the kill.
+            run.events[91].value = json!(value);
+            let guarantees = &mut run.evidence.plan.guarantees;
+            guarantees.loss_window = window.parse().ok();
+            guarantees.loss_faults = parse(faults);
+        })
+    };
+    let violated = "1 consistency.*! durability.loss_window";
+    stale("1 consistency.*!", "none", json!([]), 1800);
+    stale("0 durability.loss_window", "500ms", json!([]), 1800);
+    stale("0 durability.loss_window", "500ms", json!(["kill"]), 1800);
+    stale("1 consistency.*!", "500ms", json!(["pause"]), 1800);
+    stale(violated, "100ms", json!([]), 1800);
+    // No client wrote this value.
+    stale(violated, "500ms", json!([]), 77);
+    stale("2 durability.loss_window?", "10s", json!([]), 1800);
+    stale("0", "10s", json!([]), 2200);
+}
+
+#[test]
+fn remaining_fault_leaves_recovery_and_final_reads_open() {
+    let open = "2 durability.final_reads progress.recovery? coverage.faults!";
+    assert_eq!(expect(open, Run::leave_unhealed).timing.recovery_ms, None);
+    let unread = "2 durability.final_reads? progress.recovery? coverage.faults!";
+    expect(unread, |run| {
+        run.leave_unhealed();
+        run.fail(|_, ms| ms >= 11_000);
+    });
+}
+
+#[test]
+fn scenario_checks_apply_only_to_a_scenario() {
+    expect("0 progress.expectations coverage.scenario", |run| {
+        run.expect("met")
+    });
+    expect("3 progress.expectations! coverage.scenario", |run| {
+        run.expect("failed")
+    });
+    expect("2 progress.expectations coverage.scenario!", |run| {
+        run.expect("missed")
+    });
+    expect("2 progress.expectations? coverage.scenario", |run| {
+        run.expect("failed");
+        run.overload();
+    });
+    let untriggered = || unconfirmed(2, "kill n2 on new-leader");
+    expect("0", |run| run.record().faults.push(untriggered()));
+    let unknown = "2 progress.expectations coverage.scenario coverage.triggers?";
+    let known = "0 progress.expectations coverage.scenario";
+    for (outcome, fault) in [
+        (unknown, untriggered()),
+        (known, unconfirmed(2, "kill n2")),
+        (known, fault(2, "kill n2 on new-leader", (7000, 7100))),
+    ] {
+        expect(outcome, |run| {
+            run.expect("met");
+            run.record().faults.push(fault);
+        });
+    }
+}
+
+#[test]
+fn failover_is_required_only_where_it_can_be_seen() {
+    let killed = |outcome, change: fn(&mut Run)| {
+        expect(outcome, |run| {
+            run.record().faults = vec![fault(1, "kill leader", (2000, 6000))];
+            change(run);
+        })
+    };
+    killed("2 coverage.failover?", |_| {});
+    killed("0", |run| run.evidence.cluster.push(leader("n3", 9000)));
+    killed("2 coverage.failover?", |run| {
+        run.evidence.cluster.push(leader("n3", 9001))
+    });
+    killed("0 -coverage.activity", |run| run.evidence.cluster.clear());
+    killed("0", |run| run.record().interrupted = Some("Ctrl-C".into()));
+    killed("0 progress.expectations coverage.scenario", |run| {
+        run.expect("met")
+    });
+    killed("0", |run| {
+        run.evidence.plan.node_flags = vec!["--replication=async".into()]
+    });
+}
+
+#[test]
+fn recorded_results_are_reported() {
+    for (validity, outcome) in [
+        (Validity::Valid, "0 trace.trace"),
+        (Validity::Unknown, "0 trace.trace?"),
+        (Validity::Invalid, "1 trace.trace!"),
+    ] {
+        let trace = Finding::new("trace", validity, &"");
+        expect(outcome, |run| run.record().trace = Some(trace));
+    }
+    expect("0 coverage.crash_points coverage.closing", |run| {
+        let point = json!({ "operation": "fsync", "pattern": "wal", "is_after": true });
+        run.record().crash_points = vec![(parse(point), 1)];
+        run.record().closing = Some(parse(json!({ "leaders": [], "has_restarted": true })));
+    });
+}
+
+#[test]
+fn measured_run_may_miss_its_rate_but_not_its_availability() {
+    let measure = |run: &mut Run, workload: &str| {
+        run.evidence.plan.maelstrom = Some(parse(json!({
+            "workload": workload, "latency": 0, "latency_dist": "constant", "topology": "grid",
+            "availability": 1.0, "key_count": 1, "max_txn_length": 1, "max_writes_per_key": 1,
+            "log_net_send": false, "log_net_recv": false, "ids_from_zero": false,
+        })));
+    };
+    let slow = |run: &mut Run| run.evidence.plan.rate = 50;
+    expect("2 coverage.rate?", slow);
+    expect("0 progress.availability coverage.rate", |run| {
+        slow(run);
+        measure(run, "lin-kv");
+    });
+    expect("3 progress.availability!", |run| {
+        measure(run, "lin-kv");
+        run.fail(|_, ms| ms == 100);
+    });
+    let counted = "0 progress.availability coverage.messages coverage.stability";
+    let verdict = expect(counted, |run| {
+        measure(run, "g-set");
+        run.messages = vec![MessageCounts::default()];
+    });
+    assert_eq!(
+        verdict.coverage.summary,
+        Run::clean().verdict().coverage.summary
+    );
+}
+
+#[test]
+fn summary_mentions_a_missed_rate_beside_a_worse_finding() {
+    let verdict = expect("2 coverage.faults! coverage.rate?", |run| {
+        run.evidence.plan.rate = 50;
+        run.record().faults.push(unconfirmed(2, "pause n2"));
+    });
+    let [faults, rate] = [0, 2].map(|index| &verdict.coverage.findings[index].details);
+    assert_eq!(verdict.coverage.summary, format!("{faults}; {rate}"));
+}
+
+#[test]
+fn test_commands_replace_the_checks_of_a_history() {
+    let findings = |change: fn(&mut Run)| {
+        let mut run = Run::clean();
+        run.describe("image = 'image.tar'\ntest_commands = true");
+        (run.events, run.own) = (Vec::new(), None);
+        let driver = json!({
+            "type": "test_command", "name": "t/a", "kind": "serial", "outcome": "succeeded",
+        });
+        run.emit(2000, driver);
+        change(&mut run);
+        let verdict = run.verdict();
+        assert_eq!(verdict.timing.recovery_ms, None);
+        outline(&verdict).join(" ")
+    };
+    let around = |progress: &str, faults: &str| {
+        format!(
+            "consistency.no_history durability.no_history progress.{progress} coverage.{faults} \
+             coverage.test_commands assertions.assertions"
+        )
+    };
+    assert_eq!(findings(|_| {}), around("recovery", "faults"));
+    assert_eq!(
+        findings(Run::leave_unhealed),
+        around("recovery?", "faults!")
+    );
+    assert_eq!(findings(rules::stall), around("groups!", "faults"));
+}

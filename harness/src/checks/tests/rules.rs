@@ -1,0 +1,286 @@
+//! Tests the thresholds and exemptions of single rules.
+
+use super::{MS, Run, expect, fault, parse, unconfirmed};
+use crate::facts::MemberDoubt;
+use ordeal_checker::history::Process;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::planner::Nemesis;
+use serde_json::{Value, json};
+
+pub(super) fn stall(run: &mut Run) {
+    let groups = json!([{ "group": "db", "silent": ["n2"], "lacks_leader": false }]);
+    run.record().stalled_groups = parse(groups);
+}
+
+/// Makes process `pid` of n2 exit on its own at `ms`.
+fn crash(run: &mut Run, ms: u64, pid: u32) {
+    run.record().deaths.push(parse(json!({
+        "time": ms * MS, "node": "n2", "pid": pid, "status": "exit status: 1", "log_tail": [],
+    })));
+}
+
+/// Replaces the run's fault by one that process 7 of n2 hits.
+fn hit(run: &mut Run, text: &str) {
+    run.record().faults = vec![fault(1, text, (2000, 6000))];
+    run.record().faults[0].met_by = vec![(Node(2), 7)];
+}
+
+#[test]
+fn missed_recovery_is_excused_only_by_a_stated_cause() {
+    let down = |outcome, change: fn(&mut Run)| {
+        expect(outcome, |run| {
+            run.record().served = vec![None; 3];
+            change(run);
+        })
+    };
+    down("3 progress.recovery!", |_| {});
+    down("2 progress.recovery?", Run::overload);
+    down("2 progress.recovery?", |run| {
+        run.record().member_doubt = Some(MemberDoubt::Unreadable);
+    });
+    let verdict = down("3 progress.recovery! progress.unplanned_deaths!", |run| {
+        crash(run, 7000, 7);
+        run.record().has_died_out = true;
+    });
+    assert_eq!(
+        verdict.progress.findings[0].details["failed"],
+        json!(["n2"])
+    );
+    expect("3 progress.groups!", stall);
+    expect("2 progress.groups?", |run| {
+        stall(run);
+        run.overload();
+    });
+}
+
+#[test]
+fn exit_is_excused_only_near_a_fault_that_the_process_hit() {
+    let crashed = "3 progress.unplanned_deaths!";
+    for (outcome, text, ms, pid) in [
+        ("0", "disk n2: write-error", 2000, 7),
+        ("0", "disk n2: write-error", 16_000, 7),
+        (crashed, "disk n2: write-error", 1999, 7),
+        (crashed, "disk n2: write-error", 16_001, 7),
+        (crashed, "disk n2: write-error", 3000, 8),
+        (crashed, "pause n2", 3000, 7),
+    ] {
+        expect(outcome, |run| {
+            hit(run, text);
+            crash(run, ms, pid);
+        });
+    }
+    expect("2 coverage.faults!", |run| {
+        hit(run, "disk n2: write-error");
+        run.record().faults[0].healed = false;
+        crash(run, 60_000, 7);
+    });
+    expect(
+        "3 progress.unplanned_deaths! progress.failed_fsyncs",
+        |run| {
+            hit(run, "disk n2: fsync-error");
+            run.record()
+                .faults
+                .push(fault(2, "power-loss n2", (6000, 6100)));
+            run.record().lost_files =
+                parse(json!([{ "fault": 2, "node": "n2", "files": ["wal"] }]));
+            crash(run, 7000, 8);
+        },
+    );
+}
+
+fn assertion(kind: &str, hit: bool, condition: bool, must_hit: bool) -> Value {
+    json!({
+        "type": "assertion", "assert_type": kind, "message": "m", "hit": hit,
+        "condition": condition, "must_hit": must_hit,
+    })
+}
+
+#[test]
+fn events_from_inside_a_node_can_only_fail_a_run() {
+    let (passed, failed) = ("0 assertions.assertions", "1 assertions.assertions!");
+    let divergence = json!({
+        "type": "divergence", "index": 1, "digest": "a", "other": "n1", "other_digest": "b",
+    });
+    for (outcome, event) in [
+        (
+            "0 coverage.events assertions.assertions",
+            assertion("always", true, true, true),
+        ),
+        (
+            "1 coverage.events assertions.assertions!",
+            assertion("always", true, false, true),
+        ),
+        (
+            "0 coverage.events",
+            assertion("sometimes", true, false, true),
+        ),
+        (passed, assertion("reachability", false, false, false)),
+        (failed, assertion("reachability", true, false, false)),
+        (failed, divergence),
+        (
+            "0 coverage.events",
+            json!({ "type": "log_event", "name": "e", "line": "" }),
+        ),
+    ] {
+        expect(outcome, |run| run.emit(1, event));
+    }
+    expect(passed, |run| run.record().digests_compared = 1);
+    expect(passed, |run| run.describe("logs.fail = ['FATAL']"));
+    expect("0 coverage.events", |run| {
+        run.describe("logs.events.e = 'elected'")
+    });
+}
+
+#[test]
+fn error_in_a_log_is_excused_only_by_a_fault_that_makes_nodes_give_up() {
+    let failed = "1 assertions.assertions!";
+    for (outcome, text, ms, is_sanitizer) in [
+        ("0", "disk n2: write-error", 3000, false),
+        ("0", "damage n2: wipe", 3000, false),
+        ("0", "memory n2: 0mb", 3000, false),
+        ("0", "custom crash n2", 3000, false),
+        (failed, "kill n2", 3000, false),
+        (failed, "disk n2: write-error", 1000, false),
+        (failed, "disk n2: write-error", 3000, true),
+    ] {
+        let line = json!({ "type": "log_failure", "line": "", "is_sanitizer": is_sanitizer });
+        expect(outcome, |run| {
+            hit(run, text);
+            run.emit(ms, line);
+        });
+    }
+    expect(failed, |run| {
+        hit(run, "disk n2: write-error");
+        run.record().faults[0].met_by = vec![(Node(3), 7)];
+        run.emit(
+            3000,
+            json!({ "type": "log_failure", "line": "", "is_sanitizer": false }),
+        );
+    });
+}
+
+#[test]
+fn test_commands_must_drive_under_faults_and_end_by_themselves() {
+    let driven = ("serial", "succeeded", 2000);
+    for (code, commands) in [
+        (0, &[driven][..]),
+        (2, &[("serial", "succeeded", 1999)]),
+        (0, &[("anytime", "succeeded", 3000)]),
+        (2, &[("anytime", "succeeded", 3000), ("serial", "found", 0)]),
+        (2, &[("finally", "succeeded", 3000)]),
+        (0, &[driven, ("parallel", "interrupted", 3000)]),
+        (2, &[driven, ("parallel", "timed_out", 3000)]),
+        (2, &[driven, ("finally", "interrupted", 3000)]),
+        (1, &[driven, ("finally", "failed", 3000)]),
+    ] {
+        let mut run = Run::clean();
+        run.describe("image = 'image.tar'\ntest_commands = true");
+        for (kind, outcome, ms) in commands {
+            let event = json!({
+                "type": "test_command", "name": kind, "kind": kind, "outcome": outcome, "code": 1,
+            });
+            run.emit(*ms, event);
+        }
+        assert_eq!(run.verdict().exit().code(), code, "{commands:?}");
+    }
+}
+
+#[test]
+fn only_the_mixed_nemesis_has_optional_classes() {
+    let missing = "2 coverage.faults!";
+    for (outcome, text) in [
+        ("0", "damage n2: wipe"),
+        ("0", "crash-loop n2: 3"),
+        ("0", "kill-starting n2: 20ms"),
+        ("0", "slow-cpu n2: 20%"),
+        ("0", "memory n2: 0mb"),
+        ("0", "pause n2 on new-leader"),
+        (missing, "pause n2"),
+        (missing, "disk n2: write-error"),
+        (missing, "campaign n2"),
+    ] {
+        for (outcome, nemesis) in [(outcome, Nemesis::Mixed), (missing, Nemesis::Swarm)] {
+            expect(outcome, |run| {
+                let (fault, plan) = (unconfirmed(2, text), &mut run.evidence.plan);
+                (plan.nemesis, plan.schedule.faults) =
+                    (nemesis.into(), vec![fault.planned.clone()]);
+                run.record().faults.push(fault);
+            });
+        }
+    }
+}
+
+#[test]
+fn faults_are_exempt_for_the_reasons_that_the_plan_records() {
+    let with = |outcome, text, change: fn(&mut Run)| {
+        expect(outcome, |run| {
+            run.record().faults.push(unconfirmed(2, text));
+            change(run);
+        })
+    };
+    with("0", "campaign n2", |run| {
+        run.evidence.plan.admin_commands = true
+    });
+    with("0", "campaign n2", |run| {
+        run.evidence.plan.nemesis = parse(json!("crash-points"))
+    });
+    with("2 coverage.faults?", "pause n2", |run| {
+        run.record().interrupted = Some("Ctrl-C".into());
+    });
+    for (outcome, waits, end_ms) in [
+        ("0", true, 10_000),
+        ("2 coverage.faults!", true, 9999),
+        ("2 coverage.faults!", false, 10_000),
+    ] {
+        expect(outcome, |run| {
+            let (mut late, plan) = (unconfirmed(2, "pause n2"), &mut run.evidence.plan);
+            (plan.nemesis, plan.timing.await_recovery) = (Nemesis::Swarm.into(), waits);
+            late.window_ns = Some((9000 * MS, end_ms * MS));
+            run.record().faults.push(late);
+        });
+    }
+}
+
+#[test]
+fn operations_must_succeed_in_total_and_under_faults() {
+    let served = |kind: &str, change: &dyn Fn(&mut Run)| {
+        let is_enough = kind == "sufficient";
+        let outcome = if is_enough {
+            "0"
+        } else {
+            "2 coverage.operations?"
+        };
+        let verdict = expect(outcome, change);
+        assert_eq!(verdict.coverage.findings[1].details["type"], kind);
+    };
+    served("sufficient", &|run| {
+        run.fail(|_, ms| !(2000..3000).contains(&ms))
+    });
+    served("too_few_successes", &|run| {
+        run.fail(|_, ms| !(2000..2950).contains(&ms))
+    });
+    served("starved", &|run| {
+        run.fail(|f, ms| f == "write" && (2000..6000).contains(&ms))
+    });
+    // Few operations are invoked in a short window, so one success of each kind is enough.
+    for (kind, until) in [("sufficient", 2500), ("too_few_under_faults", 2450)] {
+        served(kind, &|run| {
+            run.record().faults[0].window_ns = Some((2000 * MS, 3000 * MS));
+            run.fail(|_, ms| (until..3000).contains(&ms));
+        });
+    }
+    // The harness's own probes are not service.
+    expect("2 coverage.operations? coverage.rate?", |run| {
+        run.events.iter_mut().for_each(|it| it.process = Process(2));
+    });
+}
+
+#[test]
+fn node_that_serves_after_the_bound_is_late() {
+    for (outcome, fails_until) in [("0", 6800), ("3 progress.recovery!", 7100)] {
+        expect(outcome, |run| {
+            run.evidence.plan.recovery_bound = "1100ms".parse().unwrap();
+            run.fail(|_, ms| (6000..fails_until).contains(&ms));
+        });
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks a finished run. This module does for `crate::checks` what a pure function cannot: it
+//! reads files, runs the programs of a custom workload, and measures the time.
+
+use crate::checks::{self, Events, History, Input, WorkloadResults};
+use crate::clock::millis;
+use crate::custom::{Checks, CustomError};
+use crate::evidence::{Evidence, StoredRun};
+use crate::failure::Failure;
+use crate::maelstrom::{MESSAGES_FILE, MessageCounts};
+use crate::store::confined;
+use crate::verdict::Verdict;
+use ordeal_checker::budget::Budget;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::allocator::release_free_memory;
+use ordeal_workloads::check::DEFAULT_BUDGET;
+use ordeal_workloads::workload::Workload;
+use std::path::Path;
+use std::time::Instant;
+
+/// The result of checking a run.
+pub(crate) struct CheckedRun {
+    pub(crate) verdict: Verdict,
+    /// Diagrams of the conflicting operations, for `check --explain`.
+    pub(crate) explanation: Option<String>,
+}
+
+/// Checks the `evidence` of the run named `run`. The verdict depends only on the evidence, unless a
+/// check reaches the wall-clock limit of `budget`.
+///
+/// # Errors
+/// If the history cannot be read or is malformed, or a program of the workload fails.
+pub(crate) fn check_run(
+    run: &str,
+    evidence: &Evidence,
+    workload: &dyn Workload,
+    budget: &Budget,
+) -> Result<CheckedRun, Failure> {
+    let (start, probe) = (Instant::now(), workload.probes(0));
+    if let Some(error) = workload.error() {
+        return Err(CustomError::Program(error).into());
+    }
+    let history: History<'_> = &|| {
+        // Return the memory of the previous pass to the OS, which matters for long histories.
+        release_free_memory();
+        let events = evidence.history.events()?;
+        Ok(Box::new(events.map(|event| Ok(event?))) as Events)
+    };
+    let results = match &evidence.plan.custom {
+        Some(custom) => WorkloadResults::new(Checks::of_run(custom, history()?, budget)?),
+        None => checks::check_history(evidence, history, workload, budget)?,
+    };
+    let input = Input {
+        evidence,
+        history,
+        workload,
+        probe,
+        results,
+        messages: message_counts(evidence).unwrap_or_default(),
+    };
+    let mut verdict = checks::verdict(run, &input)?;
+    verdict.timing.checking_ms = millis(start.elapsed());
+    Ok(CheckedRun {
+        verdict,
+        explanation: input.results.explanation(),
+    })
+}
+
+/// Reads the counts of all nodes, if the plan measures them. The sum over only some nodes would be
+/// misleading.
+fn message_counts(evidence: &Evidence) -> Option<Vec<MessageCounts>> {
+    evidence.plan.measurements()?;
+    let counts = |node: Node| {
+        let name = format!("nodes/{node}/{MESSAGES_FILE}");
+        let path = confined::inside(evidence.history.directory(), name).ok()?;
+        serde_json::from_slice(&confined::read(&path).ok()?).ok()
+    };
+    Node::first(evidence.plan.nodes).map(counts).collect()
+}
+
+/// Reads the run at `path` and its verdict. If `verdict.json` is missing, for example because the
+/// disk was full, runs the checks again.
+///
+/// # Errors
+/// If `path` is not a finished run, or its evidence cannot be checked.
+pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
+    let opened = Evidence::open(path)?;
+    let verdict = match &opened.verdict {
+        Some(verdict) => verdict.clone(),
+        // Its programs may be run only after approval.
+        None if !opened.evidence.plan.capabilities().has_built_in_operations => {
+            return Err(Failure::harness(format!(
+                "run {} has no verdict, and computing one would execute the programs of its \
+                 workload; use `ordeal check`",
+                opened.directory.name()
+            )));
+        }
+        None => {
+            let (name, evidence) = (opened.directory.name(), &opened.evidence);
+            check_run(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict
+        }
+    };
+    Ok((opened, verdict))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::evidence::tests::run_without_verdict;
+    use crate::verdict::Exit;
+
+    #[test]
+    fn missing_verdict_is_recomputed_from_the_evidence() {
+        let run = tempfile::tempdir().unwrap();
+        run_without_verdict(run.path());
+        let (opened, verdict) = super::open_with_verdict(run.path()).unwrap();
+        assert!(opened.verdict.is_none() && opened.is_complete);
+        assert_eq!(verdict.exit(), Exit::Violated);
+    }
+
+    #[test]
+    fn stale_read_names_its_operations_nodes_and_faults() {
+        let run = tempfile::tempdir().unwrap();
+        run_without_verdict(run.path());
+        let (_, verdict) = super::open_with_verdict(run.path()).unwrap();
+        let anomaly = &verdict.consistency.findings[0].anomalies[0];
+        let read = &anomaly.operations[0];
+        assert_eq!((read.event, read.f.as_str()), (288, "read"));
+        assert_eq!(read.result, 24001);
+        assert_eq!(anomaly.nodes, ["n3", "n1"]);
+        assert_eq!(anomaly.faults.len(), 1);
+    }
+}

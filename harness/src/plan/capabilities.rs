@@ -1,0 +1,160 @@
+//! What the system under test can do and what it needs. The rest of the harness reads this, and
+//! does not ask where a target or a workload came from.
+
+use super::Plan;
+use crate::maelstrom::Measurements;
+use crate::target::system::{Description, Logs, Role, UnsupportedOperation};
+use crate::target::{Raft, Target as _, Times};
+use ordeal_nemesis::Node;
+use ordeal_workloads::WorkloadName;
+use std::time::Duration;
+
+/// The capabilities and needs of a plan's target and workload. They follow from the stored plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "the flags are independent")]
+pub(crate) struct Capabilities {
+    /// Whether workers send operations and record them. Otherwise the target drives itself.
+    pub(crate) has_history: bool,
+    /// Whether the names of operations and anomalies have their built-in meaning, so that a
+    /// reference model applies and the checks run no program.
+    pub(crate) has_built_in_operations: bool,
+    /// Whether the target supports compare-and-set.
+    pub(crate) has_cas: bool,
+    /// Whether the target can delete a key.
+    pub(crate) has_deletes: bool,
+    /// Whether the clients must reach the planned rate. Otherwise it is only an upper limit.
+    pub(crate) must_reach_rate: bool,
+    /// Whether requests must be spread evenly, without bursts.
+    pub(crate) needs_steady_rate: bool,
+    /// Whether a read can be repeated without changing what later reads return.
+    pub(crate) can_repeat_reads: bool,
+    /// Whether the clients are programs, which need the async runtime and write `clients.log`.
+    pub(crate) has_client_programs: bool,
+
+    /// Whether the harness starts the nodes, in a sandbox whose fault backends it selects.
+    pub(crate) needs_sandbox: bool,
+    /// Whether the cluster is known to hold no data at the start.
+    pub(crate) starts_empty: bool,
+    /// Whether the nodes' output can contain log events, assertions and digests.
+    pub(crate) has_node_events: bool,
+    /// Whether each node needs its own host name.
+    pub(crate) needs_host_names: bool,
+    /// Whether the status of a node tells if it leads.
+    pub(crate) reports_leader: bool,
+    /// Whether the status polls are the only source of the state that admin commands change.
+    pub(crate) needs_polls_for_admin: bool,
+    /// Whether the target declares each admin command on its own, and so may have only some.
+    pub(crate) declares_admin_commands: bool,
+    /// Whether the harness must promote a node if the primary fails.
+    pub(crate) needs_promotion: bool,
+    /// Whether the nodes elect and recover quickly enough for a schedule's planned times.
+    pub(crate) keeps_planned_times: bool,
+}
+
+impl Plan {
+    /// Derives the capabilities.
+    pub(crate) fn capabilities(&self) -> Capabilities {
+        let system = self.system.as_ref();
+        let (is_described, is_external) = (system.is_some(), self.external().is_some());
+        let is_maelstrom = self.maelstrom.is_some();
+        let has_bundled_api = !is_described && self.target == Raft.name();
+        let lacks_cas =
+            |it: &Description| it.client.unsupported.contains(&UnsupportedOperation::Cas);
+        let is_other_mode =
+            |flag: &String| flag.starts_with("--replication") && !flag.ends_with("=raft");
+        Capabilities {
+            has_history: !system.is_some_and(|it| it.test_commands),
+            has_built_in_operations: self.custom.is_none(),
+            has_cas: !system.is_some_and(lacks_cas),
+            has_deletes: system.is_some_and(|it| it.client.deletes),
+            must_reach_rate: !is_maelstrom,
+            needs_steady_rate: is_maelstrom,
+            // Each read moves a Maelstrom node to a newer state of a service.
+            can_repeat_reads: !is_maelstrom,
+            has_client_programs: is_described,
+            needs_sandbox: !is_external,
+            starts_empty: !is_external,
+            has_node_events: is_described,
+            needs_host_names: system.is_some_and(Description::has_own_hosts),
+            reports_leader: system.is_none_or(Description::reports_leader),
+            needs_polls_for_admin: is_described,
+            declares_admin_commands: is_described,
+            needs_promotion: has_bundled_api && self.node_flags.iter().any(is_other_mode),
+            keeps_planned_times: has_bundled_api && self.node_binary.is_none(),
+        }
+    }
+
+    /// Returns the fixed primary, if the target has no failover.
+    pub(crate) fn fixed_primary(&self) -> Option<Node> {
+        let system = self.system.as_ref();
+        system.filter(|system| !system.failover).map(|_| Node(1))
+    }
+
+    /// Returns the time that the target may take to elect a new leader.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        let system = self.system.as_ref();
+        system.map_or_else(Times::default, Description::times).elect
+    }
+
+    /// Returns the roles that the target declares.
+    pub(crate) fn declared_roles(&self) -> Vec<Role> {
+        self.system.iter().flat_map(Description::roles).collect()
+    }
+
+    /// Returns the workloads that the target serves, if the plan records them.
+    pub(crate) fn declared_workloads(&self) -> Option<&[WorkloadName]> {
+        Some(&self.system.as_ref()?.workloads)
+    }
+
+    /// Returns the patterns that the target declares for its nodes' output.
+    pub(crate) fn log_patterns(&self) -> Option<&Logs> {
+        Some(&self.system.as_ref()?.logs)
+    }
+
+    /// Returns true if no fault can have an effect on `group`.
+    pub(super) fn is_idle(&self, group: &str) -> bool {
+        self.system.as_ref().is_some_and(|it| it.is_idle(group))
+    }
+
+    /// Starts the measurements of availability, messages and stability, if the plan has them.
+    pub(crate) fn measurements(&self) -> Option<Measurements<'_>> {
+        self.maelstrom.as_ref().map(Measurements::new)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::timing::tests::plan;
+
+    /// Lists the capabilities in which the stored form of `plan` differs from the bundled node.
+    fn differences(plan: &Plan) -> String {
+        let stored: Plan = toml::from_str(&plan.to_toml()).unwrap();
+        let [bundled, own] = [&self::plan("").unwrap(), &stored].map(Plan::capabilities);
+        let [bundled, own] = [bundled, own].map(|it| format!("{it:#?}"));
+        let changed = own.lines().filter(|line| !bundled.contains(line));
+        let changed = changed.map(|line| match line.trim().split_once(": ").unwrap() {
+            (name, "true,") => name.to_owned(),
+            (name, _) => format!("!{name}"),
+        });
+        changed.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn capabilities_follow_from_the_stored_plan() {
+        let of = |text| differences(&plan(text).unwrap());
+        assert_eq!(of("node_binary = '/bin/sh'"), "!keeps_planned_times");
+        assert_eq!(
+            of("node_flags = ['--replication=async']"),
+            "needs_promotion"
+        );
+        assert_eq!(of("node_flags = ['--replication=raft']"), "");
+        let described = "[system]; name = 'kv'; workloads = ['register']; port = 1; \
+                         command = ['kv']; client = { command = ['c'], unsupported = ['cas'] }";
+        assert_eq!(
+            of(described),
+            "!has_cas has_client_programs has_node_events !reports_leader needs_polls_for_admin \
+             declares_admin_commands !keeps_planned_times"
+        );
+    }
+}
