@@ -262,13 +262,20 @@ mod tests {
     /// timed out.
     async fn finish_after_late(response: &str) -> Result<(), ClientError> {
         let (pool, timeout) = (pool(), Duration::from_millis(50));
-        let script = format!("echo ready; read line; sleep 0.5; echo '{response}'; read line");
+        let directory = tempfile::tempdir().unwrap();
+        let timed_out = directory.path().join("timed-out");
+        let wait = format!(
+            "until [ -e '{}' ]; do sleep 0.01; done",
+            timed_out.display()
+        );
+        let script = format!("echo ready; read line; {wait}; echo '{response}'; read line");
         let client = pool.connect(NODE.into(), || shell(&script), timeout);
         let mut client = client.await.unwrap();
         let read = Request::of("read", Key(1), Value::Null);
         let reply = tokio::time::timeout(timeout, client.invoke_request(&read)).await;
         assert!(reply.is_err(), "{reply:?}");
         drop(client);
+        std::fs::write(timed_out, "").unwrap();
         pool.finish().await
     }
 
@@ -294,11 +301,10 @@ mod tests {
 
     #[tokio::test]
     async fn protocol_violations_are_errors() {
-        // The pause lets the thread that collects stderr catch up before the program exits.
         let scripts = [
             "echo hello",
             "exit 3",
-            "echo ready; read l; echo out of luck >&2; sleep 0.3; exit 3",
+            "echo ready; read l; echo out of luck >&2; exit 3",
             "echo ready; read l; exec >&-; read l",
             "echo ready; read l; echo oh dear; read l",
             r#"echo ready; read l; echo '{"id":9,"ok":true}'; read l"#,

@@ -12,6 +12,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
+use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::unix::pipe;
@@ -31,6 +32,7 @@ pub(super) struct Process {
     line: Vec<u8>,
     /// The most recent stderr output, collected by a thread that exits with the process.
     stderr_tail: Arc<Mutex<Vec<u8>>>,
+    collector: JoinHandle<()>,
 }
 
 impl Process {
@@ -49,7 +51,7 @@ impl Process {
         let mut stderr = child.stderr.take().expect("stderr is piped");
         let tail = Arc::new(Mutex::new(Vec::new()));
         let (collected, mut log) = (tail.clone(), log.open());
-        std::thread::Builder::new()
+        let collector = std::thread::Builder::new()
             .name("client log".to_owned())
             .spawn(move || {
                 let mut buffer = [0; 4096];
@@ -67,6 +69,7 @@ impl Process {
             line: Vec::new(),
             stdout: BufReader::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
             stderr_tail: tail,
+            collector,
             child,
         })
     }
@@ -81,12 +84,12 @@ impl Process {
         Some(std::mem::take(&mut self.line))
     }
 
-    /// Waits up to a second for the process to exit. Returns its exit status and the most
-    /// informative line of its recent stderr output.
+    /// Waits up to a second for the process to exit and its stderr to end. Returns its exit status
+    /// and the most informative line of its recent stderr output.
     pub(super) async fn describe_exit(&mut self) -> String {
         let until = Instant::now() + Duration::from_secs(1);
         let mut status: Option<ExitStatus> = None;
-        while status.is_none() && Instant::now() < until {
+        while (status.is_none() || !self.collector.is_finished()) && Instant::now() < until {
             status = self.child.try_wait().ok().flatten();
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
