@@ -33,6 +33,9 @@ jobs:
       - name: allow user namespaces
         if: matrix.as == 'user'
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: packages
+        if: matrix.as == 'user'
+        run: sudo bash .ci/install suite
       - name: everything, as a user
         if: matrix.as == 'user'
         run: bash .ci/run
@@ -48,3 +51,21 @@ jobs:
           name: runs-${{ matrix.as }}
           path: results/runs
           if-no-files-found: ignore
+
+  compatible:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the released commits
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cargo/bin/cargo-semver-checks
+          key: cargo-semver-checks-1.95
+      - name: toolchain
+        run: |
+          rustup toolchain install 1.95 --profile minimal
+          rustup default 1.95
+          cargo semver-checks --version || cargo install --locked cargo-semver-checks
+      - run: bash .ci/compatible

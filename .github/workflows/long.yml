@@ -11,11 +11,23 @@ permissions:
 jobs:
   long:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        script: [long, engines]
     steps:
       - uses: actions/checkout@v4
       - name: toolchain
         run: |
           rustup toolchain install 1.95 --profile minimal
           rustup default 1.95
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true bash .ci/long
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.script == 'long'
+        with:
+          init-shell: none
+      # Ubuntu denies every capability inside an unprivileged user namespace, and some tests run
+      # ordeal as an ordinary user.
+      - name: allow user namespaces
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true bash .ci/${{ matrix.script }}
