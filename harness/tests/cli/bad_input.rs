@@ -2,14 +2,14 @@
 //! code.
 
 use crate::leaks::Machine;
-use crate::{Results, ordeal, stderr, stdout};
+use crate::pace::DEADLINE;
+use crate::{Results, ordeal, prerequisite, stderr, stdout};
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 tests! {
     unknown_names_are_rejected_with_the_known_ones,
@@ -20,7 +20,7 @@ tests! {
     flag_that_conflicts_with_planned_faults_is_rejected,
     unwritable_results_directory_is_rejected,
     unusable_node_binary_is_rejected,
-    node_startup_failure_quotes_its_output: Cluster(5),
+    node_startup_failure_quotes_its_output: Cluster(1),
     address_in_use_is_named_in_the_error,
     missing_namespace_permission_is_a_harness_error,
     help_and_list_succeed,
@@ -180,7 +180,7 @@ fn node_startup_failure_quotes_its_output() {
     for value in ["7", "no config, no service", "log.txt"] {
         assert!(message.contains(value), "{value:?}: {message}");
     }
-    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
+    before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 
 fn address_in_use_is_named_in_the_error() {
@@ -206,6 +206,7 @@ fn address_in_use_is_named_in_the_error() {
 }
 
 fn missing_namespace_permission_is_a_harness_error() {
+    prerequisite::namespaces();
     let results = Results::new();
     // A user namespace that may not create other namespaces resembles a locked-down container.
     let forbid = "for kind in user pid net mnt; do \
@@ -257,6 +258,7 @@ fn help_and_list_succeed() {
 
 /// A plan that needs a fault that `ordeal doctor` reports as unavailable is rejected up front.
 fn plan_with_an_unavailable_fault_is_rejected() {
+    prerequisite::namespaces();
     let results = Results::new();
     let path = results.path().to_str().unwrap();
     let wanted = [
@@ -279,6 +281,7 @@ fn plan_with_an_unavailable_fault_is_rejected() {
 
 /// Without a TUN device, the userspace switch uses packet sockets.
 fn doctor_finds_a_network_without_tun() {
+    prerequisite::namespaces();
     let hide = "mount -t tmpfs none /dev/net && exec \"$@\"";
     let mut command = Command::new("unshare");
     command.args([
@@ -305,6 +308,7 @@ fn row<'a>(table: &'a str, class: &str) -> &'a str {
 }
 
 fn doctor_confirms_the_basic_fault_classes() {
+    prerequisite::namespaces();
     let doctor = ordeal(&["doctor"]).output().unwrap();
     assert_eq!(
         doctor.status.code(),

@@ -2,6 +2,7 @@
 //!
 //! The protocol is the Chrome DevTools Protocol: JSON messages, each terminated by a zero byte.
 
+use crate::pace::DEADLINE;
 use crate::prerequisite;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -12,8 +13,6 @@ use std::thread;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// The maximum time to wait for a message from the browser.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The executable names to search for in `PATH`.
 const NAMES: [&str; 4] = [
     "chromium",
@@ -60,8 +59,8 @@ fn program() -> Option<PathBuf> {
 }
 
 impl Page {
-    /// Opens an empty page of the given size in pixels.
-    pub(crate) fn open(width: u32, height: u32) -> Self {
+    /// Starts a browser with an empty page.
+    pub(crate) fn open() -> Self {
         let Some(program) = program() else {
             prerequisite::missing(
                 "chromium",
@@ -122,11 +121,17 @@ impl Page {
         for domain in ["Page", "Runtime", "Log", "Network"] {
             page.call(&format!("{domain}.enable"), &json!({}));
         }
+        page
+    }
+
+    /// Sets the size of the page in pixels, and forgets its messages and requests.
+    pub(crate) fn reset(&mut self, width: u32, height: u32) {
+        self.go("about:blank");
+        (self.console, self.requests) = Default::default();
         let size = json!({
             "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600,
         });
-        page.call("Emulation.setDeviceMetricsOverride", &size);
-        page
+        self.call("Emulation.setDeviceMetricsOverride", &size);
     }
 
     /// Calls a protocol method and returns its result.
@@ -151,7 +156,7 @@ impl Page {
     fn message(&mut self) -> Value {
         let message = self
             .messages
-            .recv_timeout(TIMEOUT)
+            .recv_timeout(DEADLINE)
             .expect("the browser responds");
         let params = &message["params"];
         match message["method"].as_str() {
@@ -258,6 +263,10 @@ impl Page {
 
 impl Drop for Page {
     fn drop(&mut self) {
+        // Unlike a signal, this waits for the processes that write to the profile.
+        let close = json!({ "id": 0, "method": "Browser.close" });
+        drop(write!(self.commands, "{close}\0"));
+        while self.messages.recv_timeout(DEADLINE).is_ok() {}
         drop(self.process.kill());
         drop(self.process.wait());
     }

@@ -3,6 +3,7 @@
 
 use crate::leaks::processes_of;
 use crate::own_target::StarterTarget;
+use crate::pace::wait_until;
 use crate::systems::is_not_installed;
 use crate::{ordeal, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
@@ -11,18 +12,13 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 tests! {
-    connections_break_for_clients_that_use_peers: Cluster(5),
-    built_in_clients_pass_if_installed: Cluster(5),
-    false_failure_is_detected_for_every_operation: Cluster(5),
-    option_that_needs_newer_version_is_rejected: Cluster(5),
-    binary_client_runs_with_noexec_temp_directory: Cluster(5),
-    client_log_is_quoted_before_removal: Cluster(5),
-    check_starts_the_minimum_node_count: Cluster(5),
+    faulty_clients_that_use_peers_are_detected: Cluster(14),
+    false_failure_is_detected_for_every_operation: Server(20),
+    check_honors_versions_node_counts_and_noexec: Cluster(5),
     suggested_commands_quote_unusual_directory_names,
-    interrupted_check_leaks_nothing_after_clean: Cluster(5),
+    interrupted_check_leaks_nothing_after_clean: Cluster(3),
 }
 
 /// The names of the connection tests.
@@ -43,7 +39,7 @@ fn line<'a>(text: &'a str, label: &str) -> &'a str {
     line.unwrap_or_else(|| panic!("no {label:?} in {text}"))
 }
 
-fn connections_break_for_clients_that_use_peers() {
+fn faulty_clients_that_use_peers_are_detected() {
     let starter = StarterTarget::with_plain_client();
     starter.change("target.toml", "\"{node}\"]", "\"--all={peers}\"]");
     starter.change(
@@ -70,44 +66,38 @@ fn connections_break_for_clients_that_use_peers() {
         assert_eq!(code, Some(1), "{lie}: {text}");
         assert!(line(&text, &lost).starts_with("WRONG"), "{lie}: {text}");
     }
+    // The log of a client that exits is quoted before the check removes it.
+    let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
+    let from = "for line in sys.stdin:";
+    starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
+    let (code, text) = starter.checked(&[]);
+    assert_eq!(code, Some(70), "{text}");
+    assert!(text.contains("clients.log"), "{text}");
+    assert!(text.contains("\n  early words\n  late words\n"), "{text}");
+    assert!(starter.left().is_empty(), "{text}");
 }
 
-fn built_in_clients_pass_if_installed() {
-    let mut absent = Vec::new();
-    for system in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/systems")).unwrap() {
-        let system = system.unwrap().path();
-        let name = system.file_name().unwrap().to_str().unwrap();
-        let description = fs::read_to_string(system.join("target.toml")).unwrap();
-        let description: toml::Table = description.parse().unwrap();
-        let served = description["workloads"].as_array().unwrap();
-        let dir = tempfile::tempdir().unwrap();
-        let mut command = ordeal(&["target", "check", name]);
-        let output = command.env("TMPDIR", dir.path()).output().unwrap();
-        let text = stdout(&output) + &stderr(&output);
-        if is_not_installed(name, &output) {
-            absent.push((name.to_owned(), text));
-            continue;
+/// Asserts that the client of the built-in `system` passes the check, and that the check tests
+/// every write operation of the `served` workloads.
+pub(crate) fn assert_client_passes(system: &str, served: &[toml::Value]) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = ordeal(&["target", "check", system]);
+    let output = command.env("TMPDIR", dir.path()).output().unwrap();
+    let text = stdout(&output) + &stderr(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
+    let writes = [
+        ("register", "write"),
+        ("set", "add"),
+        ("queue", "enqueue dequeue drain"),
+        ("lock", "acquire release"),
+        ("unique-ids", "generate"),
+    ];
+    let writes = writes.iter();
+    let writes = writes.filter(|(workload, _)| served.contains(&(*workload).into()));
+    for operation in writes.flat_map(|(_, operations)| operations.split(' ')) {
+        for lost in [REQUEST_LOST, RESPONSE_LOST] {
+            assert!(was_run(&text, &format!("{lost}{operation} ")), "{text}");
         }
-        assert_eq!(output.status.code(), Some(0), "{name}: {text}");
-        // Every write operation of every supported workload must be tested.
-        let writes = [
-            ("register", "write"),
-            ("set", "add"),
-            ("queue", "enqueue dequeue drain"),
-            ("lock", "acquire release"),
-            ("unique-ids", "generate"),
-        ];
-        let writes = writes.iter();
-        let writes = writes.filter(|(workload, _)| served.contains(&(*workload).into()));
-        for operation in writes.flat_map(|(_, operations)| operations.split(' ')) {
-            for lost in [REQUEST_LOST, RESPONSE_LOST] {
-                let lost = format!("{lost}{operation} ");
-                assert!(was_run(&text, &lost), "{name}: {text}");
-            }
-        }
-    }
-    if let Some((name, text)) = absent.first() {
-        prerequisite::missing(name, text);
     }
 }
 
@@ -146,7 +136,7 @@ fn false_failure_is_detected_for_every_operation() {
     }
 }
 
-fn option_that_needs_newer_version_is_rejected() {
+fn check_honors_versions_node_counts_and_noexec() {
     let starter = StarterTarget::new();
     starter.change(
         "target.toml",
@@ -160,12 +150,18 @@ fn option_that_needs_newer_version_is_rejected() {
     for value in ["reads=primary", "kv-server 2.10", "kv-server: v2.9.1"] {
         assert!(text.contains(value), "{text}");
     }
-    let (code, text) = starter.checked(&["--option", "reads=local"]);
-    assert_eq!(code, Some(0), "{text}");
-}
 
-fn binary_client_runs_with_noexec_temp_directory() {
-    let starter = StarterTarget::new();
+    // This server fails unless the check starts the declared minimum of two nodes.
+    starter.change("target.toml", "port = 8080", "port = 8080\nnodes = 2");
+    starter.change(
+        "server.py",
+        "is_primary = me == 1",
+        "is_primary = me == 1; nodes[1]",
+    );
+    let (code, text) = starter.checked(&["--nodes", "1"]);
+    assert_eq!(code, Some(64), "{text}");
+    assert!(text.contains("nodes") && text.contains("50"), "{text}");
+
     let program = starter.path().join("client");
     // The invalid UTF-8 byte makes ordeal treat this script as a binary executable.
     let script = b"#!/bin/sh\n# \xff\nexec python3 \"$(dirname \"$0\")/client.py\" \"$@\"\n";
@@ -185,36 +181,12 @@ fn binary_client_runs_with_noexec_temp_directory() {
     command.args(["--mount", "sh", "-c", mount, "sh"]);
     let temporary = tempfile::tempdir().unwrap();
     command.args([env!("CARGO_BIN_EXE_ordeal"), "target", "check"]);
-    command.env("TMPDIR", temporary.path());
+    command.args(["--option", "reads=local"]);
+    command
+        .env("TMPDIR", temporary.path())
+        .env("PATH", prerequisite::path());
     let output = command.arg(starter.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-}
-
-fn client_log_is_quoted_before_removal() {
-    let starter = StarterTarget::with_plain_client();
-    let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
-    let from = "for line in sys.stdin:";
-    starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
-    let (code, text) = starter.checked(&[]);
-    assert_eq!(code, Some(70), "{text}");
-    assert!(text.contains("clients.log"), "{text}");
-    assert!(text.contains("\n  early words\n  late words\n"), "{text}");
-    assert!(starter.left().is_empty(), "{text}");
-}
-
-fn check_starts_the_minimum_node_count() {
-    let starter = StarterTarget::new();
-    starter.change("target.toml", "port = 8080", "port = 8080\nnodes = 2");
-    starter.change(
-        "server.py",
-        "is_primary = me == 1",
-        "is_primary = me == 1; nodes[1]",
-    );
-    let (code, text) = starter.checked(&[]);
-    assert_eq!(code, Some(0), "{text}");
-    let (code, text) = starter.checked(&["--nodes", "1"]);
-    assert_eq!(code, Some(64), "{text}");
-    assert!(text.contains("nodes") && text.contains("50"), "{text}");
 }
 
 fn suggested_commands_quote_unusual_directory_names() {
@@ -249,6 +221,11 @@ fn interrupted_check_leaks_nothing_after_clean() {
         "if is_primary:",
         "print('asleep', flush=True); time.sleep(600)\nif 1:",
     );
+    starter.change(
+        "target.toml",
+        "[client]",
+        "[timeouts]\nstartup = '10m'\n[client]",
+    );
     let none: [PathBuf; 0] = [];
     for (signal, code) in [
         (Signal::SIGINT, Some(130)),
@@ -265,14 +242,9 @@ fn interrupted_check_leaks_nothing_after_clean() {
             let latest = starter.left().pop()?.join("runs/latest/nodes/n1/log.txt");
             fs::read_to_string(latest).ok()
         };
-        let start = Instant::now();
-        while !log().is_some_and(|log| log.contains("asleep")) {
-            assert!(
-                start.elapsed() < Duration::from_secs(15),
-                "no node was started"
-            );
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_until("the node", || {
+            log().is_some_and(|log| log.contains("asleep"))
+        });
         let clean = |flags: &[&str]| {
             let dir = starter.path();
             let mut command = ordeal(&["clean", "--results"]);
@@ -289,17 +261,12 @@ fn interrupted_check_leaks_nothing_after_clean() {
         assert_eq!(child.wait().unwrap().code(), code, "{signal}");
         if signal == Signal::SIGKILL {
             // The kernel kills the remaining processes.
-            let start = Instant::now();
-            while !processes_of(&starter.path()).is_empty() {
-                assert!(start.elapsed() < Duration::from_secs(5), "processes leaked");
-                std::thread::sleep(Duration::from_millis(20));
-            }
+            wait_until("their exit", || processes_of(&starter.path()).is_empty());
             let left = starter.left().pop().unwrap().display().to_string();
-            let start = Instant::now();
             // An exiting process keeps its files open for a moment.
-            while !clean(&["--dry-run"]).contains(&left) {
-                assert!(start.elapsed() < Duration::from_secs(5), "{left} is locked");
-            }
+            wait_until("the lock's release", || {
+                clean(&["--dry-run"]).contains(&left)
+            });
             let text = clean(&[]);
             assert!(text.contains(&left), "{text}");
         }

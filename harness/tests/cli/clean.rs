@@ -1,7 +1,8 @@
 //! `ordeal clean` removes the leftovers that a run's record names, old runs on request, and nothing
 //! else.
 
-use super::{Results, ordeal, stderr};
+use crate::pace::wait_until;
+use crate::{Results, ordeal, prerequisite, stderr};
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -14,6 +15,7 @@ tests! {
 
 /// Starts `unshare` with one process in a new pid namespace, like the leftover of a killed run.
 fn left_behind() -> Child {
+    prerequisite::namespaces();
     let mut command = Command::new("unshare");
     command.args([
         "--user",
@@ -29,17 +31,10 @@ fn left_behind() -> Child {
 /// Waits for the namespace's init process and returns its pid.
 fn init_of(unshare: u32) -> u32 {
     let children = format!("/proc/{unshare}/task/{unshare}/children");
-    for _ in 0..5000 {
-        let list = fs::read_to_string(&children).unwrap();
-        if let Some(child) = list.split_whitespace().next() {
-            let name = fs::read_to_string(format!("/proc/{child}/comm")).unwrap_or_default();
-            if name.trim() == "sleep" {
-                return child.parse().unwrap();
-            }
-        }
-        std::thread::sleep(std::time::Duration::from_millis(1));
-    }
-    panic!("no namespace within 5 s");
+    let child = || fs::read_to_string(&children).unwrap().trim().to_owned();
+    let name = || fs::read_to_string(format!("/proc/{}/comm", child())).unwrap_or_default();
+    wait_until("the namespace", || name().trim() == "sleep");
+    child().parse().unwrap()
 }
 
 fn started_at(pid: u32) -> u64 {

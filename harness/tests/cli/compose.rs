@@ -10,9 +10,9 @@ use std::os::unix::fs::PermissionsExt as _;
 tests! {
     services_become_roles_and_ignored_keys_are_listed,
     invalid_compose_files_name_the_key,
-    test_commands_run_in_order_under_faults: Cluster(5),
-    failed_commands_and_assertions_are_violations: Cluster(5),
-    commands_wait_for_setup_complete_and_must_end: Cluster(5),
+    test_commands_run_in_order_under_faults: Cluster(7),
+    failed_commands_and_assertions_are_violations: Cluster(3),
+    commands_wait_for_setup_complete_and_must_end: Cluster(7),
     three_etcd_services_pass_default_runs: SlowAlone("takes 5 min"),
 }
 

@@ -1,14 +1,13 @@
 //! Faults at crash points, on a server that rewrites a file in place whenever it starts.
 
+use crate::pace::scenario;
 use crate::{Results, finding, ordeal, prerequisite, transcript};
 use std::fs;
 use std::process::Output;
 
 tests! {
-    crash_is_exact_to_one_operation: Cluster(5),
-    crash_during_the_first_start_is_a_finding: Cluster(5),
-    disk_error_begins_at_its_point: Cluster(5),
-    point_that_is_never_reached_does_not_count: Cluster(5),
+    crash_is_exact_to_one_operation: Cluster(35),
+    only_points_that_are_reached_count: Cluster(8),
     sweep_finds_the_point_and_replay_repeats_it: Slow("takes a minute"),
 }
 
@@ -51,7 +50,8 @@ pub(crate) fn run_patched(results: &Results, (old, new): (&str, &str), text: &st
         fs::read_to_string(&description).unwrap() + events,
     )
     .unwrap();
-    let settings = "nodes = 1\nconcurrency = 2\nrate = 40\nseed = 1\nrecovery_bound = '5s'";
+    let settings = "nodes = 1\nconcurrency = 2\nlong_timeout_clients = 0\nrate = 40\nseed = 1\n\
+                    recovery_bound = '5s'";
     fs::write(&plan, format!("{settings}\n{text}")).unwrap();
     results.run(&[
         plan.to_str().unwrap(),
@@ -77,17 +77,14 @@ fn crash_is_exact_to_one_operation() {
         let verdict = results.verdict();
         assert!(results.has_proof("crash-point"), "{printed}");
         assert_eq!(verdict["progress"]["validity"], progress, "{printed}");
-        assert_eq!(
-            verdict["durability"]["validity"] == "valid",
-            progress == "valid"
-        );
+        let is_durable = verdict["durability"]["validity"] == "valid";
+        assert_eq!(is_durable, progress == "valid", "{printed}");
     }
-}
 
-fn crash_during_the_first_start_is_a_finding() {
+    // A crash during the first start is a finding, and not a startup error.
     let results = Results::new();
     let output = run(&results, &plan("kill n1 after create meta in first-start"));
-    assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
+    results.assert_exit(&output, 3);
     let report = fs::read_to_string(results.latest("report.html")).unwrap();
     assert!(
         report.contains("before create meta"),
@@ -95,24 +92,24 @@ fn crash_during_the_first_start_is_a_finding() {
     );
 }
 
-fn disk_error_begins_at_its_point() {
+fn only_points_that_are_reached_count() {
     let results = Results::new();
-    let output = run(&results, &plan("disk n1: fsync-error before fsync log #2"));
+    let steps = [
+        "inject = 'kill n1 after rename *.tmp'",
+        "heal = 'all'",
+        "wait = 'ok 5'",
+        "inject = 'disk n1: fsync-error before fsync log #2'",
+        "wait = 'down n1'",
+        "heal = 'all'",
+        "wait = 'ok 20'",
+    ];
+    let output = run(&results, &scenario(&steps));
+    results.assert_exit(&output, 2);
     let printed = transcript(&output);
     assert!(results.has_proof("crash-point"), "{printed}");
-    assert!(printed.contains("node exited"), "{printed}");
-    assert_eq!(results.verdict()["progress"]["validity"], "valid");
-}
-
-fn point_that_is_never_reached_does_not_count() {
-    let results = Results::new();
-    let output = run(&results, &plan("kill n1 after rename *.tmp"));
-    let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(2), "{printed}");
-    assert!(
-        printed.contains("after rename *.tmp was not reached"),
-        "{printed}"
-    );
+    for expected in ["node exited", "after rename *.tmp was not reached"] {
+        assert!(printed.contains(expected), "{printed}");
+    }
     assert_eq!(results.verdict()["progress"]["validity"], "valid");
 }
 

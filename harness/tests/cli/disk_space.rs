@@ -1,6 +1,7 @@
 //! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
 
 use crate::leaks::{Machine, processes_of};
+use crate::pace::{DEADLINE, wait_until};
 use crate::{Results, ordeal, stderr, stdout};
 use nix::unistd::geteuid;
 use serde_json::Value;
@@ -9,13 +10,12 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 tests! {
     full_disk_aborts_the_run_and_keeps_evidence: Cluster(5),
-    full_disk_error_names_the_largest_file: Cluster(5),
+    full_disk_error_names_the_largest_file: Cluster(1),
     huge_log_line_is_truncated_in_the_report: Slow("takes 15 s"),
-    retained_data_is_sparse_and_readable: Cluster(5),
 }
 
 /// A small tmpfs in a private mount namespace. It disappears when the `keeper` process exits.
@@ -90,17 +90,6 @@ fn unprivileged<'a>(flags: &'a [&'a str]) -> &'a [&'a str] {
     if geteuid().is_root() { &[] } else { flags }
 }
 
-/// Waits until `file` contains `text`.
-fn wait_for(file: &Path, text: &str, child: &mut Child) {
-    let start = Instant::now();
-    while !fs::read_to_string(file).is_ok_and(|contents| contents.contains(text)) {
-        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
-        let waited = start.elapsed();
-        assert!(waited < Duration::from_secs(60), "no {text} in {file:?}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
 /// Asserts that the run failed because the disk was full, and returns its stderr.
 fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
     let printed = stderr(output);
@@ -120,23 +109,28 @@ fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
 
 fn full_disk_aborts_the_run_and_keeps_evidence() {
     let (disk, before) = (SmallDisk::new("160m"), Machine::snapshot());
-    let flags = ["--time", "120s", "--nemesis", "pause", "--seed", "4"];
-    let mut command = disk.run(&flags);
+    let place = Results::new();
+    let keys = "nodes = 3\nrate = 100\nseed = 4\nwarm_up = '0s'";
+    let steps = ["wait = 'ok 30'", "inject = 'pause n1'", "wait = '5m'"];
+    let mut command = disk.run(&[&place.write_scenario(keys, &steps)]);
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
     let faults = disk.outside_path("runs/latest/faults.jsonl");
-    wait_for(&faults, "\"installed\"", &mut child);
+    wait_until("a fault", || {
+        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
+        fs::read_to_string(&faults).is_ok_and(|it| it.contains("\"installed\""))
+    });
     let processes = processes_of(disk.mount_point.path());
     disk.fill();
     let full = Instant::now();
     let output = child.wait_with_output().unwrap();
     let took = full.elapsed();
     let printed = assert_ended_by_a_full_disk(&output, &disk);
-    assert!(took < Duration::from_secs(20), "{took:?}: {printed}");
-    before.assert_clean(disk.mount_point.path(), &processes, Duration::from_secs(1));
+    assert!(took < DEADLINE, "the run was not aborted: {printed}");
+    before.assert_clean(disk.mount_point.path(), &processes, DEADLINE);
     // With space available again, the history can be checked up to its last complete line.
     fs::remove_file(disk.outside_path("filler")).unwrap();
     let mount_point = disk.mount_point.path().join("runs/latest");
@@ -191,17 +185,10 @@ fn huge_log_line_is_truncated_in_the_report() {
     assert!(page.contains("\\u001b[31m") && !page.contains('\u{1b}'));
 }
 
-fn retained_data_is_sparse_and_readable() {
-    let results = Results::new();
-    let flags = ["--nodes", "3", "--nemesis", "none", "--time", "2s"];
-    let output = results.run(
-        &[
-            &flags[..],
-            &["--keep-data", "--node-flag=--log-file-bytes=16777216"],
-        ]
-        .concat(),
-    );
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+/// The flags of a run of three nodes for [`assert_data_is_sparse_and_readable`].
+pub(crate) const KEEP_DATA: [&str; 2] = ["--keep-data", "--node-flag=--log-file-bytes=16777216"];
+
+pub(crate) fn assert_data_is_sparse_and_readable(results: &Results) {
     for node in ["n1", "n2", "n3"] {
         let data = results.latest("nodes").join(node).join("data");
         let logs = fs::read_dir(data.join("wal")).unwrap();

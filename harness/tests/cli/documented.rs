@@ -2,7 +2,7 @@
 //! cluster. It builds the command's plans, or at least parses its flags.
 
 use crate::pasted::toml;
-use crate::{Results, ordeal, stderr};
+use crate::{Results, ordeal, prerequisite, stderr};
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -89,6 +89,7 @@ fn arguments(snippet: &str) -> Option<Vec<String>> {
 
 /// Creates a working directory with the files that the documents refer to.
 fn working_directory() -> Results {
+    prerequisite::python();
     let (sandbox, repository) = (Results::new(), repository());
     let at = |name: &str| sandbox.path().join(name);
     let run = repository.join("harness/tests/runs/earlier");
@@ -104,7 +105,8 @@ fn working_directory() -> Results {
         ("mix.toml", "docs/workloads.md"),
     ] {
         let page = fs::read_to_string(repository.join(page)).unwrap();
-        fs::write(at(file), toml(&page)).unwrap();
+        // Two seeds show as well as fifty that a campaign can be planned.
+        fs::write(at(file), toml(&page).replace("seeds = 50", "seeds = 2")).unwrap();
     }
     let mut starter = ordeal(&["target", "new"]);
     let made = starter.arg(at("my-system")).output().unwrap();

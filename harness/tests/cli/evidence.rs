@@ -1,5 +1,6 @@
 //! Tests that a run's verdict and reports can be reproduced from its directory alone.
 
+use crate::disk_space::{KEEP_DATA, assert_data_is_sparse_and_readable};
 use crate::{Results, ordeal, stderr, stdout};
 use serde_json::Value;
 use std::fs;
@@ -7,16 +8,9 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 tests! {
-    verdict_and_reports_are_reproducible: Cluster(5),
-    violation_is_reproducible_from_the_directory: Cluster(5),
+    directory_has_all_the_evidence_of_its_run: Cluster(6),
     directory_of_an_earlier_version_opens,
     report_rejects_incomplete_directories,
-}
-
-/// Runs a three-node cluster with `flags`.
-fn run_cluster(results: &Results, flags: &[&str]) -> Output {
-    let defaults = ["--nodes", "3", "--seed", "5"];
-    results.run(&[&defaults, flags].concat())
 }
 
 fn run_command(command: &str, run: &Path) -> Output {
@@ -55,17 +49,24 @@ fn assert_reproducible(results: &Results, run: &Output) {
     assert_eq!(verdict(&directory), original);
 }
 
-fn verdict_and_reports_are_reproducible() {
+fn directory_has_all_the_evidence_of_its_run() {
     let results = Results::new();
-    let run = run_cluster(&results, &["--nemesis", "kill", "--time", "4s"]);
-    assert_ne!(run.status.code(), Some(70), "{}", stderr(&run));
+    let keys = "nodes = 3\nworkload = 'register'\nrate = 100\nwarm_up = '0s'";
+    let steps = [
+        "inject = 'kill $follower'",
+        "wait = 'ok 60'",
+        "heal = 'all'",
+        "wait = 'converged'",
+    ];
+    let plan = results.write_scenario(keys, &steps);
+    let run = results.run(&[&[&*plan], &KEEP_DATA[..]].concat());
+    results.assert_exit(&run, 0);
+    assert_data_is_sparse_and_readable(&results);
     assert_reproducible(&results, &run);
-}
 
-fn violation_is_reproducible_from_the_directory() {
-    let results = Results::new();
-    let run = run_cluster(&results, &["--defect", "read_leader_local", "--time", "8s"]);
-    assert_eq!(run.status.code(), Some(1), "{}", stdout(&run));
+    let plan = results.write_scenario(keys, &["wait = 'ok 150'"]);
+    let run = results.run(&[&plan, "--nodes", "1", "--defect", "cas_result_guessed"]);
+    results.assert_exit(&run, 1);
     assert_reproducible(&results, &run);
 }
 

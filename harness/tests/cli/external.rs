@@ -2,30 +2,33 @@
 
 pub(crate) mod engines;
 
-use crate::{Results, ordeal, stderr, stdout, transcript};
+use crate::pace::{scenario, wait_until};
+use crate::{Results, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 tests! {
-    commands_inject_confirm_renew_and_heal_faults: Cluster(5),
+    commands_inject_confirm_renew_and_heal_faults: Waiting(5),
     faults_need_the_flag_in_every_command,
-    each_run_needs_empty_keys_of_its_own: Cluster(5),
-    heal_replays_the_undo_log_of_a_killed_run: Cluster(5),
-    heal_waits_for_an_injection_that_outlives_the_run: Cluster(5),
-    failing_commands_never_pass: Cluster(5),
-    an_error_heals_the_active_faults: Cluster(5),
+    each_run_needs_empty_keys_of_its_own: Waiting(5),
+    heal_replays_the_undo_log_of_a_killed_run: Waiting(5),
+    heal_waits_for_an_injection_that_outlives_the_run: Waiting(5),
+    failing_commands_never_pass: Waiting(5),
+    an_error_heals_the_active_faults: Waiting(5),
     generated_schedules_have_only_possible_faults,
     invalid_descriptions_and_plans_are_rejected,
 }
 
+/// The top-level keys of every plan.
+const KEYS: &str = "workload = 'register'\nseed = 1\nrate = 50\nconcurrency = 3\n\
+                    long_timeout_clients = 0\nwarm_up = '200ms'\n";
+
 /// Returns a plan with the main phase `time` and `faults`, each with its start and duration in
 /// milliseconds.
 fn plan(time: &str, faults: &[(u64, u64, &str)]) -> String {
-    let mut text = format!("workload = 'register'\nseed = 1\nrate = 50\ntime = '{time}'\n");
-    text += "concurrency = 3\nlong_timeout_clients = 0\nwarm_up = '200ms'\n";
+    let mut text = format!("{KEYS}time = '{time}'\n");
     if faults.is_empty() {
         text += "nemesis = 'none'\n";
     }
@@ -34,16 +37,6 @@ fn plan(time: &str, faults: &[(u64, u64, &str)]) -> String {
         text += &format!("fault = '{fault}'\n");
     }
     text
-}
-
-/// Waits until `condition` holds, and returns the time that this took.
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Duration {
-    let start = Instant::now();
-    while !condition() {
-        assert!(start.elapsed().as_secs() < 90, "timed out: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    start.elapsed()
 }
 
 #[track_caller]
@@ -66,6 +59,7 @@ struct Files(Results);
 impl Files {
     /// Creates a cluster. Concurrent tests need different ports, or they wait for each other.
     fn new(port: u16) -> Self {
+        prerequisite::python();
         let files = Files(Results::new());
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/external");
         for name in ["target.toml", "client.py"] {
@@ -111,13 +105,30 @@ impl Files {
 
 fn commands_inject_confirm_renew_and_heal_faults() {
     let files = Files::new(1);
-    let faults = [
-        (0, 2200, "one-way n1 n2 -> n3"),
-        (100, 300, "kill n3"),
-        (900, 100, "custom mark n2"),
+    // The custom fault begins only once the partition has been renewed twice.
+    let renewed = "until [ $(wc -l <${{0%/*}}/renewed) -ge 2 ]; do sleep 0.1; done; touch $0";
+    let marked = files.at("state/{host}.marked").display().to_string();
+    files.edit(
+        &format!("[\"touch\", \"{marked}"),
+        &format!("['sh', '-c', '{renewed}', \"{marked}"),
+    );
+    fs::write(files.at("state/renewed"), "").unwrap();
+    let steps = [
+        "inject = 'one-way n1 n2 -> n3'",
+        "inject = 'kill n3'; as = 'kill'",
+        "heal = 'kill'",
+        "inject = 'mark n2'",
+        "wait = 'ok 30'",
     ];
-    let output = files.run(&plan("3s", &faults)).output().unwrap();
-    assert_exit(&output, 0, "kill, custom: never");
+    let output = files
+        .run(&(KEYS.to_owned() + &scenario(&steps)))
+        .output()
+        .unwrap();
+    files.0.assert_exit(&output, 0);
+    assert!(
+        transcript(&output).contains("kill, custom: never"),
+        "{output:?}"
+    );
     let mut all = proofs(&files.0).into_iter();
     let partition = all.find(|it| it["kind"] == "cut").unwrap();
     assert_eq!(partition["packets"], json!({"n1 -> n3": 1, "n2 -> n3": 2}));
@@ -146,7 +157,9 @@ fn faults_need_the_flag_in_every_command() {
 
 fn each_run_needs_empty_keys_of_its_own() {
     let files = Files::new(3);
-    fs::write(files.at("input.toml"), plan("1s", &[])).unwrap();
+    // With fewer than 100 planned operations, coverage asks only for a share of those invoked.
+    let plan = plan("2s", &[]).replace("rate = 50", "rate = 40");
+    fs::write(files.at("input.toml"), plan).unwrap();
     let command = "run input.toml --target ./target.toml --results .";
     assert_exit(
         &files.output(&format!("{command} --runs 2 --jobs 2")),
@@ -161,8 +174,8 @@ fn each_run_needs_empty_keys_of_its_own() {
 
 fn heal_replays_the_undo_log_of_a_killed_run() {
     let files = Files::new(4);
-    let faults = [(0, 60_000, "kill n1"), (0, 60_000, "custom mark n2")];
-    let mut run = files.run(&plan("90s", &faults));
+    let faults = [(0, 200_000, "kill n1"), (0, 200_000, "custom mark n2")];
+    let mut run = files.run(&plan("5m", &faults));
     let mut run = run.stderr(Stdio::null()).spawn().unwrap();
     let (down, marked) = (files.at("state/a.down"), files.at("state/b.marked"));
     wait_until("the faults", || down.exists() && marked.exists());
@@ -207,7 +220,7 @@ fn heal_waits_for_an_injection_that_outlives_the_run() {
     let files = Files::new(9);
     let slow = r#"inject = ["sh", "-c", "touch $0.begun; sleep 1; touch $0 $0.ended", "#;
     files.edit("inject = [\"touch\", ", slow);
-    let mut run = files.run(&plan("90s", &[(0, 60_000, "kill n1")]));
+    let mut run = files.run(&plan("5m", &[(0, 200_000, "kill n1")]));
     let mut run = run.stderr(Stdio::null()).spawn().unwrap();
     wait_until("the injection", || files.at("state/a.down.begun").exists());
     run.kill().unwrap();
@@ -235,7 +248,7 @@ fn an_error_heals_the_active_faults() {
         .read("client.py")
         .replace("self.status(request)", crash);
     fs::write(files.at("client.py"), client).unwrap();
-    let output = files.run(&plan("90s", &[(0, 60_000, "kill n1")])).output();
+    let output = files.run(&plan("5m", &[(0, 200_000, "kill n1")])).output();
     assert_exit(&output.unwrap(), 70, "AssertionError");
     assert!(files.read("runs/latest/undo.jsonl").contains("done") && !down.exists());
 }

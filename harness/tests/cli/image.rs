@@ -14,11 +14,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 tests! {
-    image_runs_as_declared: Cluster(5),
-    image_runs_as_declared_without_root: Cluster(5),
-    container_user_can_use_its_mounts: Cluster(5),
-    power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(5),
-    seccomp_faults_reach_a_volume: Cluster(5),
+    image_runs_as_declared: Cluster(6),
+    image_runs_as_declared_without_root: Cluster(6),
+    mounts_and_seccomp_faults_reach_the_container: Cluster(3),
+    power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(8),
     etcd_image_confirms_every_fault: Slow("takes 50 s"),
     etcd_image_passes_default_runs: SlowAlone("takes 5 min"),
 }
@@ -76,10 +75,11 @@ impl User {
     }
 
     /// Runs `ordeal`, asserts that it exits with `code`, and returns its output.
+    #[track_caller]
     pub(crate) fn expect(&self, code: i32, line: &str) -> String {
         let output = self.command(line).output().unwrap();
         let printed = transcript(&output);
-        assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
+        self.results().assert_exit(&output, code);
         printed
     }
 
@@ -131,9 +131,13 @@ impl User {
     }
 }
 
-/// Saves an image whose node runs `script`, and a `target.toml` with test commands and `keys`.
+/// Saves an image whose node runs `script`, and a `target.toml` with test commands and `keys`. The
+/// run begins when the script calls `ready`.
 fn write_scripted_target(user: &User, script: &str, keys: &str) {
-    let layer = Layer::default().script("node", &format!("{SETUP_COMPLETE}\n{script}"));
+    let layer = Layer::default().script(
+        "node",
+        &format!("ready() {{ {SETUP_COMPLETE}; }}\n{script}"),
+    );
     let layer = layer.script("opt/antithesis/test/v1/t/serial_driver_idle", "sleep 0.3");
     let config = json!({"Cmd": ["/node"], "Volumes": {"/data": {}}});
     Image::new(&config, &[Layer::base(), layer]).save(&user.path("image.tar"));
@@ -149,18 +153,20 @@ echo "files:" /old/* /var/lib/app/* "$(cat /var/lib/app/*)" >/dev/stdout
 echo 1 >/proc/sys/kernel/hostname && echo escaped
 echo kept >/var/lib/app/synced; sync /var/lib/app/synced /var/lib/app
 echo "memory:" /memory/*; echo >/memory/file; echo >/tmp/file
+READY
 while [ ! -e /shared/driver ]; do sleep 0.1; done
 echo lost >/var/lib/app/unsynced
 while :; do sleep 0.1; done"#;
 
 fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
+    prerequisite::fuse();
     let first = Layer::base()
         .file("old/removed", "")
         .file("var/lib/app/hidden", "");
     let second = Layer::default()
         .file("old/.wh.removed", "")
         .file("old/added", "");
-    let second = second.script("entrypoint", &format!("{SETUP_COMPLETE}\n{REPORTER}"));
+    let second = second.script("entrypoint", &REPORTER.replace("READY", SETUP_COMPLETE));
     let third = Layer::default()
         .directory("var/lib/app")
         .file("var/lib/app/seed", "seed ");
@@ -177,8 +183,8 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
                 hostnames = ['host{id}']\nenv = { OWN = 'role' }\n\
                 mounts = { '/shared' = '{shared}', '/memory' = 'tmpfs' }";
     user.write("target.toml", keys);
-    let faults = [(2000, 100, "power-loss n1"), (3500, 100, "stop n1")];
-    user.write_plan("nodes = 1\ntime = '5s'\nwarm_up = '1s'", &faults);
+    let faults = [(2000, 100, "power-loss n1"), (4500, 100, "stop n1")];
+    user.write_plan("nodes = 1\ntime = '6s'\nwarm_up = '1s'", &faults);
     user.expect(0, "run plan.toml --results . --target .");
     let log = user.read("nodes/n1/log.txt");
     let lines = |start| Vec::from_iter(log.lines().filter(|it| it.starts_with(start)));
@@ -213,19 +219,24 @@ fn image_runs_as_declared_without_root() {
     honors_the_dockerfile_and_loses_unsynced_data(&User::unprivileged());
 }
 
-fn container_user_can_use_its_mounts() {
+fn mounts_and_seccomp_faults_reach_the_container() {
     let user = User::current();
     let parent = user.results().path().strip_prefix("/").unwrap();
     let script = "cat /seeded/file /key";
+    let write = "while :; do echo >>/data/log || echo failed; sleep 0.05; done";
     let closed = (parent.to_str().unwrap(), "");
     let layer = Layer::default().entry(tar::EntryType::Directory, closed, (0o700, 0), b"");
-    let layer = layer.script(
-        "node",
-        &format!("{script}\n{SETUP_COMPLETE}\nexec sleep 99"),
-    );
+    let layer = layer.script("node", &format!("{script}\n{SETUP_COMPLETE}\n{write}"));
     let layer = layer.script("opt/antithesis/test/v1/t/serial_driver_idle", "");
-    let layers = [Layer::base(), layer.file("seeded/file", "seed ")];
-    Image::new(&json!({"Cmd": ["/node"], "User": "app"}), &layers).save(&user.path("image.tar"));
+    let layers = [
+        Layer::base(),
+        layer.file("seeded/file", "seed ").directory("data"),
+    ];
+    Image::new(
+        &json!({"Cmd": ["/node"], "User": "app", "Volumes": {"/data": {}}}),
+        &layers,
+    )
+    .save(&user.path("image.tar"));
     let key = user.path("key");
     user.write("key", "secret\n");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o400)).unwrap();
@@ -236,22 +247,23 @@ fn container_user_can_use_its_mounts() {
          mounts = {{ '/seeded' = '{{shared}}/seeded', '/key' = {key:?} }}"
     );
     user.write("target.toml", &keys);
-    user.expect(
-        0,
-        "run --results . --target . --nodes 1 --nemesis none --time 1s --warm-up 0s --seed 1",
-    );
+    let keys = "nodes = 1\ntime = '2500ms'\nwarm_up = '0s'\ndisk = 'seccomp'";
+    user.write_plan(keys, &[(0, 2000, "disk n1: write-error")]);
+    user.expect(0, "run plan.toml --results . --target .");
     let log = user.read("nodes/n1/log.txt");
-    assert!(log.contains("seed secret"), "{log}");
+    assert!(
+        log.contains("seed secret") && log.contains("failed"),
+        "{log}"
+    );
 }
 
 fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
+    prerequisite::fuse();
     let user = User::current();
     let script = "mkdir -p /db; echo same >/generated.conf; echo id >/data/id\n\
-                  while :; do echo row >>/db/table; sleep 0.05; done";
-    user.write_plan(
-        "nodes = 1\ntime = '1500ms'\nwarm_up = '500ms'",
-        &[(500, 100, "power-loss n1")],
-    );
+                  ready; while :; do echo row >>/db/table; sleep 0.05; done";
+    let keys = "nodes = 1\ntime = '1500ms'\nwarm_up = '500ms'";
+    user.write_plan(keys, &[(500, 100, "power-loss n1")]);
     write_scripted_target(&user, script, "");
     let printed = user.expect(2, "run plan.toml --results . --target .");
     assert!(
@@ -263,20 +275,10 @@ fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
     user.write("app.conf", "not data");
     write_scripted_target(
         &user,
-        "exec sleep 99",
+        "ready; exec sleep 99",
         "mounts = { '/app.conf' = '{dir}/app.conf' }",
     );
     user.expect(0, "run plan.toml --results . --target .");
-}
-
-fn seccomp_faults_reach_a_volume() {
-    let user = User::current();
-    let script = "cd /data; while :; do echo >>log || echo failed >&2; sleep 0.05; done";
-    write_scripted_target(&user, script, "");
-    let keys = "nodes = 1\ntime = '1500ms'\nwarm_up = '0s'\ndisk = 'seccomp'";
-    user.write_plan(keys, &[(200, 1000, "disk n1: write-error")]);
-    user.expect(0, "run plan.toml --results . --target .");
-    assert!(user.read("nodes/n1/log.txt").contains("failed"));
 }
 
 /// Writes a target for the etcd image with the built-in client.

@@ -55,7 +55,7 @@ impl Machine {
                 start.elapsed() < timeout,
                 "leaked: {marked:#?} {alive:?} {interfaces:?} {mounts:?}"
             );
-            std::thread::yield_now();
+            std::thread::sleep(Duration::from_millis(20));
         }
     }
 }

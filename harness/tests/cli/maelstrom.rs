@@ -1,22 +1,18 @@
 //! `ordeal maelstrom test`, with the example node in its correct and its broken forms.
 
-use crate::{Results, finding, findings, ordeal, stdout, transcript};
+use crate::pace::scenario;
+use crate::{Results, finding, findings, ordeal, prerequisite, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Output, Stdio};
 
 tests! {
-    correct_node_passes_every_other_workload: Cluster(5),
-    defects_are_reported_as_their_anomalies: Cluster(5),
-    partition_loses_messages_that_are_not_retried: Cluster(5),
-    partition_of_silent_nodes_is_confirmed: Cluster(5),
-    refused_requests_violate_total_availability: Cluster(5),
-    service_messages_are_counted_and_delayed: Cluster(5),
-    killed_node_is_initialized_again: Cluster(5),
+    correct_node_passes_every_other_workload: Cluster(20),
+    defects_are_reported_as_their_anomalies: Cluster(12),
+    partitions_lose_messages_and_availability: Cluster(18),
+    adapter_counts_delays_and_reinitializes: Cluster(5),
     protocol_errors_are_reported_with_their_line: Cluster(5),
-    errors_before_the_first_request_give_no_verdict: Cluster(5),
-    large_messages_and_large_ids_arrive_intact: Cluster(5),
     invalid_flags_are_usage_errors,
     plan_of_every_challenge_can_be_read_again,
     every_challenge_passes_and_fails_at_full_size: SlowAlone("takes 12 min"),
@@ -27,26 +23,51 @@ const PAGE: &str = include_str!("../../../docs/maelstrom.md");
 const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/maelstrom_node.py");
 
 /// Runs the command `line` in the results directory, and asserts its exit code.
+#[track_caller]
 fn exits(results: &Results, line: &str, code: i32) -> Output {
+    prerequisite::python();
     let words = line.split_whitespace();
     let words = words.map(|word| if word == "NODE" { NODE } else { word });
     let mut command = ordeal(&Vec::from_iter(words));
     command.env("ORDEAL_STATE_DIR", results.path().join("state"));
     command.current_dir(results.path()).stdin(Stdio::null());
     let output = command.output().unwrap();
-    let text = transcript(&output);
-    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
+    results.assert_exit(&output, code);
     output
 }
 
-/// Runs a short test of the example node. `flags` may override the defaults, and name a defect.
-fn run(workload: &str, flags: &str, code: i32) -> (Results, Output) {
-    let results = Results::new();
-    let line = format!(
+/// Returns the command for a short test of the example node. `flags` may override the defaults, and
+/// name a defect.
+fn short(workload: &str, flags: &str) -> String {
+    format!(
         "maelstrom test -w {workload} --bin NODE {workload} --node-count 2 --time-limit 1 \
          --rate 100 --settle-time 1 --seed 1 --results . {flags}"
-    );
-    let output = exits(&results, &line, code);
+    )
+}
+
+fn run(workload: &str, flags: &str, code: i32) -> (Results, Output) {
+    let results = Results::new();
+    let output = exits(&results, &short(workload, flags), code);
+    (results, output)
+}
+
+/// Like [`run`], but the main phase consists of the scenario `steps` instead of a fixed time.
+#[track_caller]
+fn run_steps(workload: &str, flags: &str, steps: &[&str], code: i32) -> (Results, Output) {
+    let results = Results::new();
+    let plan = stdout(&exits(
+        &results,
+        &short(workload, &format!("{flags} --dry-run")),
+        0,
+    ));
+    let mut plan: toml::Table = plan.parse().unwrap();
+    plan.retain(|key, _| !["time", "fault"].contains(&key));
+    fs::write(
+        results.path().join("plan.toml"),
+        plan.to_string() + &scenario(steps),
+    )
+    .unwrap();
+    let output = exits(&results, "run plan.toml --results .", code);
     (results, output)
 }
 
@@ -61,14 +82,7 @@ fn has_anomaly(results: &Results, kind: &str) -> bool {
 }
 
 fn correct_node_passes_every_other_workload() {
-    for workload in [
-        "echo",
-        "g-set",
-        "g-counter",
-        "lin-kv",
-        "txn-list-append",
-        "kafka",
-    ] {
+    for workload in ["echo", "g-set", "g-counter", "txn-list-append", "kafka"] {
         let (results, _) = run(workload, "", 0);
         assert_eq!(results.verdict()["workload"], workload);
     }
@@ -78,6 +92,7 @@ fn correct_node_passes_every_other_workload() {
         "--consistency-models read-uncommitted,read-committed",
         0,
     );
+    assert_large_messages_and_ids_arrive_intact();
 }
 
 fn defects_are_reported_as_their_anomalies() {
@@ -97,36 +112,43 @@ fn defects_are_reported_as_their_anomalies() {
             "G1b",
         ),
     ] {
-        let (results, output) = run(workload, flags, 1);
+        let count = if flags.contains("--rate 400") {
+            400
+        } else {
+            80
+        };
+        let (results, output) = run_steps(workload, flags, &[&format!("wait = 'ok {count}'")], 1);
         assert!(has_anomaly(&results, kind), "{kind}: {}", stdout(&output));
     }
 }
 
-fn partition_loses_messages_that_are_not_retried() {
-    let flags = "--time-limit 3 --nemesis partition --settle-time 2";
-    let (results, _) = run("broadcast", &format!("{flags} no-retry"), 1);
+fn partitions_lose_messages_and_availability() {
+    let steps = [
+        "inject = 'isolate n1'",
+        "wait = 'ok 30'",
+        "wait = '400ms'",
+        "wait = 'ok 30'",
+    ];
+    let (results, _) = run_steps("broadcast", "no-retry", &steps, 1);
     assert!(has_anomaly(&results, "stale_read"));
     exits(&results, "check runs/latest", 1);
-    let (results, _) = run("broadcast", flags, 0);
+    let (results, _) = run_steps("broadcast", "--settle-time 3", &steps, 0);
     assert!(details(&results, "stability")["max_ms"].as_u64() > Some(300));
-}
 
-fn partition_of_silent_nodes_is_confirmed() {
-    let flags = "--time-limit 3 --nemesis partition --availability total";
-    let (results, _) = run("unique-ids", flags, 0);
+    // These nodes never send each other a message.
+    let (results, _) = run_steps("unique-ids", "--availability total", &steps[..2], 0);
     assert!(results.has_proof("cut"));
     assert_eq!(details(&results, "messages")["per_operation"], 0.0);
-}
 
-fn refused_requests_violate_total_availability() {
     let flags = "refuse --time-limit 4 --nemesis partition --availability total \
                  --consistency-models read-committed";
     let (results, _) = run("txn-rw-register", flags, 3);
     assert!(has_anomaly(&results, "unavailable"));
 }
 
-fn service_messages_are_counted_and_delayed() {
+fn adapter_counts_delays_and_reinitializes() {
     let (results, _) = run("lin-kv", "--latency 20 --concurrency 3n", 0);
+    assert_eq!(results.verdict()["workload"], "lin-kv");
     let (messages, history) = (
         details(&results, "messages"),
         results.json_lines("history.jsonl"),
@@ -145,11 +167,14 @@ fn service_messages_are_counted_and_delayed() {
     let times = history.iter().map(|event| event["time"].as_u64().unwrap());
     let first = Vec::from_iter(times.take(2));
     assert!(first[1] - first[0] >= 40_000_000);
-}
 
-fn killed_node_is_initialized_again() {
-    let flags = "--node-count 3 --time-limit 2 --nemesis kill --log-net-recv";
-    let (results, _) = run("lin-kv", flags, 0);
+    let steps = [
+        "inject = 'kill n2'",
+        "wait = 'ok 20'",
+        "heal = 'all'",
+        "wait = 'ok 20'",
+    ];
+    let (results, _) = run_steps("lin-kv", "--node-count 3 --log-net-recv", &steps, 0);
     let log = |node| fs::read_to_string(results.latest(&format!("nodes/n{node}/log.txt")));
     let logs = [1, 2, 3].map(|node| log(node).unwrap());
     assert!(logs[0].contains(r#""node_id":"n0","node_ids":["n0","n1","n2"]"#));
@@ -162,14 +187,17 @@ fn protocol_errors_are_reported_with_their_line() {
         ("malformed", r#""type":"echo_ok"}"#),
         ("crash", "RuntimeError: request 10 is too many"),
     ] {
-        let (results, _) = run("echo", &format!("{defect} --node-count 1"), 3);
+        let (results, _) = run(
+            "echo",
+            &format!("{defect} --node-count 1 --time-limit 120"),
+            3,
+        );
         let verdict = results.verdict();
         let message = &finding(&verdict, "unplanned_deaths")["anomalies"][0]["message"];
         assert!(message.as_str().unwrap().contains(line), "{message}");
     }
-}
 
-fn errors_before_the_first_request_give_no_verdict() {
+    // Before the first request, an error gives no verdict.
     let results = Results::new();
     let reply = |body| format!(r#"read l; echo '{{"src":"n0","dest":{body}}}'; read l"#);
     for (script, quoted) in [
@@ -207,14 +235,14 @@ for line in sys.stdin:
         send(message["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], **reply)
 "#;
 
-fn large_messages_and_large_ids_arrive_intact() {
+fn assert_large_messages_and_ids_arrive_intact() {
     let results = Results::new();
     let script = results.path().join("node.py");
     fs::write(&script, LARGE).unwrap();
     for workload in ["broadcast", "unique-ids"] {
         let line = format!(
             "maelstrom test -w {workload} --node-count 2 --time-limit 1 --rate 30 --settle-time 1 \
-             --seed 1 --bin /usr/bin/env python3 {}",
+             --seed 1 --results . --bin /usr/bin/env python3 {}",
             script.display()
         );
         exits(&results, &line, 0);

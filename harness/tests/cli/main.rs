@@ -39,6 +39,7 @@ mod other_tools;
 mod own_client;
 mod own_target;
 mod own_workload;
+mod pace;
 mod pasted;
 mod phases;
 mod power;
@@ -125,11 +126,6 @@ fn main() -> ExitCode {
     simulation::main_if_requested().unwrap_or_else(|| runner::run(MODULES))
 }
 
-/// Returns true if a finding of the latest run reports that the machine was overloaded.
-fn is_overloaded(results: &Results) -> bool {
-    findings(&results.verdict()).any(|finding| !finding["details"]["overload"].is_null())
-}
-
 /// Returns all findings of `verdict`.
 fn findings(verdict: &Value) -> impl Iterator<Item = &Value> {
     let categories = ["consistency", "durability", "progress", "coverage", "trace"];
@@ -213,7 +209,10 @@ fn lacks_seed(plan: &Path) -> bool {
 
 fn ordeal(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-    command.args(args).env("NO_COLOR", "1");
+    command
+        .args(args)
+        .env("NO_COLOR", "1")
+        .env("PATH", prerequisite::path());
     command
 }
 

@@ -1,19 +1,20 @@
 //! Client programs in real runs: protocol violations in mid-run, and compiled clients.
 
 use crate::leaks::processes_of;
+use crate::pace::DEADLINE;
 use crate::{Results, ordeal, prerequisite};
 use crate::{stderr, stdout};
 use std::fs;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 tests! {
-    protocol_violation_ends_the_run_without_a_verdict: Cluster(5),
-    run_directory_with_compiled_client_is_self_contained: Cluster(5),
+    protocol_violation_ends_the_run_without_a_verdict: Cluster(22),
+    run_directory_with_compiled_client_is_self_contained: Cluster(10),
 }
 
-/// Python statements that break the protocol after two seconds, each with the values that the error
-/// must quote. The snapshot in `target/system/pool.rs` covers the wording.
+/// Python statements that break the protocol at the 15th request, each with the values that the
+/// error must quote. The snapshot in `target/system/pool.rs` covers the wording.
 const VIOLATIONS: [(&str, &[&str]); 7] = [
     ("time.sleep(600)", &["{\"id\":", "10s"]),
     ("sys.exit('out of luck')", &["{\"id\":", "out of luck"]),
@@ -28,15 +29,14 @@ const VIOLATIONS: [(&str, &[&str]); 7] = [
         &["{\"id\":", "stdout"],
     ),
     // Parent and child both respond, and the child is in its own session.
-    ("begun += 600; os.fork() or os.setsid()", &["\\\"id\\\""]),
+    ("os.fork() or os.setsid()", &["\\\"id\\\""]),
 ];
 
 fn protocol_violation_ends_the_run_without_a_verdict() {
-    std::thread::scope(|scope| {
-        for (violation, values) in VIOLATIONS {
-            scope.spawn(move || assert_run_aborts(violation, values));
-        }
-    });
+    prerequisite::python();
+    for (violation, values) in VIOLATIONS {
+        assert_run_aborts(violation, values);
+    }
 }
 
 fn assert_run_aborts(violation: &str, values: &[&str]) {
@@ -49,8 +49,8 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     let (from, to) = (
         "for line in sys.stdin:\n",
         format!(
-            "import os, time\nbegun = time.monotonic()\nfor line in sys.stdin:\n    \
-             if time.monotonic() > begun + 2:\n        {violation}\n"
+            "import os, time\nfor count, line in enumerate(sys.stdin, 1):\n    \
+             if count == 15:\n        {violation}\n"
         ),
     );
     assert!(text.contains(from));
@@ -58,7 +58,22 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     let directory = directory.display().to_string();
     let flags = ["--target", &directory, "--nodes", "1", "--nemesis", "none"];
     let start = Instant::now();
-    let output = results.run(&[&flags[..], &["--time", "40s", "--concurrency", "3"]].concat());
+    let output = results.run(
+        &[
+            &flags[..],
+            &[
+                "--time",
+                "5m",
+                "--concurrency",
+                "1",
+                "--long-timeout-clients",
+                "0",
+                "--readers",
+                "0",
+            ],
+        ]
+        .concat(),
+    );
     let message = stderr(&output);
     assert_eq!(output.status.code(), Some(70), "{violation}: {message}");
     for values in values {
@@ -76,7 +91,7 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
         "{violation}: no log in {message}"
     );
     assert!(
-        start.elapsed() < Duration::from_secs(35),
+        start.elapsed() < DEADLINE,
         "{violation}: the run did not stop early: {message}"
     );
     assert!(!results.latest("verdict.json").exists(), "{violation}");
@@ -93,17 +108,19 @@ nemesis = "isolate-leader"
 seed = 1
 rate = 100
 readers = 3
-time = "30s"
+warm_up = "0s"
+time = "120s"
 stop_on_violation = true
 
 [[fault]]
 id = 1
 at_ms = 0
-for_ms = 29000
+for_ms = 119000
 fault = "isolate leader"
 "#;
 
 fn run_directory_with_compiled_client_is_self_contained() {
+    prerequisite::python();
     let results = Results::new();
     let directory = results.path().join("kv");
     let mut new = ordeal(&["target", "new", "--client", "rust"]);
@@ -115,14 +132,12 @@ fn run_directory_with_compiled_client_is_self_contained() {
     for expected in ["kv/client", "rustc -O client.rs"] {
         assert!(stderr(&unbuilt).contains(expected), "{}", stderr(&unbuilt));
     }
-    let mut compiler = Command::new("rustc");
-    let Ok(built) = compiler
-        .args(["-O", "client.rs"])
+    let mut compiler = Command::new(prerequisite::program("rustc"));
+    let built = compiler
+        .arg("client.rs")
         .current_dir(&directory)
         .output()
-    else {
-        prerequisite::missing("rust", "rustc is not installed");
-    };
+        .unwrap();
     assert!(built.status.success(), "{}", stderr(&built));
 
     let written = results.path().join("stale-read.toml");

@@ -1,7 +1,7 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::leaks::processes_of;
-use crate::{ordeal, stderr, stdout};
+use crate::{ordeal, prerequisite, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -23,6 +23,7 @@ pub(crate) struct StarterTarget(TempDir);
 
 impl StarterTarget {
     pub(crate) fn new() -> Self {
+        prerequisite::python();
         let directory = TempDir::with_prefix("ordeal-test-").unwrap();
         let starter = StarterTarget(directory);
         let created = ordeal(&["target", "new"])

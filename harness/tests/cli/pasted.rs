@@ -1,7 +1,7 @@
 //! Executes the documentation's examples in a shell. `documented.rs` covers those that are too
 //! slow.
 
-use crate::{Results, stdout};
+use crate::{Results, prerequisite, stdout};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -43,7 +43,7 @@ fn shell(command: &str, place: &Results) -> Output {
     let path = format!(
         "{}:{}",
         binary.parent().unwrap().display(),
-        std::env::var("PATH").unwrap()
+        prerequisite::path()
     );
     Command::new("bash")
         .args(["-c", &format!("exec 2>&1; {command}")])
@@ -155,6 +155,7 @@ fn sample_scenario_runs() {
 /// The example would take hours. With a budget of 0 s it is planned, sharded and merged without
 /// starting a run.
 fn sample_campaign_shards_and_merges() {
+    prerequisite::python();
     let campaign = toml(include_str!("../../../docs/campaigns.md"));
     let campaign = campaign
         .replace("\"2h\"", "\"0s\"")

@@ -1,8 +1,9 @@
 //! What tests need from the machine. Each function here ends the current test, which is then
 //! reported as ignored, if its prerequisite is missing.
 
-use crate::stderr;
+use crate::{stderr, stdout};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::LazyLock;
 
 /// The payload with which a test unwinds if it lacks a prerequisite. It holds the reason.
@@ -18,14 +19,14 @@ pub(crate) fn missing(name: &str, reason: &str) -> ! {
         !required.any(|one| one == name || one == "all"),
         "ORDEAL_REQUIRE lists {name}, but it is missing: {reason}"
     );
-    let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
+    let reason = reason.trim().lines().last().unwrap_or_default();
     std::panic::resume_unwind(Box::new(Missing(format!("needs {name}: {reason}"))))
 }
 
 /// Requires the namespaces of a sandbox. The runner does this for every test with a cluster.
 pub(crate) fn namespaces() {
     static ERROR: LazyLock<Option<String>> = LazyLock::new(|| {
-        let mut command = std::process::Command::new("unshare");
+        let mut command = Command::new("unshare");
         if !nix::unistd::geteuid().is_root() {
             command.arg("--map-root-user");
         }
@@ -48,13 +49,12 @@ pub(crate) fn root() {
 
 /// Requires simulated disks.
 pub(crate) fn fuse() {
-    device("fuse", "/dev/fuse");
-}
-
-/// Requires that this user can open the device at `path`.
-pub(crate) fn device(name: &str, path: &str) {
-    if let Err(error) = std::fs::File::options().read(true).write(true).open(path) {
-        missing(name, &format!("cannot open {path}: {error}"));
+    if let Err(error) = std::fs::File::options()
+        .read(true)
+        .write(true)
+        .open("/dev/fuse")
+    {
+        missing("fuse", &format!("cannot open /dev/fuse: {error}"));
     }
 }
 
@@ -68,6 +68,26 @@ pub(crate) fn program(name: &str) -> PathBuf {
 
 pub(crate) fn python() {
     program("python3");
+}
+
+/// Returns the `PATH` for programs under test. If `python3` is a version manager's shim, which
+/// takes ten times as long to start, the directory of the interpreter comes first.
+pub(crate) fn path() -> &'static str {
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        let path = std::env::var("PATH").unwrap_or_default();
+        let mut python = Command::new("python3");
+        let printed = python
+            .args(["-c", "import sys; print(sys.executable)"])
+            .output();
+        let printed = printed.as_ref().map(stdout).unwrap_or_default();
+        match printed.rsplit_once('/') {
+            Some((directory, _)) if !path.split(':').any(|it| it == directory) => {
+                format!("{directory}:{path}")
+            }
+            _ => path,
+        }
+    });
+    &PATH
 }
 
 /// Requires the example `name` of this package, and returns its path. Cargo builds examples for a

@@ -9,9 +9,8 @@ use std::path::PathBuf;
 use std::process::Output;
 
 tests! {
-    old_keys_get_protocol_1_everywhere: Cluster(5),
-    new_keys_get_protocol_2_everywhere: Cluster(5),
-    explicit_protocol_overrides_the_key_names: Cluster(5),
+    old_keys_get_protocol_1_everywhere: Cluster(12),
+    new_keys_get_protocol_2_everywhere: Cluster(12),
 }
 
 /// A client that appends each request to the file in its argument. It ignores the node, and every
@@ -141,13 +140,11 @@ fn assert_protocol_persists(keys: &str, names: Names) {
 
 fn old_keys_get_protocol_1_everywhere() {
     assert_protocol_persists(OLD_KEYS, VERSION_1);
+    // An explicit version overrides the names of the keys.
+    Recorder::new(&format!("{OLD_KEYS}\nprotocol = 2")).run(VERSION_2);
 }
 
 fn new_keys_get_protocol_2_everywhere() {
     assert_protocol_persists(NEW_KEYS, VERSION_2);
-}
-
-fn explicit_protocol_overrides_the_key_names() {
     Recorder::new(&format!("{NEW_KEYS}\nprotocol = 1")).run(VERSION_1);
-    Recorder::new(&format!("{OLD_KEYS}\nprotocol = 2")).run(VERSION_2);
 }

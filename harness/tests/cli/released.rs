@@ -4,7 +4,12 @@
 //! target, a workload mix, a campaign file and its campaign directory. Reports, logs and node data
 //! are left out, and one absolute path was made relative. Never edit or regenerate these files. The
 //! run directory of f1a2ae0 is `../runs/earlier`.
+//!
+//! `../released/e3926801` holds, with the same omissions, a run of a target with roles, a target
+//! that was converted from a compose file with its image and a plan, and a killed run of an
+//! external cluster. The paths of the image and of the executable were made relative.
 
+use crate::{ordeal, prerequisite};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -18,28 +23,33 @@ tests! {
     stored_plans_are_written_back_unchanged,
     generated_target_passes_the_client_check: Cluster(3),
     workload_file_gives_the_same_mix,
+    targets_with_roles_and_images_give_the_same_plans,
+    undo_log_of_a_killed_run_is_replayed,
     campaign_file_continues_its_stored_runs,
     finished_campaign_resumes_and_merges_without_new_runs,
 }
 
-/// The stored runs and their exit codes.
-const RUNS: [(&str, i32); 3] = [
-    ("valid-run", 0),
-    ("violated-run", 1),
+/// The stored runs: their release, their directory and their exit code.
+const RUNS: [(&str, &str, i32); 4] = [
+    ("e5442589", "valid-run", 0),
+    ("e5442589", "violated-run", 1),
     (
+        "e5442589",
         "campaign/cases/raft-register-kill-cas_result_guessed-1-1c7c522cc916325f/runs/\
          20261226T040854Z-raft-register-1",
         1,
     ),
+    ("e3926801", "roles-run", 1),
 ];
 
 /// A scratch copy of the originals.
 struct Originals(TempDir);
 
 impl Originals {
-    fn copy() -> Self {
+    fn copy(release: &str) -> Self {
         let directory = TempDir::with_prefix("ordeal-test-").unwrap();
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/e5442589/.");
+        let source =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/released/{release}/."));
         let mut copy = Command::new("cp");
         copy.arg("-r").arg(source).arg(directory.path());
         assert!(copy.status().unwrap().success());
@@ -49,8 +59,11 @@ impl Originals {
     /// Runs ordeal in the copy, asserts its exit code, and returns its standard output.
     #[track_caller]
     fn ordeal(&self, args: &[&str], exit_code: i32) -> String {
-        let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-            .args(args)
+        let output = ordeal(args)
+            .env("ORDEAL_CACHE_DIR", self.0.path().join("cache"))
+            // The commands of the external cluster act on this directory.
+            .env("FILES", self.0.path().join("state"))
+            .env("ORDEAL_STATE_DIR", self.0.path().join("approvals"))
             .current_dir(self.0.path())
             .stdin(Stdio::null())
             .output()
@@ -95,8 +108,8 @@ fn assert_extends(new: &Value, old: &Value, path: &str) {
 }
 
 fn rechecked_runs_keep_every_verdict_field() {
-    let originals = Originals::copy();
-    for (run, exit_code) in RUNS {
+    for (release, run, exit_code) in RUNS {
+        let originals = Originals::copy(release);
         let stored = originals.read(&format!("{run}/verdict.json"));
         let checked = originals.ordeal(&["check", "--json", run], exit_code);
         let checked: Value = serde_json::from_str(&checked).unwrap();
@@ -106,8 +119,8 @@ fn rechecked_runs_keep_every_verdict_field() {
 }
 
 fn stored_runs_can_be_reported_and_exported() {
-    let originals = Originals::copy();
-    for (run, _) in RUNS {
+    for (release, run, _) in RUNS {
+        let originals = Originals::copy(release);
         originals.ordeal(&["report", run], 0);
         for report in ["report.html", "summary.md", "junit.xml"] {
             let text = originals.read(&format!("{run}/{report}"));
@@ -120,8 +133,9 @@ fn stored_runs_can_be_reported_and_exported() {
 }
 
 fn stored_plans_are_written_back_unchanged() {
-    let originals = Originals::copy();
-    for (run, _) in RUNS {
+    prerequisite::python();
+    for (release, run, _) in RUNS {
+        let originals = Originals::copy(release);
         let mut stored: toml::Table = originals.read(&format!("{run}/plan.toml")).parse().unwrap();
         // A run records the backend that it used. A dry run has not chosen one.
         stored.remove("network_used");
@@ -131,11 +145,12 @@ fn stored_plans_are_written_back_unchanged() {
 }
 
 fn generated_target_passes_the_client_check() {
-    Originals::copy().ordeal(&["target", "check", "./kv"], 0);
+    prerequisite::python();
+    Originals::copy("e5442589").ordeal(&["target", "check", "./kv"], 0);
 }
 
 fn workload_file_gives_the_same_mix() {
-    let originals = Originals::copy();
+    let originals = Originals::copy("e5442589");
     let plan = originals.ordeal(&["run", "--workload", "mix.toml", "--dry-run"], 0);
     let plan: toml::Table = plan.parse().unwrap();
     let stored: toml::Table = originals.read("valid-run/plan.toml").parse().unwrap();
@@ -143,7 +158,7 @@ fn workload_file_gives_the_same_mix() {
 }
 
 fn campaign_file_continues_its_stored_runs() {
-    let originals = Originals::copy();
+    let originals = Originals::copy("e5442589");
     let (stored, results) = (originals.read("campaign/cases.jsonl"), originals.0.path());
     fs::create_dir_all(results.join("results/campaigns")).unwrap();
     let moved = results.join("results/campaigns/nightly");
@@ -154,11 +169,53 @@ fn campaign_file_continues_its_stored_runs() {
 }
 
 fn finished_campaign_resumes_and_merges_without_new_runs() {
-    let originals = Originals::copy();
+    let originals = Originals::copy("e5442589");
     let journal = originals.read("campaign/journal.jsonl");
     originals.ordeal(&["campaign", "campaign"], 1);
     assert_eq!(originals.read("campaign/journal.jsonl"), journal);
     originals.ordeal(&["merge", "campaign"], 1);
     let page = originals.read("merged/index.html");
     assert!(page.contains("raft-register-kill-cas_result_guessed-1"));
+}
+
+fn targets_with_roles_and_images_give_the_same_plans() {
+    prerequisite::python();
+    if std::env::consts::ARCH != "x86_64" {
+        prerequisite::missing("x86_64", "the stored image has this architecture");
+    }
+    let originals = Originals::copy("e3926801");
+    let directory = format!("{}/", originals.0.path().canonicalize().unwrap().display());
+    let system = |plan: &str| plan.parse::<toml::Table>().unwrap()["system"].clone();
+    for (target, plan) in [
+        ("./roles", "roles-run/plan.toml"),
+        ("./image", "image-plan.toml"),
+    ] {
+        let stored = system(&originals.read(plan));
+        for source in [&["--target", target][..], &[plan]] {
+            let written = originals.ordeal(&[&["run", "--dry-run"], source].concat(), 0);
+            assert_eq!(
+                system(&written.replace(&directory, "").replace("image/../", "")),
+                stored,
+                "{source:?}"
+            );
+        }
+    }
+}
+
+fn undo_log_of_a_killed_run_is_replayed() {
+    prerequisite::python();
+    let originals = Originals::copy("e3926801");
+    let active = ["a.down", "b.marked"].map(|name| originals.0.path().join("state").join(name));
+    assert!(active.iter().all(|file| file.exists()));
+    let healed = originals.ordeal(&["heal", "killed-run", "--yes"], 0);
+    // The log's third fault was healed before the run was killed.
+    assert_eq!(healed.lines().count(), 2, "{healed}");
+    assert!(!active.iter().any(|file| file.exists()), "{healed}");
+    assert_eq!(
+        originals
+            .ordeal(&["heal", "killed-run", "--yes"], 0)
+            .matches("healed")
+            .count(),
+        0
+    );
 }

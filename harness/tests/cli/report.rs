@@ -1,6 +1,7 @@
 //! The HTML report of a violation, in a real browser if one is installed.
 
 use crate::browser::Page;
+use crate::serve::assert_browser_filters_and_compares;
 use crate::{ordeal, stderr};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
@@ -10,15 +11,16 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 tests! {
-    large_report_opens_quickly_with_every_operation: Cluster(5),
-    narrow_screen_needs_no_horizontal_scrolling,
+    pages_work_in_a_browser: Waiting(20),
+    large_report_opens_and_zooms_quickly: Benchmark(),
     report_names_the_stale_read_and_its_fault,
 }
 
 /// The maximum CPU time to open a report.
 const OPEN_MAX: Duration = Duration::from_secs(2);
-/// The number of synthetic operations that a large report adds to the recorded run.
-const MANY: u64 = 100_000;
+/// The number of synthetic operations that a large report adds to the recorded run. It is more than
+/// a report keeps in memory for its static drawings.
+const MANY: u64 = 26_000;
 /// The number of workers that take turns at the synthetic operations.
 const WORKERS: u64 = 20;
 
@@ -120,20 +122,34 @@ const BOXES: &str = "(lane) => new Promise((done) => {
   step();
 })";
 
-fn large_report_opens_quickly_with_every_operation() {
-    let mut page = Page::open(1280, 900);
-    let run = Run::with(MANY);
-    let file = run.report();
-    let took = page.visit(&file);
+fn large_report_opens_and_zooms_quickly() {
+    let (mut page, run) = (Page::open(), Run::with(100_000));
+    page.reset(1280, 900);
+    let took = page.visit(&run.report());
     assert!(took < OPEN_MAX, "open after {took:?}");
-    let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
-    assert!(shown.as_u64().unwrap() > MANY, "{shown}");
     let before = page.cpu_time();
     page.run(&format!("({ZOOM})({FRAMES})"));
     let frame = (page.cpu_time() - before) / FRAMES;
     assert!(frame < FRAME_MAX, "{frame:?} a frame");
     println!("open after {took:?} of work, {frame:?} a frame");
-    let lane = search_operations(&mut page);
+}
+
+/// Tests all pages in one browser, which is slow to start.
+fn pages_work_in_a_browser() {
+    let mut page = Page::open();
+    assert_large_report_has_every_operation(&mut page);
+    assert_narrow_screen_needs_no_horizontal_scrolling(&mut page);
+    assert_browser_filters_and_compares(&mut page);
+}
+
+fn assert_large_report_has_every_operation(page: &mut Page) {
+    let run = Run::with(MANY);
+    let file = run.report();
+    page.reset(1280, 900);
+    page.visit(&file);
+    let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
+    assert!(shown.as_u64().unwrap() > MANY, "{shown}");
+    let lane = search_operations(page);
     page.run("document.forms.search.reset(); new Promise((done) => setTimeout(done, 50))");
     let seen = page.run(&format!("({BOXES})({lane})"));
     let expected = seen["width"].as_f64().unwrap() / 11.6;
@@ -194,8 +210,8 @@ const SIDEWAYS: &str = "[document.documentElement, ...document.querySelectorAll(
     || ['auto', 'scroll'].includes(getComputedStyle(one).overflowX)))
   .map((one) => `${one.tagName} ${one.id} ${one.className}: ${one.scrollWidth}`)";
 
-fn narrow_screen_needs_no_horizontal_scrolling() {
-    let mut page = Page::open(360, 740);
+fn assert_narrow_screen_needs_no_horizontal_scrolling(page: &mut Page) {
+    page.reset(360, 740);
     let run = Run::with(0);
     let file = run.report();
     page.visit(&file);

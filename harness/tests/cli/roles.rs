@@ -2,41 +2,28 @@
 //! nodes. `tests/layered` is the system under test.
 
 use crate::leaks::processes_of;
-use crate::{Results, finding, ordeal, prerequisite, stderr, transcript};
+use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
 tests! {
-    scenario_uses_every_declaration: Cluster(5),
-    custom_fault_is_a_nemesis_and_replays: Cluster(5),
+    scenario_uses_every_declaration: Cluster(10),
+    custom_fault_is_a_nemesis_and_is_stored,
     log_pattern_and_digests_fail_a_run: Cluster(5),
     python_sdk_assertion_is_reported_with_its_location: Cluster(5),
     campaign_reports_rust_sdk_assertions: Cluster(5),
     wrong_declarations_are_rejected_with_their_key,
-    failing_commands_are_errors_and_not_verdicts: Cluster(5),
-    one_group_fails_over_while_the_other_keeps_its_leader: Cluster(5),
-    target_check_runs_the_recovery_step: Cluster(5),
-    custom_fault_lasts_until_its_heal_command_ends: Cluster(5),
-    idle_disk_requests_a_snapshot_only_from_the_admin_role: Cluster(5),
+    failing_commands_are_errors_and_not_verdicts: Cluster(15),
+    one_group_fails_over_while_the_other_keeps_its_leader: Cluster(8),
+    commands_of_faults_run_in_their_role_and_time: Cluster(10),
 }
-
-/// The flags of a run that only starts the cluster and sends a few requests.
-const SHORT: [&str; 8] = [
-    "--nemesis",
-    "none",
-    "--time",
-    "2s",
-    "--concurrency",
-    "2",
-    "--rate",
-    "40",
-];
 
 /// Copies the directory `from` of this package into `results`, with text replaced in its
 /// `target.toml`. Returns the copy's path.
 fn copy(results: &Results, from: &str, changes: &[(&str, &str)]) -> String {
+    prerequisite::python();
     let to = results.path().join("target");
     fs::create_dir_all(&to).unwrap();
     let files = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -62,17 +49,7 @@ fn run_layered(results: &Results, changes: &[(&str, &str)], flags: &[&str]) -> O
 
 /// Writes a scenario with these `steps`, and returns its path.
 fn scenario(results: &Results, steps: &[&str]) -> String {
-    let steps = steps
-        .iter()
-        .map(|step| format!("[[scenario.step]]\n{}\n", step.replace("; ", "\n")));
-    let head = "rate = 60\nconcurrency = 3\n[scenario]\nname = 's'\nsummary = 's'\n";
-    let path = results.path().join("scenario.toml");
-    fs::write(&path, head.to_owned() + &steps.collect::<String>()).unwrap();
-    path.display().to_string()
-}
-
-fn assert_exit(output: &Output, code: i32) {
-    assert_eq!(output.status.code(), Some(code), "{}", transcript(output));
+    results.write_scenario("rate = 60\nconcurrency = 3\nwarm_up = '0s'", steps)
 }
 
 fn first_anomaly(results: &Results) -> Value {
@@ -84,8 +61,8 @@ fn scenario_uses_every_declaration() {
     let plan = scenario(
         &results,
         &[
-            "inject = 'read-only store'; for = '500ms'",
-            "wait = '700ms'",
+            "inject = 'read-only store'",
+            "heal = 'all'",
             "inject = 'failpoint n1'; as = 'failpoint'",
             "wait = 'down n1'",
             "heal = 'failpoint'",
@@ -94,13 +71,13 @@ fn scenario_uses_every_declaration() {
             "inject = 'partition proxy | store'; as = 'cut'",
             "heal = 'cut'",
             "inject = 'kill one of proxy'",
-            "wait = 'ok 60'; within = '20s'",
+            "wait = 'ok 60'",
             "heal = 'all'",
             "wait = 'serves $proxy'",
         ],
     );
     let target = copy(&results, "tests/layered", &[]);
-    assert_exit(&results.run(&[&plan, "--target", &target]), 0);
+    results.assert_exit(&results.run(&[&plan, "--target", &target]), 0);
     let verdict = results.verdict();
     let counts = &finding(&verdict, "events")["details"]["counts"];
     // The upgrade restarts the only store, which therefore founds its group again.
@@ -119,33 +96,18 @@ fn scenario_uses_every_declaration() {
     assert!(results.latest("shared/bootstrapped-by-n1").exists());
     assert!(!Path::new("/tmp/layered-n1").exists());
     let rechecked = ordeal(&["check"]).arg(results.latest("")).output().unwrap();
-    assert_exit(&rechecked, 0);
+    results.assert_exit(&rechecked, 0);
 }
 
-fn custom_fault_is_a_nemesis_and_replays() {
+fn custom_fault_is_a_nemesis_and_is_stored() {
     let results = Results::new();
-    let flags = [
-        "--nemesis",
-        "read-o",
-        "--fault-duration",
-        "500ms",
-        "--time",
-        "4s",
-        "--concurrency",
-        "2",
-    ];
-    assert_exit(&run_layered(&results, &[], &flags), 0);
-    assert!(results.has_proof("command"));
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
-    assert!(
-        plan.contains("fault = \"custom read-only one of store\""),
-        "{plan}"
-    );
-    let again = ordeal(&["run", "--dry-run"])
-        .arg(results.latest("plan.toml"))
-        .output()
-        .unwrap();
-    assert!(transcript(&again).contains("custom read-only one of store"));
+    let planned = run_layered(&results, &[], &["--nemesis", "read-o", "--dry-run"]);
+    let fault = "fault = \"custom read-only one of store\"";
+    assert!(stdout(&planned).contains(fault), "{}", transcript(&planned));
+    let plan = results.path().join("plan.toml");
+    fs::write(&plan, planned.stdout).unwrap();
+    let again = ordeal(&["run", "--dry-run"]).arg(plan).output().unwrap();
+    assert!(stdout(&again).contains(fault), "{}", transcript(&again));
 }
 
 fn log_pattern_and_digests_fail_a_run() {
@@ -154,8 +116,9 @@ fn log_pattern_and_digests_fail_a_run() {
         ("bug=digest", "diverged_state"),
     ] {
         let results = Results::new();
-        let flags = [&SHORT[..], &["--option", bug, "--stop-on-violation"]].concat();
-        assert_exit(&run_layered(&results, &[], &flags), 1);
+        let plan = scenario(&results, &["wait = 'ok 30'"]);
+        let flags = [&plan, "--option", bug, "--stop-on-violation"];
+        results.assert_exit(&run_layered(&results, &[], &flags), 1);
         assert_eq!(first_anomaly(&results)["kind"], kind);
         assert_eq!(results.verdict()["consistency"]["validity"], "valid");
     }
@@ -171,9 +134,13 @@ fn python_sdk_assertion_is_reported_with_its_location() {
     let results = Results::new();
     let server = "\"python3\", \"{dir}/server.py\"";
     let own = server.replace("python3", &python);
-    let flags = [&SHORT[..], &["--option", "bug=sdk"]].concat();
+    let flags = [
+        &scenario(&results, &["wait = 'ok 60'"]),
+        "--option",
+        "bug=sdk",
+    ];
     let output = run_layered(&results, &[(server, &own), (server, &own)], &flags);
-    assert_exit(&output, 1);
+    results.assert_exit(&output, 1);
     assert_eq!(first_anomaly(&results)["key"], "the cache holds one key");
     assert!(
         transcript(&output).contains("server.py:"),
@@ -189,9 +156,15 @@ fn campaign_reports_rust_sdk_assertions() {
         "count = 1\nsidecars.sdk.command = ['{}']",
         sidecar.display()
     );
-    let flags = [&SHORT[..], &["--runs", "2", "--jobs", "1"]].concat();
+    let flags = [
+        &scenario(&results, &["wait = 'ok 30'"]),
+        "--runs",
+        "2",
+        "--jobs",
+        "1",
+    ];
     let output = run_layered(&results, &[("count = 1", &key)], &flags);
-    assert_exit(&output, 1);
+    results.assert_exit(&output, 1);
     for expected in [
         "\"the queue starts empty\" (harness/examples/asserting_sidecar.rs:",
         "2 of 2 runs: the sidecar started",
@@ -229,8 +202,8 @@ fn wrong_declarations_are_rejected_with_their_key() {
         ("\"^no\"", "\"x*\""),
     ];
     let messages = cases.map(|change| {
-        let output = run_layered(&results, &[change], &SHORT);
-        assert_exit(&output, 64);
+        let output = run_layered(&results, &[change], &["--nemesis", "none"]);
+        results.assert_exit(&output, 64);
         stderr(&output).replace(&results.path().display().to_string(), "DIR")
     });
     assert!(!results.path().join("runs").exists());
@@ -238,50 +211,53 @@ fn wrong_declarations_are_rejected_with_their_key() {
 }
 
 fn failing_commands_are_errors_and_not_verdicts() {
-    let timeouts = (
-        "[logs]",
-        "[timeouts]\ncommand = '1s'\nstartup = '6s'\n[logs]",
-    );
-    let hangs = ("inject = [\"bash\",", "inject = ['sh', '-c', 'sleep 100',");
-    for (change, flags, key) in [
+    let never_ready = [
+        ("ready = [\"bash\"", "ready = ['false'"),
+        ("[logs]", "[timeouts]\nstartup = '2s'\n[logs]"),
+    ];
+    let hangs = [
+        ("inject = [\"bash\",", "inject = ['sh', '-c', 'sleep 100',"),
+        ("[logs]", "[timeouts]\ncommand = '3s'\n[logs]"),
+    ];
+    for (changes, step, key) in [
+        (&never_ready[..], "wait = 'ok 30'", "roles.store.ready"),
         (
-            ("ready = [\"bash\"", "ready = ['false'"),
-            "--nemesis=none",
-            "roles.store.ready",
+            &hangs,
+            "inject = 'read-only store'",
+            "faults.read-only.inject",
         ),
-        (hangs, "--nemesis=read-only", "faults.read-only.inject"),
         (
-            ("compact = [\"bash\"", "compact = ['false'"),
-            "--nemesis=compact",
+            &[("compact = [\"bash\"", "compact = ['false'")],
+            "admin = 'compact all'",
             "admin.compact",
         ),
         (
-            ("wc -l <", "echo"),
-            "--nemesis=upgrade",
+            &[("wc -l <", "echo")],
+            "inject = 'upgrade all'",
             "roles.store.recover",
         ),
         (
-            ("\"none\", ", "\"garbage\", "),
-            "--nemesis=none",
+            &[("\"none\", ", "\"garbage\", ")],
+            "wait = 'ok 30'",
             "malformed assertion",
         ),
     ] {
         let results = Results::new();
-        let timing = [
-            "--time",
-            "4s",
-            "--fault-duration",
-            "500ms",
-            "--concurrency",
-            "1",
-            flags,
-        ];
-        let output = run_layered(&results, &[change, timeouts], &timing);
-        assert_exit(&output, 70);
+        let output = run_layered(&results, changes, &[&scenario(&results, &[step])]);
+        results.assert_exit(&output, 70);
         assert!(stderr(&output).contains(key), "{}", transcript(&output));
         assert!(!results.latest("verdict.json").exists());
         assert!(processes_of(results.path()).is_empty());
     }
+
+    // `target check` runs the recovery step too.
+    let results = Results::new();
+    let target = copy(&results, "tests/layered", &[("wc -l <", "false")]);
+    let mut command = ordeal(&["target", "check", &target]);
+    let output = command.env("TMPDIR", results.path()).output().unwrap();
+    results.assert_exit(&output, 70);
+    let message = transcript(&output);
+    assert!(message.contains("roles.store.recover"), "{message}");
 }
 
 fn one_group_fails_over_while_the_other_keeps_its_leader() {
@@ -310,13 +286,13 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
         &[
             "let = 'old'; is = '$leader of b'",
             "inject = 'kill leader of b'",
-            "wait = 'leader is not $old'; within = '10s'",
-            "wait = 'ok 100'; within = '20s'",
+            "wait = 'leader is not $old'",
+            "wait = 'ok 100'",
             "heal = 'all'",
-            "wait = 'caught-up $old'; within = '10s'",
+            "wait = 'caught-up $old'",
         ],
     );
-    assert_exit(
+    results.assert_exit(
         &results.run(&[&plan, "--target", &target.display().to_string()]),
         0,
     );
@@ -331,52 +307,38 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
     );
 }
 
-fn target_check_runs_the_recovery_step() {
+fn commands_of_faults_run_in_their_role_and_time() {
+    prerequisite::fuse();
     let results = Results::new();
-    let target = copy(&results, "tests/layered", &[("wc -l <", "false")]);
-    let mut command = ordeal(&["target", "check", &target]);
-    let output = command.env("TMPDIR", results.path()).output().unwrap();
-    assert_exit(&output, 70);
-    let message = transcript(&output);
-    assert!(message.contains("roles.store.recover"), "{message}");
-}
-
-fn custom_fault_lasts_until_its_heal_command_ends() {
-    let results = Results::new();
-    let slow = (
-        "heal = [\"bash\"",
-        "heal = ['sh', '-c', 'sleep 2; exec \"$@\"', 'sh', 'bash'",
-    );
-    let plan = scenario(
-        &results,
-        &[
-            "inject = 'read-only store'",
-            "heal = 'all'",
-            "wait = 'ok 50'",
-        ],
-    );
-    assert_exit(&run_layered(&results, &[slow], &[&plan]), 0);
-    let course = fs::read_to_string(results.latest("course.json")).unwrap();
-    let course: Value = serde_json::from_str(&course).unwrap();
-    let injected = course["faults"][0]["window_ns"][0].as_u64().unwrap();
-    let last_heal = course["phases"]["last_heal"].as_u64().unwrap();
-    assert!(last_heal - injected >= 2_000_000_000, "{course}");
-}
-
-fn idle_disk_requests_a_snapshot_only_from_the_admin_role() {
-    let results = Results::new();
-    let snapshot = "snapshot = ['touch', '{shared}/snapshot-{host}']\ncompact =";
     let changes = [
+        (
+            "heal = [\"bash\"",
+            "heal = ['sh', '-c', 'sleep 2; exec \"$@\"', 'sh', 'bash'",
+        ),
         ("disk = \"the store ignores errors\"", ""),
-        ("compact =", snapshot),
+        (
+            "compact =",
+            "snapshot = ['sh', '-c', 'touch {shared}/snapshot-{host}; sync {data}/log']\ncompact =",
+        ),
     ];
-    let plan = scenario(
-        &results,
-        &["inject = 'disk all: slow-fsync 5ms'; for = '2s'"],
-    );
-    let target = copy(&results, "tests/layered", &changes);
-    let output = results.run(&[&plan, "--target", &target]);
+    let steps = [
+        "inject = 'disk all: slow-fsync 5ms'",
+        "wait = '1s'",
+        "heal = 'all'",
+        "inject = 'read-only store'",
+        "heal = 'all'",
+        "wait = 'ok 30'",
+    ];
+    let output = run_layered(&results, &changes, &[&scenario(&results, &steps)]);
+    results.assert_exit(&output, 0);
+    assert!(results.has_proof("command"));
+    // A fault on an idle disk requests a snapshot, but only from the role that has admin commands.
     let requested =
         ["n1", "n2", "n3"].map(|node| results.latest(&format!("shared/snapshot-{node}")).exists());
     assert_eq!(requested, [false, false, true], "{}", transcript(&output));
+    // A custom fault lasts until its heal command ends.
+    let course = results.json("course.json");
+    let injected = course["faults"][1]["window_ns"][0].as_u64().unwrap();
+    let last_heal = course["phases"]["last_heal"].as_u64().unwrap();
+    assert!(last_heal - injected >= 2_000_000_000, "{course}");
 }

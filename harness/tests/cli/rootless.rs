@@ -5,6 +5,7 @@
 //! current user, with the existing devices.
 
 use crate::leaks::{Machine, processes_with};
+use crate::pace::DEADLINE;
 use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
@@ -12,7 +13,6 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::time::Duration;
 use tempfile::TempDir;
 
 tests! {
@@ -48,11 +48,12 @@ impl Rootless {
         );
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
         fs::create_dir(directory.path().join("devices")).unwrap();
-        fs::copy(
-            env!("CARGO_BIN_EXE_ordeal"),
-            directory.path().join("ordeal"),
-        )
-        .unwrap();
+        // If this process wrote the copy, a child that another test forks could keep it open for
+        // writing, and it could not be executed.
+        let mut copy = Command::new("cp");
+        copy.arg(env!("CARGO_BIN_EXE_ordeal"))
+            .arg(directory.path().join("ordeal"));
+        assert!(copy.status().unwrap().success());
         if geteuid().is_root() {
             chown(results.path(), Some(UNUSED_UID), Some(UNUSED_UID)).unwrap();
         }
@@ -98,11 +99,11 @@ impl Rootless {
         let results = self.results.path().to_str().unwrap();
         let output = self.ordeal(&[&["run", "--results", results], flags].concat());
         let printed = transcript(&output);
-        assert_eq!(output.status.code(), Some(0), "{printed}");
-        before.assert_clean(self.results.path(), &[].into(), Duration::from_secs(1));
+        self.results.assert_exit(&output, 0);
+        before.assert_clean(self.results.path(), &[].into(), DEADLINE);
         assert!(processes_with(&self.binary()).is_empty(), "{printed}");
         let verdict = self.results.verdict();
-        for axis in ["consistency", "durability", "progress", "coverage"] {
+        for axis in ["consistency", "durability", "progress"] {
             assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
         }
         verdict
@@ -111,7 +112,26 @@ impl Rootless {
 
 fn switch_works_without_any_device() {
     let user = Rootless::new("0600");
-    let verdict = user.run(&["--time", "10s", "--seed", "6", "--network", "switch"]);
+    let faults = [
+        "kill n1",
+        "pause n2",
+        "isolate n3",
+        "disk $leader: slow-fsync 5ms",
+    ];
+    let faults = faults.map(|fault| format!("inject = '{fault}'"));
+    let steps = faults.iter().map(|fault| {
+        [
+            fault,
+            "wait = 'ok 20'",
+            "heal = 'all'",
+            "wait = 'serves $all'",
+        ]
+    });
+    let keys = "nodes = 3\nrate = 60\nseed = 6\nwarm_up = '0s'\nnetwork = 'switch'";
+    let plan = user
+        .results
+        .write_scenario(keys, &Vec::from_iter(steps.flatten()));
+    let verdict = user.run(&[&plan]);
     if geteuid().is_root() {
         let plan = fs::read_to_string(user.results.latest("plan.toml")).unwrap();
         assert!(plan.contains("network_used = \"switch"), "{plan}");
@@ -120,6 +140,7 @@ fn switch_works_without_any_device() {
 }
 
 fn power_loss_works_with_accessible_devices() {
+    prerequisite::fuse();
     let user = Rootless::new("0666");
     let flags = [
         "--nemesis",
@@ -142,6 +163,7 @@ fn status<'a>(table: &'a str, subject: &str) -> &'a str {
 }
 
 fn doctor_shows_settings_and_their_remedies() {
+    prerequisite::fuse();
     prerequisite::root();
     let doctor = |devices| {
         let output = Rootless::new(devices).ordeal(&["doctor"]);

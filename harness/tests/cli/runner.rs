@@ -1,8 +1,9 @@
 //! The test runner: libtest's command line and output, a limit on concurrent clusters, and tests
 //! that are ignored at run time because they lack a prerequisite.
 //!
-//! The names of tests that start a real cluster begin with `[cluster]`, and those of slow tests
-//! with `[slow]`. So `--list '[cluster]'` lists the real clusters of the default suite.
+//! The output and the filters see a test's [`Kind`] as a prefix of its name: `[cluster]`,
+//! `[server]`, `[slow]` or `[benchmark]`. So `--list '[cluster]'` lists the real clusters of the
+//! default suite.
 
 use crate::prerequisite::{self, Missing};
 use clap::Parser;
@@ -14,9 +15,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The number of tests that may have a cluster at the same time. Clusters are mostly idle, but they
-/// have deadlines.
-const CLUSTERS_MAX: usize = 4;
+/// The number of tests that may have a cluster at the same time. Clusters are mostly idle, so about
+/// this many keep two cores busy. A slow test has a larger cluster, and counts twice.
+const CLUSTERS_MAX: usize = 8;
 
 /// Declares the tests of a module. A function that is not listed is reported as dead code.
 ///
@@ -38,13 +39,43 @@ macro_rules! tests {
 pub(crate) enum Kind {
     /// Starts no real cluster.
     Plain,
+    /// Starts no real cluster, but spends about this many seconds waiting.
+    Waiting(u32),
     /// Starts real clusters, one at a time, and takes about this many seconds. The longest tests
     /// start first.
     Cluster(u32),
+    /// Like `Cluster`, for a built-in system whose server may not be installed.
+    Server(u32),
     /// Like `Cluster`, but runs only with `--ignored` or `--include-ignored`, for this reason.
     Slow(&'static str),
     /// Like `Slow`, and no other cluster runs at the same time.
     SlowAlone(&'static str),
+    /// Asserts a speed. It runs alone, and only with `--bench`.
+    Benchmark(),
+}
+
+impl Kind {
+    /// Returns the expected duration.
+    fn seconds(self) -> u32 {
+        match self {
+            Kind::Plain => 0,
+            Kind::Waiting(seconds) | Kind::Cluster(seconds) | Kind::Server(seconds) => seconds,
+            Kind::Slow(_) => u32::MAX - 1,
+            Kind::SlowAlone(_) | Kind::Benchmark() => u32::MAX,
+        }
+    }
+
+    /// Returns the prefix of the test's name, and the number of slots that it takes in its lane.
+    fn label_and_slots(self) -> (&'static str, usize) {
+        match self {
+            Kind::Plain | Kind::Waiting(_) => ("", 1),
+            Kind::Cluster(_) => ("cluster", 1),
+            Kind::Server(_) => ("server", 1),
+            Kind::Slow(_) => ("slow", 2),
+            Kind::SlowAlone(_) => ("slow", CLUSTERS_MAX),
+            Kind::Benchmark() => ("benchmark", CLUSTERS_MAX),
+        }
+    }
 }
 
 /// An entry of [`tests!`].
@@ -65,7 +96,7 @@ impl Test {
         let (kind, body) = (self.kind, self.body);
         let thread = std::thread::Builder::new().name(self.name().to_owned());
         let thread = thread.spawn(move || {
-            if !matches!(kind, Kind::Plain) {
+            if !matches!(kind, Kind::Plain | Kind::Waiting(_) | Kind::Benchmark()) {
                 prerequisite::namespaces();
             }
             body();
@@ -154,14 +185,11 @@ impl Options {
 /// Runs the tests that the command line selects. Tests with clusters mostly wait and plain tests
 /// compute, so each kind has its own lane, and the lanes run side by side.
 pub(crate) fn run(modules: &[&'static [Test]]) -> ExitCode {
-    let options = Options::parse();
+    let mut options = Options::parse();
     let mut tests: Vec<&Test> = modules.iter().copied().flatten().collect();
-    tests.sort_by_key(|test| match test.kind {
-        Kind::SlowAlone(_) => Reverse(u32::MAX),
-        Kind::Slow(_) => Reverse(u32::MAX - 1),
-        Kind::Cluster(seconds) => Reverse(seconds),
-        Kind::Plain => Reverse(0),
-    });
+    let is_bench = std::mem::take(&mut options.libtest.bench);
+    tests.retain(|test| matches!(test.kind, Kind::Benchmark()) == is_bench);
+    tests.sort_by_key(|test| Reverse(test.kind.seconds()));
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let mut lanes = [(Lane::new(cores), 0..), (Lane::new(CLUSTERS_MAX), 0..)];
     let mut arguments = options.libtest.clone();
@@ -170,11 +198,10 @@ pub(crate) fn run(modules: &[&'static [Test]]) -> ExitCode {
     (arguments.filter, arguments.skip, arguments.exact) = (None, Vec::new(), true);
     let mut trials = Vec::new();
     for test in tests {
-        let (label, lane, slots, slow) = match test.kind {
-            Kind::Plain => ("", 0, 1, None),
-            Kind::Cluster(_) => ("cluster", 1, 1, None),
-            Kind::Slow(reason) => ("slow", 1, 1, Some(reason)),
-            Kind::SlowAlone(reason) => ("slow", 1, CLUSTERS_MAX, Some(reason)),
+        let (label, slots) = test.kind.label_and_slots();
+        let slow = match test.kind {
+            Kind::Slow(reason) | Kind::SlowAlone(reason) => Some(reason),
+            _ => None,
         };
         // A slow test that does not run is not flagged, because only then is its reason printed.
         let is_flagged = slow.is_some() && includes_slow;
@@ -192,7 +219,8 @@ pub(crate) fn run(modules: &[&'static [Test]]) -> ExitCode {
             trials.push(idle);
             continue;
         }
-        let (lane, ticket) = (lanes[lane].0.clone(), lanes[lane].1.next().unwrap());
+        let (lane, tickets) = &mut lanes[usize::from(!matches!(test.kind, Kind::Plain))];
+        let (lane, ticket) = (lane.clone(), tickets.next().unwrap());
         let work = move || {
             let (start, outcome) = (Instant::now(), test.run());
             if options.report_time {

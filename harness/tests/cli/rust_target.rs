@@ -2,8 +2,6 @@
 //! verdicts.
 
 use crate::{Results, prerequisite, stderr, stdout};
-use serde_json::Value;
-use std::fs;
 use std::process::{Command, Output};
 
 tests! {
@@ -22,19 +20,25 @@ fn first_target(results: &Results, args: &[&str]) -> Output {
 fn first_release_target_gets_correct_verdicts() {
     let results = Results::new();
     let memory = ["run", "--target", "memory", "--nodes", "1"];
-    let work = ["--workload", "register", "--time", "5s", "--seed", "1"];
-    for (nemesis, code, consistency) in [
-        ("none", 0, "valid"),
+    let keys = "workload = 'register'\nseed = 1\nrate = 200\nwarm_up = '0s'";
+    let steps = [
+        "wait = 'ok 100'",
+        "inject = 'kill n1'",
+        "heal = 'all'",
+        "wait = 'ok 50'",
+    ];
+    for (steps, code, consistency) in [
+        (steps[..1].to_vec(), 0, "valid"),
         // The registers are only in memory, so a kill loses them. Whether the durability check
         // notices depends on timing, because clients may overwrite them before the final reads.
-        ("kill", 1, "invalid"),
+        (steps.repeat(3), 1, "invalid"),
     ] {
-        let args = [&memory[..], &work, &["--nemesis", nemesis]].concat();
+        let plan = results.write_scenario(keys, &steps);
+        let args = [&memory[..], &[&plan, "--results", "."]].concat();
         let output = first_target(&results, &args);
         let printed = stdout(&output) + &stderr(&output);
-        assert_eq!(output.status.code(), Some(code), "{nemesis}: {printed}");
-        let verdict = fs::read(results.path().join("results/runs/latest/verdict.json"));
-        let verdict: Value = serde_json::from_slice(&verdict.unwrap()).unwrap();
+        results.assert_exit(&output, code);
+        let verdict = results.verdict();
         assert_eq!(verdict["consistency"]["validity"], consistency, "{printed}");
     }
     let checked = first_target(&results, &["target", "check", "memory"]);

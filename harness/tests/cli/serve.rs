@@ -14,7 +14,6 @@ use std::process::{Child, Stdio};
 tests! {
     runs_are_listed_filtered_compared_and_archived,
     foreign_paths_hosts_and_methods_are_rejected,
-    browser_filters_and_compares_without_external_requests,
 }
 
 /// A server for a results directory with two runs.
@@ -158,10 +157,10 @@ fn foreign_paths_hosts_and_methods_are_rejected() {
     );
 }
 
-fn browser_filters_and_compares_without_external_requests() {
+pub(crate) fn assert_browser_filters_and_compares(page: &mut Page) {
+    let server = Server::start();
     for width in [1280, 360] {
-        let mut page = Page::open(width, 800);
-        let server = Server::start();
+        page.reset(width, 800);
         let own = format!("http://{}/", server.address);
         page.go(&own);
         assert_eq!(page.run("document.querySelectorAll('tbody tr').length"), 2);

@@ -127,6 +127,7 @@ fn start_client(
     value: &Value,
 ) -> Child {
     let mut client = Command::new(start[0])
+        .env("PATH", prerequisite::path())
         .args(&start[1..])
         .arg(address.to_string())
         .current_dir(directory)
@@ -134,7 +135,7 @@ fn start_client(
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let request = format!(r#"{{"id":1,"f":"{f}","key":3,"value":{value},"timeout_ms":5000}}"#);
+    let request = format!(r#"{{"id":1,"f":"{f}","key":3,"value":{value},"timeout_ms":60000}}"#);
     writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
     client
 }

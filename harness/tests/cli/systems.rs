@@ -1,7 +1,8 @@
 //! The built-in systems, if they are installed: each system's workloads without faults, and the
 //! plans in `results/plans` with their known outcomes.
 
-use crate::{Results, is_overloaded, ordeal, prerequisite, stderr, stdout};
+use crate::checked_target::assert_client_passes;
+use crate::{Results, ordeal, prerequisite, stderr, stdout};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
 use serde_json::Value;
@@ -14,21 +15,21 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 tests! {
-    etcd_serves_all_its_workloads_together: Cluster(5),
-    redis_serves_all_its_workloads_together: Cluster(5),
-    nats_serves_all_its_workloads_together: Cluster(5),
-    postgres_serves_all_its_workloads_together: Cluster(5),
-    zookeeper_serves_all_its_workloads_together: Cluster(5),
-    mongodb_serves_all_its_workloads_together: Cluster(5),
-    sharded_mongodb_serves_all_its_workloads_together: Cluster(5),
-    galera_serves_all_its_workloads_together: Cluster(5),
-    patroni_serves_all_its_workloads_together: Cluster(5),
-    rabbitmq_serves_its_workload: Cluster(5),
-    consul_serves_all_its_workloads_together: Cluster(5),
-    valkey_serves_all_its_workloads_together: Cluster(5),
-    etcd_reads_are_stale_only_if_serializable: Cluster(5),
+    etcd_serves_all_its_workloads_together: Server(30),
+    redis_serves_all_its_workloads_together: Server(30),
+    nats_serves_all_its_workloads_together: Server(30),
+    postgres_serves_all_its_workloads_together: Server(30),
+    zookeeper_serves_all_its_workloads_together: Server(30),
+    mongodb_serves_all_its_workloads_together: Server(30),
+    sharded_mongodb_serves_all_its_workloads_together: Server(30),
+    galera_serves_all_its_workloads_together: Server(30),
+    patroni_serves_all_its_workloads_together: Server(30),
+    rabbitmq_serves_its_workload: Server(30),
+    consul_serves_all_its_workloads_together: Server(30),
+    valkey_serves_all_its_workloads_together: Server(30),
+    etcd_reads_are_stale_only_if_serializable: Server(25),
     redis_loses_acknowledged_writes_on_failover: Slow("takes a minute"),
-    nats_loses_unsynced_writes_on_power_loss: Cluster(5),
+    nats_loses_unsynced_writes_on_power_loss: Server(25),
     postgres_keeps_flushed_writes_on_power_loss: Slow("takes 30 s"),
     current_postgres_is_serializable: Slow("takes a minute"),
     zookeeper_cannot_restart_without_its_first_snapshot: Slow("takes 40 s"),
@@ -38,7 +39,7 @@ tests! {
     redis_restarts_after_a_torn_power_loss: Slow("takes 30 s"),
     zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader: Slow("takes a minute"),
     postgres_standbys_reconnect_after_a_power_loss_during_setup: Slow("takes 20 s"),
-    nats_stream_is_gone_only_if_missing_continuously,
+    nats_stream_is_gone_only_if_missing_continuously: Waiting(10),
     example_on_hashicorp_raft_passes_a_default_run: Slow("builds a Go program"),
 }
 
@@ -119,7 +120,7 @@ fn is_nats_issue_4320(results: &Results) -> bool {
 
 /// Runs all workloads of `system` together, with six workers and no faults. Asserts that
 /// each workload has a successful operation, and that there is no violation other than a known bug.
-/// `system` is also the name for `ORDEAL_REQUIRE`.
+/// Then checks the client. `system` is also the name for `ORDEAL_REQUIRE`.
 fn assert_served(system: &str) {
     let results = Results::new();
     let directory = results.path().join(system);
@@ -137,25 +138,22 @@ fn assert_served(system: &str) {
     let path = results.path().join("mix.toml");
     fs::write(&path, &mix).unwrap();
     let target = directory.to_str().unwrap();
-    let mut plan = vec!["--target", target, "--nemesis", "none"];
+    let keys = "concurrency = 6\nrate = 100\nwarm_up = '0s'";
+    let scenario = results.write_scenario(keys, &["wait = 'ok 200'"]);
+    let mut plan = vec![&scenario, "--target", target];
     // A system with several roles needs its default number of nodes.
     if !["valkey", "patroni", "mongodb-sharded"].contains(&system) {
         plan.extend(["--nodes", "3"]);
     }
-    let work = ["--time", "4s", "--concurrency", "6", "--rate", "60"];
-    let mixed = ["--workload", path.to_str().unwrap()];
-    let output = results.run(&[&plan[..], &work, &mixed, &["--seed", "1"]].concat());
+    plan.extend(["--workload", path.to_str().unwrap()]);
+    let output = results.run(&plan);
     if is_not_installed(system, &output) {
         prerequisite::missing(system, &stderr(&output));
     }
     let printed = stderr(&output) + &stdout(&output);
-    let is_expected = match output.status.code() {
-        Some(1) => system == "nats" && is_nats_issue_4320(&results),
-        // No violation was found, but the machine was too busy to reach the planned rate.
-        Some(2) => is_overloaded(&results),
-        code => code == Some(0),
-    };
-    assert!(is_expected, "{printed}");
+    let is_known_bug =
+        system == "nats" && output.status.code() == Some(1) && is_nats_issue_4320(&results);
+    results.assert_exit(&output, i32::from(is_known_bug));
     let successes = successes(
         &toml::from_str(&mix).unwrap(),
         &results.latest("history.jsonl"),
@@ -172,6 +170,7 @@ fn assert_served(system: &str) {
         system != "postgres" || responders.len() == 1,
         "{responders:?}"
     );
+    assert_client_passes(system, description["workloads"].as_array().unwrap());
 }
 
 fn etcd_serves_all_its_workloads_together() {
@@ -226,7 +225,31 @@ fn valkey_serves_all_its_workloads_together() {
 /// because a busy machine leaves some of them undecided.
 type ExpectedValidities = [&'static str; 4];
 
-/// Runs `plan` with `option` and checks the verdict. `system` is the name for `ORDEAL_REQUIRE`.
+/// Returns the path of the plan `name` in `results/plans`.
+fn stored(name: &str) -> String {
+    format!(
+        "{}/../results/plans/{name}.toml",
+        env!("CARGO_MANIFEST_DIR")
+    )
+}
+
+/// Writes the stored plan `name` for a few clients, with the scenario `steps` instead of its timed
+/// faults. Returns its path.
+fn untimed(place: &Results, name: &str, steps: &[&str]) -> String {
+    let mut plan: toml::Table = fs::read_to_string(stored(name)).unwrap().parse().unwrap();
+    plan.retain(|key, _| !["nemesis", "time", "rate", "fault"].contains(&key));
+    // A reader is never blocked by a write.
+    let readers = if plan["workload"].as_str() == Some("register") {
+        3
+    } else {
+        0
+    };
+    let keys = format!("concurrency = 3\nreaders = {readers}\nrate = 60\nwarm_up = '0s'\n{plan}");
+    place.write_scenario(&keys, steps)
+}
+
+/// Runs the file `plan` with `option` and checks the verdict. `system` is the name for
+/// `ORDEAL_REQUIRE`.
 fn assert_validities(
     system: &str,
     plan: &str,
@@ -235,9 +258,7 @@ fn assert_validities(
     expected: ExpectedValidities,
 ) {
     let results = Results::new();
-    let directory = env!("CARGO_MANIFEST_DIR");
-    let plan = format!("{directory}/../results/plans/{plan}.toml");
-    let output = results.run(&[&plan, "--option", option, "--seed", "1"]);
+    let output = results.run(&[plan, "--option", option, "--seed", "1"]);
     let printed = format!("{}\n{}", stderr(&output), stdout(&output));
     if is_not_installed(system, &output) {
         prerequisite::missing(system, &stderr(&output));
@@ -258,28 +279,51 @@ fn assert_validities(
 }
 
 fn etcd_reads_are_stale_only_if_serializable() {
-    let plan = "etcd-serializable-reads";
+    let steps = [
+        "let = 'old'; is = '$leader'",
+        "inject = 'isolate $old'",
+        "wait = 'leader is not $old'",
+        "wait = 'ok 60'",
+        "wait = 'ok 15 at $old'",
+    ];
+    let (place, name) = (Results::new(), "etcd-serializable-reads");
+    let plan = &untimed(&place, name, &steps);
     let expected = ["invalid", "_", "_", "_"];
     assert_validities("etcd", plan, "reads=serializable", Some(1), expected);
+    // With these reads, the old leader serves nothing.
+    let plan = &untimed(&place, name, &steps[..4]);
     let expected = ["valid", "valid", "_", "_"];
     assert_validities("etcd", plan, "reads=linearizable", None, expected);
 }
 
 fn redis_loses_acknowledged_writes_on_failover() {
     let expected = ["_", "invalid", "_", "_"];
-    assert_validities("redis", "redis-fail-over", "wait=0", Some(1), expected);
+    assert_validities(
+        "redis",
+        &stored("redis-fail-over"),
+        "wait=0",
+        Some(1),
+        expected,
+    );
 }
 
 fn nats_loses_unsynced_writes_on_power_loss() {
     let expected = ["_", "invalid", "_", "_"];
-    assert_validities("nats", "nats-power-loss", "sync=default", Some(1), expected);
+    let steps = [
+        "wait = 'ok 60'",
+        "inject = 'power-loss all'",
+        "heal = 'all'",
+    ];
+    let place = Results::new();
+    let plan = untimed(&place, "nats-power-loss", &steps);
+    assert_validities("nats", &plan, "sync=default", Some(1), expected);
 }
 
 fn postgres_keeps_flushed_writes_on_power_loss() {
     let expected = ["valid", "valid", "_", "_"];
     assert_validities(
         "postgres",
-        "postgres-power-loss",
+        &stored("postgres-power-loss"),
         "commit=on",
         None,
         expected,
@@ -287,39 +331,51 @@ fn postgres_keeps_flushed_writes_on_power_loss() {
 }
 
 fn current_postgres_is_serializable() {
-    let (plan, expected) = ("postgres-serializable", ["valid", "valid", "valid", "_"]);
+    let (plan, expected) = (
+        &stored("postgres-serializable"),
+        ["valid", "valid", "valid", "_"],
+    );
     assert_validities("postgres", plan, "isolation=serializable", None, expected);
 }
 
 fn zookeeper_cannot_restart_without_its_first_snapshot() {
     let expected = ["valid", "valid", "invalid", "_"];
-    let plan = "zookeeper-power-loss";
+    let plan = &stored("zookeeper-power-loss");
     assert_validities("zookeeper", plan, "snapshots=unsynced", Some(3), expected);
 }
 
 fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
-    let (plan, expected) = ("zookeeper-failed-fsync", ["invalid", "_", "_", "_"]);
+    let (plan, expected) = (
+        &stored("zookeeper-failed-fsync"),
+        ["invalid", "_", "_", "_"],
+    );
     assert_validities("zookeeper", plan, "reads=quorum", Some(1), expected);
 }
 
 fn etcd_keeps_acknowledged_writes_after_a_failed_fsync() {
-    let (plan, expected) = ("etcd-failed-fsync", ["valid", "valid", "_", "_"]);
+    let (plan, expected) = (&stored("etcd-failed-fsync"), ["valid", "valid", "_", "_"]);
     assert_validities("etcd", plan, "reads=linearizable", None, expected);
 }
 
 fn redis_restarts_after_a_torn_power_loss() {
-    let (plan, expected) = ("redis-torn-power-loss", ["valid", "valid", "valid", "_"]);
+    let (plan, expected) = (
+        &stored("redis-torn-power-loss"),
+        ["valid", "valid", "valid", "_"],
+    );
     assert_validities("redis", plan, "fsync=everysec", None, expected);
 }
 
 fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
-    let (plan, expected) = ("zookeeper-deposed-leader", ["valid", "valid", "_", "_"]);
+    let (plan, expected) = (
+        &stored("zookeeper-deposed-leader"),
+        ["valid", "valid", "_", "_"],
+    );
     assert_validities("zookeeper", plan, "reads=quorum", None, expected);
 }
 
 fn postgres_standbys_reconnect_after_a_power_loss_during_setup() {
     let (plan, expected) = (
-        "postgres-standby-reconnects",
+        &stored("postgres-standby-reconnects"),
         ["valid", "valid", "valid", "_"],
     );
     assert_validities("postgres", plan, "commit=on", None, expected);
@@ -340,6 +396,7 @@ fn deny_the_stream(mut connection: &TcpStream) -> std::io::Result<()> {
 }
 
 fn nats_stream_is_gone_only_if_missing_continuously() {
+    prerequisite::python();
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = server.local_addr().unwrap().to_string();
     std::thread::spawn(move || {

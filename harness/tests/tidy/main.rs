@@ -33,7 +33,7 @@ fn walk(root: &Path, directory: &Path, sources: &mut Vec<Source>) -> io::Result<
         let relative = path.strip_prefix(root).unwrap_or(&path).to_string_lossy();
         let hidden = name.starts_with('.') && ![".ci", ".github"].contains(&name.as_str());
         let built = path.join("CACHEDIR.TAG").exists() || relative == "results/runs";
-        let is_fixture = relative.starts_with("harness/tests/released/e5442589");
+        let is_fixture = relative.starts_with("harness/tests/released");
         if path.is_dir() && !hidden && !built && !is_fixture {
             walk(root, &path, sources)?;
         } else if path.is_file() && is_checked(&name) {

@@ -1,7 +1,8 @@
 //! Tests the ready sets and the examples against etcd on ssh hosts and in containers, all of which
 //! exist only in private namespaces. `.ci/engines` installs what they need and runs them.
 
-use super::{assert_exit, plan, proofs, wait_until};
+use super::{assert_exit, plan, proofs};
+use crate::pace::wait_until;
 use crate::{Results, findings, prerequisite, stdout, transcript};
 use serde_json::Value;
 use std::fs;

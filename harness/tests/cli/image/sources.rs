@@ -155,13 +155,13 @@ fn invalid_archives_are_rejected_and_leave_nothing() {
 
 fn plan_pins_the_digest_until_the_cache_is_cleaned() {
     let user = User::current();
-    write_scripted_target(&user, "echo first; exec sleep 99", "");
+    write_scripted_target(&user, "echo first; ready; exec sleep 99", "");
     user.expect(0, RUN);
     let (plan, name) = (user.read("plan.toml"), cached(&user).remove(0));
     let hex = &name.file_name().unwrap().to_str().unwrap()[..64];
     assert!(plan.contains(&format!("sha256:{hex}")), "{plan}");
     user.write("plan.toml", &plan);
-    write_scripted_target(&user, "echo second; exec sleep 99", "");
+    write_scripted_target(&user, "echo second; ready; exec sleep 99", "");
     user.expect(0, "run plan.toml --results . --yes");
     assert!(user.read("nodes/n1/log.txt").contains("first"));
     let in_use = fs::File::open(&name).unwrap();
@@ -191,7 +191,7 @@ fn name_is_resolved_once_through_a_private_registry() {
         prerequisite::missing("skopeo", "apt install skopeo docker-registry iproute2");
     };
     let user = User::current();
-    write_scripted_target(&user, "exec sleep 99", "");
+    write_scripted_target(&user, "ready; exec sleep 99", "");
     user.write(
         "target.toml",
         "name = 't'\nimage = '127.0.0.1:5000/test:1'\ntest_commands = true",
