@@ -44,13 +44,19 @@ fn in_each_mode(test: fn(&'static str, &'static str)) {
 
 /// Starts a cluster in which nodes 1 to 3 are voters and the other nodes wait to be added.
 fn start(size: usize, algorithm: &'static str, effect: &'static str) -> Cluster {
+    start_with(
+        size,
+        &["--conf-change", algorithm, "--conf-effective", effect],
+    )
+}
+
+fn start_with(size: usize, flags: &[&str]) -> Cluster {
     let cluster = Cluster::start_each(size, |id| {
         let role: &[&str] = match id {
             1..=3 => &["--initial-voters", "1,2,3"],
             _ => &["--join"],
         };
-        let flags = ["--conf-change", algorithm, "--conf-effective", effect];
-        [&flags[..], role].concat()
+        [flags, role].concat()
     });
     for node in &cluster.nodes {
         eventually("the node starts", || node.status());
@@ -444,11 +450,17 @@ fn traces_of_membership_changes_pass_the_audit() {
     for effect in EFFECTS {
         let dir = tempfile::tempdir().unwrap();
         let file = |id: usize| dir.path().join(format!("n{id}.trace"));
-        let cluster = start(5, "joint", effect);
-        for id in 1..=5 {
-            let trace = json!({"on": true, "file": file(id)});
-            cluster.node(id).admin_post("/v1/admin/trace", &trace).ok();
-        }
+        // Trace from the start. A trace that begins during an election is not consistent.
+        let pattern = dir.path().join("n{id}.trace");
+        let cluster = start_with(
+            5,
+            &[
+                "--conf-effective",
+                effect,
+                "--trace",
+                pattern.to_str().unwrap(),
+            ],
+        );
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);
         node.put("x", &json!(1)).ok();
