@@ -292,7 +292,7 @@ impl Plan {
     /// Returns the number of nodes to start: the initial cluster, plus the spares that membership
     /// changes add to it.
     pub(crate) fn processes(&self) -> u16 {
-        self.nodes + self.faults().basic().spares(self.nodes)
+        self.nodes + self.faults().spares(self.nodes)
     }
 
     /// Returns the planned faults. For a scenario, returns the faults that it may inject, with

@@ -1,18 +1,30 @@
-//! Deprecated items, re-exported at their released paths. Current code does not use this module.
+//! Superseded items, re-exported at their released paths.
+//!
+//! | released | current |
+//! |---|---|
+//! | `Fault`, `FaultClass` | `FaultSpec` with its `FaultAction`, `FaultKind` |
+//! | `PlannedFault`, `Schedule` | `ScheduledFault`, `FaultPlan` |
+//! | `Effect`, `Proof` | `FaultEffect`, `Confirmation` |
+//! | `FaultEvent`, `FaultRecord`, `Injector` | `FaultUpdate`, `FaultReport`, `FaultDriver` |
+//!
+//! These types are not deprecated, because their successors are not part of the stable API. Current
+//! code names one only in a field of another released type, such as `PlanSpec::without`.
 #![allow(deprecated, reason = "this module defines the deprecated items")]
 
 mod aliases;
+mod fault;
 mod functions;
 mod injector;
+mod planner;
+mod proof;
+mod schedule;
 
 use std::collections::BTreeSet;
 
-pub use self::{aliases::*, functions::*};
-use crate::{
-    fault::{DiskFaultKind, Fault},
-    injector::FaultRecord,
-    node::Node,
+pub use self::{
+    aliases::*, fault::*, functions::*, injector::*, planner::*, proof::*, schedule::*,
 };
+use crate::{fault::DiskFaultKind, node::Node};
 
 /// Returns a message that lists the nodes that lost power after a failed fsync, or `None` if there
 /// are none.
@@ -22,7 +34,7 @@ use crate::{
 #[deprecated(note = "inspect the fields of `FaultRecord` instead")]
 pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
     let is_fsync_error = |record: &&FaultRecord| {
-        record.planned.fault.disk_fault_kind() == Some(DiskFaultKind::FsyncError)
+        record.planned.fault.current().disk_fault_kind() == Some(DiskFaultKind::FsyncError)
     };
     let is_power_loss = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
     let start_ns = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
@@ -54,7 +66,6 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fault::PlannedFault, proof::Effect};
 
     fn record(fault: &str, met_by: &[(Node, u32)]) -> FaultRecord {
         FaultRecord {

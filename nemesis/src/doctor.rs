@@ -11,21 +11,19 @@
 mod backend_choice;
 mod backoff;
 mod iptables;
-mod seccomp;
+pub(crate) mod seccomp;
 mod setting;
 
 use std::collections::BTreeSet;
 
-pub use self::{
-    seccomp::choose_disk,
-    setting::{Setting, settings},
-};
+pub use self::setting::{Setting, settings};
+pub use crate::compat::{choose, choose_disk};
 use crate::{
-    fault::{FaultClass, PacketEffect, packets::probe as packets},
+    fault::{FaultClass, FaultKind, PacketEffect, packets::probe as packets},
     network::{Backend, BackendPreference, Choice, Switch, SwitchOptions},
     probe::{Probe, ProbeContext, split_remedy, with_retry},
     sandbox::Sandbox,
-    schedule::Schedule,
+    schedule::FaultPlan,
     text::joined,
 };
 
@@ -94,7 +92,7 @@ fn examine_effects(
 ) -> Vec<Row> {
     let probes = classes
         .iter()
-        .filter_map(|class| Some((*class, class.probe()?)));
+        .filter_map(|class| Some((*class, FaultKind::from(*class).probe()?)));
     let probes: Vec<(FaultClass, Probe)> = probes.collect();
     if probes.is_empty() {
         return Vec::new();
@@ -146,15 +144,22 @@ pub fn examine_all(sandbox: &Sandbox) -> Vec<Row> {
     rows
 }
 
+/// Returns the classes of `schedule` that a [`Row`] can name. The others have no probe.
+fn probed_classes(schedule: &FaultPlan) -> BTreeSet<FaultClass> {
+    let classes = schedule.classes().into_iter();
+    classes.filter_map(FaultKind::released).collect()
+}
+
 /// Selects the network backend for `schedule`, and probes the schedule's faults with it, except for
 /// disk faults. If any row is unavailable, the schedule cannot run here as requested.
-pub fn choose(
+#[doc(hidden)]
+pub fn choose_network(
     sandbox: &Sandbox,
     preference: BackendPreference,
-    schedule: &Schedule,
+    schedule: &FaultPlan,
 ) -> (Choice, Vec<Row>) {
-    let (mut classes, effects) = (schedule.classes(), schedule.effects());
-    // `choose_disk` selects the disk backend separately.
+    let (mut classes, effects) = (probed_classes(schedule), schedule.effects());
+    // `choose_disks` selects the disk backend separately.
     classes.retain(|class| !class.needs_disk());
     let kernel = match preference {
         BackendPreference::Switch => Vec::new(),

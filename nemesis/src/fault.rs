@@ -1,8 +1,7 @@
 //! Fault definitions and their one-line notation.
 //!
 //! A fault has the same text on the terminal, in a plan and in an event, and parsing that text
-//! returns the same fault. Each fault has a row in the table in this file, which is released and
-//! cannot grow, or in the one in `actions.rs`. The rest of its code
+//! returns the same fault. Each fault has a row in the table in this file. The rest of its code
 //! belongs to its family: [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
 //!
 //! | file | contents |
@@ -19,7 +18,6 @@
 //! seed and the fault's id. `all` means every node. If a role matches no node, the fault is
 //! skipped.
 
-pub(crate) mod actions;
 pub mod admin;
 pub(crate) mod chase;
 pub mod clock;
@@ -29,11 +27,10 @@ pub(crate) mod generator;
 pub(crate) mod hold;
 pub(crate) mod injection;
 pub(crate) mod model;
-mod notation;
+pub(crate) mod notation;
 pub(crate) mod packets;
-mod parameters;
+pub(crate) mod parameters;
 pub(crate) mod partition;
-mod planned;
 pub mod process;
 pub(crate) mod spec;
 mod target;
@@ -47,29 +44,25 @@ pub use self::clock::{ClockFault, Skew};
 pub use self::disk::{Damage, DamageFault, DiskFault, DiskFaultKind, Keep, PowerLoss};
 pub use self::packets::{Packets, Scope};
 pub use self::partition::Shape;
-pub use self::planned::PlannedFault;
 pub use self::process::{CrashLoop, MemoryLimit, SlowCpu, StartKill};
 pub use self::target::Targets;
+use self::{
+    chase::Chase,
+    declared::{CustomFault, VersionChange},
+    hold::Hold,
+    injection::{FaultResult, Injection},
+    notation::NotationError,
+    parameters::FaultParameters,
+};
 pub(crate) use self::{
-    actions::{FaultAction, FaultKind},
     model::ClusterModel,
     parameters::InvalidFault,
     spec::{FaultSpec, ScheduledFault, Selector},
 };
-use self::{
-    injection::{FaultResult, Injection, widen},
-    notation::NotationError,
-    parameters::FaultParameters,
-};
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{Addressee, Ailment, Asked, Whom};
+pub use crate::compat::{Addressee, Ailment, Asked, Fault, FaultClass, PlannedFault, Whom};
 pub use crate::shaping::{self, PacketEffect, Shaping};
-use crate::{
-    node::Node,
-    probe::Probe,
-    proof::FaultEffect,
-    text::{named_enum, stored_as_text},
-};
+use crate::{node::Node, probe::Probe, text::named_enum};
 
 /// Declares all faults, grouped by class. A class has a name, a description and a probe. A fault
 /// has a variant, a parameter type, a description, the keywords that start its notation, and the
@@ -81,10 +74,9 @@ macro_rules! faults {
             $($variant:ident($parameters:ty) $effect:literal $($word:literal)+ => $inject:ident;)+
         }
     )*) => {
-        /// A fault that can be injected into a cluster and later healed.
-        #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(into = "String", try_from = "String")]
-        pub enum Fault {
+        /// What a fault does, without its scope and its trigger.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum FaultAction {
             $($(#[doc = $effect] $variant($parameters),)+)*
         }
 
@@ -93,12 +85,12 @@ macro_rules! faults {
             /// of every class in the plan.
             #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
             #[derive(Serialize, Deserialize)]
-            pub enum FaultClass {
+            pub enum FaultKind {
                 $(#[doc = $about] #[serde(rename = $name)] $class = $name,)*
             }
         }
 
-        impl FaultClass {
+        impl FaultKind {
             /// Returns the probe that tests whether this machine supports the class, or `None` if
             /// support depends on the target instead.
             pub(crate) fn probe(self) -> Option<Probe> {
@@ -107,24 +99,21 @@ macro_rules! faults {
         }
 
         impl Injection<'_> {
-            fn inject_basic(
-                &mut self,
-                nodes: &BTreeSet<Node>,
-                fault: &Fault,
-            ) -> FaultResult<FaultEffect> {
-                match fault {
-                    $($(Fault::$variant(fault) => self.$inject(nodes, fault).map(widen),)+)*
+            /// Injects the planned fault on `nodes`, keeps it for its duration, and heals it.
+            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
+                match &self.planned.fault.action {
+                    $($(FaultAction::$variant(fault) => self.$inject(nodes, fault),)+)*
                 }
             }
         }
 
-        impl Fault {
+        impl FaultAction {
             /// All keywords that can start a fault's notation.
-            pub const WORDS: &[&str] = &[$($($($word,)+)+)*];
+            const WORDS: &[&str] = &[$($($($word,)+)+)*];
 
             /// Returns the class that this fault counts toward.
-            pub fn class(&self) -> FaultClass {
-                match self { $($(Self::$variant(_) => FaultClass::$class,)+)* }
+            fn class(&self) -> FaultKind {
+                match self { $($(Self::$variant(_) => FaultKind::$class,)+)* }
             }
 
             fn parameters(&self) -> &dyn FaultParameters {
@@ -187,11 +176,13 @@ faults! {
         probe: Some(partition::probe::PARTITION);
         Partition(Shape) "Partitions the network. Healing removes the partition."
             "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut" => partition;
+        Chase(Chase) "Isolates each new leader as soon as it appears." "chase" => chase;
     }
     Packet "packet" "Packets are delayed, dropped, duplicated or corrupted." {
         probe: Some(packets::probe::PACKETS);
         Packets(Packets) "Applies effects such as delay or loss to packets. Healing removes them."
             "packets" => shape;
+        Hold(Hold) "Delivers TCP connections late." "hold" => hold_connections;
     }
     PowerLoss "power-loss" "Nodes lose power, and with it their unsynced writes." {
         probe: Some(disk::probe::POWER_LOSS);
@@ -222,74 +213,31 @@ faults! {
         Admin(AdminFault) "Sends an admin command. There is nothing to heal."
             "transfer" "campaign" "step-down" "snapshot" "compact" => run_command;
     }
+    Upgrade "upgrade" "Nodes change their version." {
+        probe: None;
+        Version(VersionChange) "Restarts nodes with their role's other command."
+            "upgrade" "downgrade" => change_version;
+    }
+    Custom "custom" "The target's own faults." {
+        probe: None;
+        Custom(CustomFault) "Runs the target's own commands." "custom" => custom;
+    }
 }
 
-impl FaultClass {
+impl FaultKind {
     /// Returns true if the class requires a disk backend under the nodes' data directories.
     pub fn needs_disk(self) -> bool {
         matches!(self, Self::PowerLoss | Self::Disk | Self::Damage)
     }
 
     /// Returns true if the class uses admin commands, so that support depends on the target and not
-    /// on the machine. These are exactly the classes without a probe, because `ordeal doctor`
-    /// cannot test them.
+    /// on the machine.
     pub fn uses_admin_commands(self) -> bool {
-        self.probe().is_none()
+        matches!(self, Self::Membership | Self::Admin)
     }
 }
 
-impl Fault {
-    /// Returns the nodes that the fault targets, or `None` if it has no node list, as for network
-    /// faults.
-    pub fn targets(&self) -> Option<&Targets> {
-        self.parameters().targets()
-    }
-
-    /// Returns true if the fault may kill or stop a process. Two such faults must not be active on
-    /// the same node at the same time.
-    pub fn hits_processes(&self) -> bool {
-        self.parameters().hits_processes()
-    }
-
-    /// Returns true if the current leader must be known before the fault can be injected.
-    pub fn needs_leader(&self) -> bool {
-        self.parameters().needs_leader()
-    }
-
-    /// Returns true if the fault only adds a small delay (at most 10 ms) between all nodes,
-    /// simulating the normal latency of a real cluster.
-    pub fn is_background_latency(&self) -> bool {
-        matches!(self, Self::Packets(packets) if packets.is_background_latency())
-    }
-
-    /// Returns every node that the fault could target in a cluster of `count` nodes. A role such as
-    /// `leader` can match any node.
-    pub(crate) fn possible_targets(&self, count: u16) -> BTreeSet<Node> {
-        let targets = self.targets();
-        targets.map_or_else(BTreeSet::new, |targets| targets.possible(count))
-    }
-
-    /// Returns the kind of disk fault, or `None` if this is not a [`Fault::Disk`].
-    pub(crate) fn disk_fault_kind(&self) -> Option<DiskFaultKind> {
-        match self {
-            Self::Disk(fault) => Some(fault.ailment),
-            _ => None,
-        }
-    }
-
-    /// Returns the nodes that the fault's notation names explicitly.
-    pub(crate) fn named(&self) -> BTreeSet<Node> {
-        self.parameters().named()
-    }
-
-    /// Checks that the fault applies to a cluster of `count` nodes. The caller must already have
-    /// checked that all named nodes exist.
-    pub(crate) fn validate(&self, count: u16) -> Result<(), InvalidFault> {
-        self.parameters().validate(count)
-    }
-}
-
-impl fmt::Display for Fault {
+impl fmt::Display for FaultAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.parameters().write(self.keyword(), f)
     }
@@ -303,7 +251,7 @@ pub struct FaultTextError {
     problem: NotationError,
 }
 
-impl FromStr for Fault {
+impl FromStr for FaultAction {
     type Err = FaultTextError;
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
@@ -312,7 +260,7 @@ impl FromStr for Fault {
 }
 
 /// Splits `text` into its keyword and the rest, and passes both to `parse`.
-fn parse_notation<T>(
+pub(crate) fn parse_notation<T>(
     text: &str,
     parse: fn(&str, &str) -> Result<T, NotationError>,
 ) -> Result<T, FaultTextError> {
@@ -325,8 +273,6 @@ fn parse_notation<T>(
         problem,
     })
 }
-
-stored_as_text!(Fault);
 
 #[cfg(test)]
 mod tests {
@@ -393,7 +339,7 @@ mod tests {
             "snapshot all",
             "compact n1 n2",
         ] {
-            let fault: Fault = text.parse().unwrap();
+            let fault: FaultSpec = text.parse().unwrap();
             assert_eq!(fault.to_string(), text);
             assert_eq!(serde_json::to_string(&fault).unwrap(), format!("{text:?}"));
         }

@@ -17,8 +17,8 @@ use self::{
     pacing::{PacedRun, Pacer, Progress},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{Patience, Step, trusted_caches};
-pub use crate::fault::injection::{FaultEvent, FaultPhase, FaultRecord, Injector, Timeouts};
+pub use crate::compat::{FaultEvent, FaultRecord, Injector, Patience, Step, trusted_caches};
+pub use crate::fault::injection::{FaultPhase, Timeouts};
 pub use crate::sync::Stop;
 use crate::{
     fault::{

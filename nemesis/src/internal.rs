@@ -1,15 +1,15 @@
 //! Items for the `ordeal` crate. They are not part of the stable API.
 //!
-//! The released `Fault`, `Schedule`, `Injector` and `FaultRecord` are exhaustive, so they cannot
-//! express roles or declared faults. The types here extend them, and are stored in the same form.
+//! These are the current types of the crate. The released ones are conversions in `compat`.
 
 pub use crate::{
     aim::{Aim, Region},
     backend::declared::{CustomStep, DeclaredFaults},
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
     disk::crash_points::CrashPoints,
+    doctor::{choose_network, seccomp::choose_disks},
     fault::{
-        actions::{FaultAction, FaultKind},
+        FaultAction, FaultKind,
         admin::injection::NOTHING_TO_SNAPSHOT,
         chase::Chase,
         declared::{CustomFault, VersionChange},
@@ -23,7 +23,10 @@ pub use crate::{
         unhealed::may_change_members,
     },
     network::tap::{Segment, Tap, TapVerdict},
-    proof::confirmation::{Cause, Confirmation, FaultEffect},
+    proof::{
+        FaultEffect,
+        confirmation::{Cause, Confirmation},
+    },
     scenario::play::FaultRequest,
     schedule::fault_plan::FaultPlan,
     topology::{Availability, Role, Topology, majority, minority},

@@ -44,6 +44,7 @@ mod nemesis;
 mod opening;
 mod pace;
 mod queue;
+mod random;
 mod selection;
 mod spec;
 
@@ -52,14 +53,14 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 
 pub use self::{
-    background::with_background_faults,
-    commands::with_admin_commands,
-    compound::{plan_with_compound_faults, with_bit_rot},
     nemesis::{Nemesis, NemesisNameError},
     spec::{PlanError, PlanSpec},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{plan_with_compositions, with_everyday_trouble, with_orders};
+pub use crate::compat::{
+    plan, plan_with_compositions, plan_with_compound_faults, with_admin_commands,
+    with_background_faults, with_bit_rot, with_everyday_trouble, with_orders,
+};
 
 use self::{
     nemesis::at_leader,
@@ -69,23 +70,13 @@ use self::{
 };
 use crate::{
     fault::{
-        Fault, FaultClass,
+        FaultAction, FaultKind, FaultSpec, ScheduledFault,
         generator::{ClusterView, Draw, DurationRule, Generator, Strength},
     },
     node::Node,
-    schedule::{PlannedFault, Schedule, missing},
+    schedule::{FaultPlan, missing},
     topology::minority,
 };
-
-/// Generates the fault schedule for `spec`. The same spec always gives the same schedule.
-///
-/// # Errors
-///
-/// Fails if the nemesis does not support the cluster size, if no fault fits into the main phase, or
-/// if a range in `spec` is invalid.
-pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
-    internal::plan_list(spec, &[spec.nemesis], Spacing::Overlapping)
-}
 
 /// The delay from isolating a leader to hitting its successor. At that point the old leader may
 /// still consider itself the leader, and the new one has only just been elected.
@@ -109,7 +100,7 @@ struct ScheduleBuilder<'a> {
     generators: Vec<Generator>,
     /// The pending generators, next first.
     queue: Vec<Generator>,
-    faults: Vec<PlannedFault>,
+    faults: Vec<ScheduledFault>,
     /// The nodes whose disks may be damaged.
     expendable: BTreeSet<Node>,
     /// The nodes whose fsyncs may fail.
@@ -153,7 +144,7 @@ impl<'a> ScheduleBuilder<'a> {
             // Prefer a disk fault that stops no process. It never has to wait for nodes, so every
             // class occurs early even in a small cluster.
             let is_slow_disk = |generator: &Generator| {
-                generator.class == FaultClass::Disk && !generator.hits_processes()
+                generator.class == FaultKind::Disk && !generator.hits_processes()
             };
             first_of_its_class(&mut queue, is_slow_disk);
             first_of_its_class(&mut queue, |generator| {
@@ -188,7 +179,7 @@ impl<'a> ScheduleBuilder<'a> {
         }
     }
 
-    fn schedule(mut self) -> Schedule {
+    fn schedule(mut self) -> FaultPlan {
         let (soonest, latest) = (*self.pace.interval_ms.start(), *self.pace.interval_ms.end());
         let end_ms = self.spec.time_ms - FINAL_IDLE_MS;
         let (first_ms, shortest) = (self.pace.first_ms, *self.pace.duration_ms.start());
@@ -221,7 +212,7 @@ impl<'a> ScheduleBuilder<'a> {
             };
             at_ms = at_ms.saturating_add(self.rng.random_range(interval_ms));
         }
-        Schedule {
+        FaultPlan {
             faults: self.faults,
         }
     }
@@ -234,7 +225,7 @@ impl<'a> ScheduleBuilder<'a> {
         if self.next_possible(&view).is_none() && !self.awaits_catch_up(&view) {
             let mut fresh = self.generators.clone();
             fresh.retain(|generator| self.queue.is_empty() || !generator.hits_processes());
-            let is_clock = |generator: &Generator| generator.class == FaultClass::Clock;
+            let is_clock = |generator: &Generator| generator.class == FaultKind::Clock;
             fresh.retain(|generator| {
                 self.queue.is_empty() || view.clocks_are_correct || !is_clock(generator)
             });
@@ -279,7 +270,7 @@ impl<'a> ScheduleBuilder<'a> {
     /// up. No fault that delays replication may overtake it.
     fn awaits_catch_up(&self, view: &ClusterView) -> bool {
         let first = self.first_process().map(|index| self.queue[index].class);
-        first == Some(FaultClass::Damage) && !view.all_caught_up
+        first == Some(FaultKind::Damage) && !view.all_caught_up
     }
 
     /// Returns true if a leader isolation at `at_ms` should be followed by a fault on the new
@@ -299,11 +290,12 @@ impl<'a> ScheduleBuilder<'a> {
 
     /// Adds a fault from `generator` at `at_ms`, and returns its healing time.
     fn add(&mut self, generator: &Generator, at_ms: u64, end_ms: u64) -> u64 {
-        let fault = (generator.draw)(&mut Draw {
+        let action = (generator.draw)(&mut Draw {
             view: &self.view(at_ms),
             strength: self.strength,
             rng: &mut self.rng,
         });
+        let fault = FaultSpec::from(action);
         let random_ms = self.rng.random_range(self.pace.duration_ms.clone());
         let for_ms = match generator.duration {
             DurationRule::Throughout => end_ms - at_ms,
@@ -318,10 +310,10 @@ impl<'a> ScheduleBuilder<'a> {
             _ => random_ms.min(end_ms - at_ms),
         };
         let heal_ms = at_ms.saturating_add(for_ms);
-        if matches!(fault, Fault::Member(_)) {
+        if matches!(fault.action, FaultAction::Member(_)) {
             self.members_until_ms = heal_ms.saturating_add(MEMBERSHIP_REST_MS);
         }
-        if matches!(fault, Fault::Clock(_)) {
+        if matches!(fault.action, FaultAction::Clock(_)) {
             // Healing takes a moment, and no other fault may change the clock until it is done.
             self.clocks_until_ms = heal_ms.saturating_add(REST_MS);
         }
@@ -329,7 +321,7 @@ impl<'a> ScheduleBuilder<'a> {
         if !atlas::is_damage_safe(&fault) {
             self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
         }
-        if matches!(fault, Fault::Damage(_)) {
+        if matches!(fault.action, FaultAction::Damage(_)) {
             self.damaged_until_ms = caught_up_ms;
         }
         let hit = missing(&fault, self.spec.nodes);
@@ -338,7 +330,7 @@ impl<'a> ScheduleBuilder<'a> {
             self.busy.push((heal_ms.saturating_add(rest_ms), hit));
         }
         let id = u32::try_from(self.faults.len() + 1).expect("the number of faults fits in a u32");
-        self.faults.push(PlannedFault {
+        self.faults.push(ScheduledFault {
             id,
             at_ms,
             for_ms,

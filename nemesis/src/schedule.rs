@@ -13,25 +13,17 @@
 
 pub(crate) mod fault_plan;
 
-use std::{collections::BTreeSet, fmt};
-
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 pub(crate) use self::fault_plan::FaultPlan;
-pub use crate::fault::PlannedFault;
+pub use crate::compat::{PlannedFault, Schedule};
 use crate::{
-    backend::AdminCommandKind,
-    fault::{CommandTarget, DiskFaultKind, Fault, FaultClass, InvalidFault, PacketEffect, Shaping},
+    fault::{
+        CommandTarget, DiskFaultKind, FaultAction, FaultSpec, InvalidFault, PacketEffect,
+        ScheduledFault, Shaping,
+    },
     node::Node,
 };
-
-/// A list of faults in injection order.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Schedule {
-    /// The faults, sorted by `at_ms`. [`Schedule::validate`] checks the order.
-    pub faults: Vec<PlannedFault>,
-}
 
 /// The reason that a schedule is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -122,21 +114,17 @@ pub enum ScheduleError {
     },
 }
 
-impl Schedule {
-    /// Returns the fault classes in the schedule.
-    pub fn classes(&self) -> BTreeSet<FaultClass> {
-        self.each().map(Fault::class).collect()
-    }
-
+impl FaultPlan {
     /// Returns the kinds of disk faults in the schedule.
     pub fn disk_fault_kinds(&self) -> BTreeSet<DiskFaultKind> {
-        self.each().filter_map(Fault::disk_fault_kind).collect()
+        let faults = self.faults.iter();
+        faults.filter_map(|it| it.fault.disk_fault_kind()).collect()
     }
 
     /// Returns the packet effects in the schedule.
     pub fn effects(&self) -> BTreeSet<PacketEffect> {
         let shapings = self.each().filter_map(|fault| match fault {
-            Fault::Packets(packets) => Some(&packets.shaping),
+            FaultAction::Packets(packets) => Some(&packets.shaping),
             _ => None,
         });
         shapings.flat_map(Shaping::effects).collect()
@@ -146,33 +134,23 @@ impl Schedule {
     /// members.
     pub fn spares(&self, count: u16) -> u16 {
         let highest = self.each().filter_map(|fault| match fault {
-            Fault::Member(fault) => fault.joining().last().copied(),
+            FaultAction::Member(fault) => fault.joining().last().copied(),
             _ => None,
         });
         let highest = highest.map(|node| node.0).max();
         highest.unwrap_or(count).saturating_sub(count)
     }
 
-    /// Returns the kinds of admin commands that the target must support to run the schedule.
-    pub fn admin_command_kinds(&self) -> BTreeSet<AdminCommandKind> {
-        let kinds = self.each().flat_map(|fault| match fault {
-            Fault::Member(_) => &[AdminCommandKind::Membership][..],
-            Fault::Admin(fault) => fault.kinds(),
-            _ => &[],
-        });
-        kinds.copied().collect()
+    fn each(&self) -> impl Iterator<Item = &FaultAction> {
+        self.faults.iter().map(|planned| &planned.fault.action)
     }
 
-    fn each(&self) -> impl Iterator<Item = &Fault> {
-        self.faults.iter().map(|planned| &planned.fault)
-    }
-
-    /// Checks that the schedule can run on `count` nodes in a main phase of `time_ms` milliseconds.
+    /// Checks that the schedule can run on `count` identical nodes for `time_ms` milliseconds.
     ///
     /// # Errors
     ///
     /// Returns the first problem found, with the id of the fault.
-    pub fn validate(&self, count: u16, time_ms: u64) -> Result<(), ScheduleError> {
+    pub(crate) fn validate_uniform(&self, count: u16, time_ms: u64) -> Result<(), ScheduleError> {
         let mut ids = BTreeSet::new();
         let mut previous_ms = 0;
         for planned in &self.faults {
@@ -206,7 +184,7 @@ impl Schedule {
     fn validate_overlaps(&self, count: u16) -> Result<(), ScheduleError> {
         // The faults are sorted, so one that heals before this one starts cannot overlap later
         // ones.
-        let mut active: Vec<&PlannedFault> = Vec::new();
+        let mut active: Vec<&ScheduledFault> = Vec::new();
         for second in &self.faults {
             active.retain(|first| first.heal_ms() > second.at_ms);
             if let Some(error) = active
@@ -222,13 +200,15 @@ impl Schedule {
 }
 
 /// Returns an error if the two faults must not be active at the same time.
-fn conflict(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<ScheduleError> {
+fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<ScheduleError> {
     let (first, second) = (one.id, other.id);
     let (one, other) = (&one.fault, &other.fault);
     let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
-    Some(match (one, other) {
-        (Fault::Member(_), Fault::Member(_)) => ScheduleError::SameMembers { first, second },
-        (Fault::Clock(_), Fault::Clock(_)) => ScheduleError::SameClock {
+    Some(match (&one.action, &other.action) {
+        (FaultAction::Member(_), FaultAction::Member(_)) => {
+            ScheduleError::SameMembers { first, second }
+        }
+        (FaultAction::Clock(_), FaultAction::Clock(_)) => ScheduleError::SameClock {
             first,
             second,
             node: shared()?,
@@ -244,10 +224,10 @@ fn conflict(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<Sche
 
 /// Returns the nodes that `fault` may make unavailable, by stopping their processes or removing
 /// them from the cluster.
-pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
-    let is_missing = match fault {
-        Fault::Member(member) => member.asked == CommandTarget::Leader,
-        fault => fault.hits_processes(),
+pub(crate) fn missing(fault: &FaultSpec, count: u16) -> BTreeSet<Node> {
+    let is_missing = match &fault.action {
+        FaultAction::Member(member) => member.asked == CommandTarget::Leader,
+        _ => fault.hits_processes(),
     };
     if is_missing {
         fault.possible_targets(count)
@@ -256,7 +236,11 @@ pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
     }
 }
 
-pub(crate) fn validate_targets(id: u32, fault: &Fault, count: u16) -> Result<(), ScheduleError> {
+pub(crate) fn validate_targets(
+    id: u32,
+    fault: &FaultSpec,
+    count: u16,
+) -> Result<(), ScheduleError> {
     let mut named = fault.named().into_iter();
     if let Some(node) = named.find(|node| node.0 > count) {
         return Err(ScheduleError::NoSuchNode { id, node, count });
@@ -274,12 +258,4 @@ pub(crate) fn validate_targets(id: u32, fault: &Fault, count: u16) -> Result<(),
             count,
         },
     })
-}
-
-/// Formats one line per fault, with its id, time, duration and notation.
-impl fmt::Display for Schedule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut faults = self.faults.iter();
-        faults.try_for_each(|planned| writeln!(f, "{planned}"))
-    }
 }

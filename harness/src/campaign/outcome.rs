@@ -301,8 +301,8 @@ fn masked(words: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::internal::{FaultEffect, ScheduledFault};
-    use ordeal_nemesis::{Proof, proof::Dropped};
+    use ordeal_nemesis::internal::{Confirmation, FaultEffect, ScheduledFault};
+    use ordeal_nemesis::proof::Dropped;
 
     #[test]
     fn masking_removes_run_specific_numbers() {
@@ -326,7 +326,7 @@ mod tests {
             },
             nodes: Vec::new(),
             window_ns: Some((from, from + 5)),
-            effect: FaultEffect::Installed(Proof::Cut(Dropped::default()).into()),
+            effect: FaultEffect::Installed(Confirmation::Cut(Dropped::default())),
             healed: true,
             met_by: Vec::new(),
         };

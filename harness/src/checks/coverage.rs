@@ -216,9 +216,9 @@ pub(super) mod tests {
     use super::*;
     use crate::checks::tests::Run;
     use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
-    use ordeal_nemesis::internal::ScheduledFault;
+    use ordeal_nemesis::Node;
+    use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultSpec, ScheduledFault};
     use ordeal_nemesis::proof::Dropped;
-    use ordeal_nemesis::{Fault, Node, Proof};
     use ordeal_workloads::WorkloadName;
     use std::path::Path;
 
@@ -241,12 +241,12 @@ pub(super) mod tests {
 
     /// Returns the record of a confirmed fault in a cluster of at most five nodes.
     pub(in crate::checks) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
-        let fault: Fault = fault.parse().unwrap();
+        let fault: FaultSpec = fault.parse().unwrap();
         let nodes = fault
             .targets()
             .map(|targets| targets.resolve(5, Some(Node(1)), 0));
-        let grudge = match &fault {
-            Fault::Partition(shape) => shape.grudge(5, &[Node(1)]),
+        let grudge = match &fault.action {
+            FaultAction::Partition(shape) => shape.grudge(5, &[Node(1)]),
             _ => None,
         };
         let edges = grudge.iter().flat_map(ordeal_nemesis::Grudge::edges);
@@ -259,11 +259,11 @@ pub(super) mod tests {
                 id: 1,
                 at_ms: 0,
                 for_ms: 1,
-                fault: fault.into(),
+                fault,
             },
             nodes: nodes.unwrap_or_default().into_iter().collect(),
             window_ns: Some(window_ns),
-            effect: FaultEffect::Installed(Proof::Cut(dropped).into()),
+            effect: FaultEffect::Installed(Confirmation::Cut(dropped)),
             healed: true,
             met_by: Vec::new(),
         }

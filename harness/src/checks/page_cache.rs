@@ -6,8 +6,8 @@ use crate::facts::{CacheLoss, FailedFsyncs, LostFiles};
 use crate::failure::Failure;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
-use ordeal_nemesis::internal::FaultReport;
-use ordeal_nemesis::{DiskFaultKind, Fault, Node};
+use ordeal_nemesis::internal::{FaultAction, FaultReport};
+use ordeal_nemesis::{DiskFaultKind, Node};
 use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::{Axis, Kind};
@@ -168,8 +168,8 @@ fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingW
 /// Pairs each node on which an fsync failed with its next power loss, and returns the period
 /// between the starts of the two faults.
 fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>)> {
-    let is_fsync_error = |record: &FaultReport| match record.planned.fault.basic() {
-        Some(Fault::Disk(fault)) => fault.ailment == DiskFaultKind::FsyncError,
+    let is_fsync_error = |record: &FaultReport| match &record.planned.fault.action {
+        FaultAction::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
         _ => false,
     };
     let started = || {
@@ -182,7 +182,7 @@ fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
             let power_losses = started().filter(|(at, record)| {
-                matches!(record.planned.fault.basic(), Some(Fault::PowerLoss(_)))
+                matches!(record.planned.fault.action, FaultAction::PowerLoss(_))
                     && *at > from
                     && record.nodes.contains(&node)
             });

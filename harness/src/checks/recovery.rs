@@ -23,8 +23,8 @@ use crate::facts::{
 };
 use crate::verdict::RECOVERY;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::internal::FaultReport;
-use ordeal_nemesis::{Node, Proof};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::{Confirmation, FaultReport};
 use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
 use serde_json::json;
@@ -66,7 +66,9 @@ pub(crate) struct NodeRecovery {
 /// kernel does not bound the backoff.
 pub(crate) fn backoff_ms(record: &FaultReport) -> Option<u64> {
     match record.effect.proof() {
-        Some(Proof::Cut(dropped) | Proof::AskedAlone { dropped, .. }) => dropped.resumed_after_ms,
+        Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
+            dropped.resumed_after_ms
+        }
         _ => None,
     }
 }

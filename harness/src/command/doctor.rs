@@ -57,7 +57,7 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
     while let Some(class) = plan
         .classes()
         .into_keys()
-        .filter_map(FaultKind::basic)
+        .filter_map(FaultKind::released)
         .find(|class| !is_available(class))
     {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();

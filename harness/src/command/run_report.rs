@@ -179,7 +179,7 @@ fn restarts(node: Node, record: &RunRecord) -> u64 {
         .faults
         .iter()
         .filter_map(|fault| fault.effect.proof());
-    let restarted = restarted.flat_map(ordeal_nemesis::Proof::restarted);
+    let restarted = restarted.flat_map(ordeal_nemesis::internal::Confirmation::restarted);
     restarted.filter(|restarted| *restarted == node).count() as u64
 }
 

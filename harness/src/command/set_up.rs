@@ -11,7 +11,8 @@ use crate::run::{
 };
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Targets;
-use ordeal_nemesis::doctor::{Row, choose, choose_disk};
+use ordeal_nemesis::doctor::Row;
+use ordeal_nemesis::internal::{choose_disks, choose_network};
 use ordeal_nemesis::network::{Backend, BackendPreference};
 use ordeal_nemesis::sandbox::{Sandbox, SandboxError};
 use std::path::Path;
@@ -114,7 +115,7 @@ fn select_backends(
         } else {
             plan.network
         };
-        let (mut network, mut rows) = choose(sandbox, preference, &plan.faults().needs());
+        let (mut network, mut rows) = choose_network(sandbox, preference, &plan.faults().needs());
         if preference != plan.network {
             "iptables cannot hold or wait for packets".clone_into(&mut network.why);
         }
@@ -146,7 +147,7 @@ type DiskChoice = (DiskKind, String);
 fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, Vec<Row>), Failure> {
     match plan.disk {
         DiskSetting::Backend(preference) => {
-            let (choice, rows) = choose_disk(sandbox, preference, &plan.faults().needs());
+            let (choice, rows) = choose_disks(sandbox, preference, &plan.faults().needs());
             Ok((
                 choice.map(|choice| (choice.backend.into(), choice.to_string())),
                 rows,

@@ -111,9 +111,9 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::internal::FaultKind;
+    use ordeal_nemesis::Node;
+    use ordeal_nemesis::internal::{Confirmation, FaultKind};
     use ordeal_nemesis::proof::Dropped;
-    use ordeal_nemesis::{Node, Proof};
 
     fn event(fault: u32, time_ns: u64, what: FaultPhase, is_confirmed: bool) -> FaultUpdate {
         FaultUpdate {
@@ -123,7 +123,7 @@ mod tests {
             what,
             nodes: vec![Node(2)],
             edges: Vec::new(),
-            proof: is_confirmed.then(|| Proof::Cut(Dropped::default()).into()),
+            proof: is_confirmed.then(|| Confirmation::Cut(Dropped::default())),
             message: "reason".into(),
         }
     }

@@ -2,9 +2,8 @@
 
 use super::{Draft, Plan, PlanError};
 use crate::span::Span;
-use ordeal_nemesis::Fault;
 use ordeal_nemesis::disk::{DEFAULT_CAPACITY, DiskBackendPreference, FileSystem, LoopDisks};
-use ordeal_nemesis::internal::FaultSpec;
+use ordeal_nemesis::internal::{FaultAction, FaultSpec};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 
@@ -48,10 +47,10 @@ impl DiskSetting {
     /// Returns true if `fault` needs the simulated disk although a real file system is requested.
     pub(crate) fn lacks(self, fault: &FaultSpec) -> bool {
         matches!(self, DiskSetting::Real(_))
-            && match fault.basic() {
+            && match &fault.action {
                 _ if fault.watches_disk() => true,
-                Some(Fault::Disk(fault)) => !LoopDisks::supports(fault.ailment),
-                Some(Fault::Damage(_)) => true,
+                FaultAction::Disk(fault) => !LoopDisks::supports(fault.ailment),
+                FaultAction::Damage(_) => true,
                 _ => false,
             }
     }

@@ -7,7 +7,7 @@ use crate::target::system::{Description, External};
 use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultKind, FaultSpec, Trigger};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
-use ordeal_nemesis::{Fault, FaultClass, Node};
+use ordeal_nemesis::{FaultClass, Node};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Plan {
     pub(crate) fn external_classes(&self) -> BTreeSet<FaultClass> {
         let classes = self.classes().into_keys().filter_map(|kind| match kind {
             FaultKind::Kill | FaultKind::CrashLoop => Some(FaultClass::Kill),
-            FaultKind::Pause | FaultKind::Partition => kind.basic(),
+            FaultKind::Pause | FaultKind::Partition => kind.released(),
             _ => None,
         });
         let restart = self.closing.final_restart.then_some(FaultClass::Kill);
@@ -81,7 +81,7 @@ impl Plan {
     /// Returns the reason why `fault` is impossible because the cluster is external, if it is.
     pub(super) fn external_obstacle(&self, fault: &FaultSpec) -> Option<String> {
         let (system, _) = self.system.as_ref().zip(self.external())?;
-        let class = fault.class().basic();
+        let class = fault.class().released();
         if let Some(reason) = class.and_then(|class| system.unsupported_faults.get(&class)) {
             return Some(reason.clone());
         }
@@ -95,7 +95,7 @@ impl Plan {
             (FaultAction::Chase(chase), _) if chase.shaping.is_some() => {
                 "an external cluster has no packet faults"
             }
-            (FaultAction::Basic(Fault::Partition(shape)), _) => {
+            (FaultAction::Partition(shape), _) => {
                 let grudge = shape.grudge(self.nodes, &[Node(1)])?;
                 let mut ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);
                 ends.find(|end| end.node().is_none())?;

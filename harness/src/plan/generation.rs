@@ -4,16 +4,17 @@
 use super::error::ListProblem;
 use super::timing::SpanRange;
 use super::{Capabilities, DiskSetting, Plan, PlanError};
+use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::backend::AdminCommandKind;
 use ordeal_nemesis::disk::DiskBackendPreference;
 use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultPlan, FaultSpec, takes_out_leader};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::internal::{
-    Episode, Spacing, classes, default_episodes, exposures, in_turn, named_episodes, plan_list,
-    sequence, with_opening, within,
+    Episode, Spacing, classes, default_episodes, exposures, generate, in_turn, named_episodes,
+    plan_with_compound_faults, sequence, with_admin_commands, with_background_faults, with_bit_rot,
+    with_opening, within,
 };
-use ordeal_nemesis::planner::{self, Nemesis, PlanSpec};
-use ordeal_nemesis::{FaultClass, Schedule};
+use ordeal_nemesis::planner::{Nemesis, PlanSpec};
 use std::collections::BTreeSet;
 
 /// The number of generated episodes that run between the two halves of a rolling upgrade.
@@ -168,7 +169,7 @@ impl Generation<'_> {
             None => one
                 .fault
                 .class()
-                .basic()
+                .released()
                 .is_none_or(|class| !excluded.contains(&class)),
         });
         schedule
@@ -205,14 +206,14 @@ impl Generation<'_> {
             } else {
                 Spacing::Overlapping
             };
-            let schedule = plan_list(spec, plan.nemesis.members(), spacing)?;
+            let schedule = generate(spec, plan.nemesis.members(), spacing)?;
             check_members(plan, &schedule)?;
-            return Ok(schedule.into());
+            return Ok(schedule);
         }
-        let schedule = planner::plan_with_compound_faults(spec)?;
-        let mut schedule = planner::with_background_faults(schedule, spec);
+        let schedule = plan_with_compound_faults(spec)?;
+        let mut schedule = with_background_faults(schedule, spec);
         if self.has_compound_commands && is_admin {
-            schedule = planner::with_admin_commands(schedule, spec);
+            schedule = with_admin_commands(schedule, spec);
         }
         let (exposing, gap_ms) = exposures(spec, |fault| self.supports(fault, group));
         let mut gap_start_ms = None;
@@ -221,9 +222,8 @@ impl Generation<'_> {
             (schedule, gap_start_ms) = with_opening(schedule, spec, is_slow, gap_ms);
         }
         if self.detects_corruption {
-            schedule = planner::with_bit_rot(schedule, spec);
+            schedule = with_bit_rot(schedule, spec);
         }
-        let mut schedule = FaultPlan::from(schedule);
         for mut planned in exposing {
             let Some(start_ms) = gap_start_ms else { break };
             planned.at_ms += start_ms;
@@ -248,7 +248,7 @@ impl Generation<'_> {
         let fails_over = plan.has_visible_failover() && model.topology.can_fail_over(group);
         let is_simulated = matches!(plan.disk, DiskSetting::Backend(backend)
             if backend != DiskBackendPreference::Seccomp);
-        fault.class().basic().is_none_or(has)
+        fault.class().released().is_none_or(has)
             && plan.external_obstacle(fault).is_none()
             && (!fault.is_crash() || has(FaultClass::Kill))
             && (!has_delay || has(FaultClass::Packet))
@@ -259,7 +259,7 @@ impl Generation<'_> {
 }
 
 /// Checks that `schedule` has a fault class of every member of a list of nemeses.
-fn check_members(plan: &Plan, schedule: &Schedule) -> Result<(), PlanError> {
+fn check_members(plan: &Plan, schedule: &FaultPlan) -> Result<(), PlanError> {
     let (members, planned) = (plan.nemesis.members(), schedule.classes());
     let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
     match members.iter().find(is_absent) {

@@ -66,7 +66,7 @@ pub(super) fn assign(
     plan.schedule = generate(plan, target.distrusts_disks() && plan.node_binary.is_none())?;
     let faults = plan.schedule.faults.iter();
     let mut classes = faults.map(|planned| planned.fault.class());
-    match classes.find_map(|class| unsupported.get(&class.basic()?)) {
+    match classes.find_map(|class| unsupported.get(&class.released()?)) {
         None => Ok(()),
         Some(reason) => Err(PlanError::Invalid(format!(
             "target {1} does not support nemesis {0}: {reason}",
@@ -180,7 +180,7 @@ fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
     }
     for group in topology.groups() {
         let nodes = topology.size(group);
-        let destroyed = atlas::max_destroyed(&schedule.of_group(&topology, group), nodes);
+        let destroyed = schedule.of_group(&topology, group).max_destroyed(nodes);
         let tolerated = atlas::max_expendable(nodes);
         if destroyed > tolerated {
             return Err(PlanError::Unsurvivable {
@@ -191,7 +191,7 @@ fn validate(plan: &Plan, schedule: FaultPlan) -> Result<FaultPlan, PlanError> {
         }
     }
     let seconds = atlas::CATCH_UP_MS / 1000;
-    match atlas::too_close(&schedule.footprint(&topology), plan.nodes) {
+    match schedule.footprint(&topology).too_close(plan.nodes) {
         None => Ok(schedule),
         Some((one, other)) => Err(PlanError::Invalid(format!(
             "fault {} (`{}`) makes a node lose acknowledged data that other nodes may not have \

@@ -201,10 +201,10 @@ pub(super) mod tests {
             let timing = "time = '2m'; fault_duration = '6s..8s'; fault_interval = '10s'";
             let plan = plan(&format!("nemesis = '{nemesis}'; {timing}")).unwrap();
             let faults = &plan.schedule.faults;
-            assert!(faults.len() >= 6, "{}", plan.schedule.basic());
+            assert!(faults.len() >= 6, "{faults:?}");
             assert!(faults.iter().all(|one| (6000..=8000).contains(&one.for_ms)));
             let mut gaps = faults.windows(2).map(|two| two[1].at_ms - two[0].heal_ms());
-            assert!(gaps.all(|gap| gap == 10_000), "{}", plan.schedule.basic());
+            assert!(gaps.all(|gap| gap == 10_000), "{faults:?}");
         }
     }
 

@@ -6,8 +6,8 @@ use super::fault::TimeInterval;
 use super::figure::at;
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Shape;
 use ordeal_nemesis::internal::{FaultAction, majority};
-use ordeal_nemesis::{Fault, Shape};
 use std::collections::BTreeMap;
 
 /// The time for which an election or a restart counts as recent, in nanoseconds.
@@ -124,13 +124,7 @@ impl<'a> NodeFault<'a> {
         // With roles, a side of a partition need not be a majority of anything.
         let is_uniform = run.nodes.iter().all(|node| node.role.is_none());
         let group_size = is_uniform.then_some(run.nodes.len());
-        let effect = match &fault.what.action {
-            FaultAction::Basic(basic) => effect(basic, group_size),
-            FaultAction::Version(_) => "was restarted in another version",
-            FaultAction::Chase(_) => "was one of several leaders that were isolated in turn",
-            FaultAction::Hold(_) => "had connections that were delivered late",
-            _ => "was affected by a fault",
-        };
+        let effect = effect(&fault.what.action, group_size);
         format!("{prefix}{node} {effect} ({}{window})", fault.what)
     }
 
@@ -174,32 +168,39 @@ fn faults_on<'a>(
 
 /// Ranks how completely `fault` keeps a node from learning about other nodes' writes.
 fn isolation(fault: &FaultView) -> u8 {
-    match fault.what.basic() {
-        Some(Fault::Partition(_)) => 2,
-        Some(Fault::Packets(_) | Fault::Pause(_)) => 1,
+    match &fault.what.action {
+        FaultAction::Partition(_) => 2,
+        FaultAction::Packets(_) | FaultAction::Pause(_) => 1,
         _ => 0,
     }
 }
 
 /// Describes the effect of `fault` on an affected node, in a cluster of `nodes` nodes.
-fn effect(fault: &Fault, nodes: Option<usize>) -> &'static str {
+fn effect(fault: &FaultAction, nodes: Option<usize>) -> &'static str {
     match fault {
-        Fault::Partition(shape) if nodes.is_some_and(|nodes| leaves_majority(shape, nodes)) => {
+        FaultAction::Partition(shape)
+            if nodes.is_some_and(|nodes| leaves_majority(shape, nodes)) =>
+        {
             "was partitioned from the majority"
         }
-        Fault::Partition(Shape::ClientCut(_)) => "was partitioned from the clients",
-        Fault::Partition(Shape::OneWay { .. }) => "was in a one-way partition",
-        Fault::Partition(Shape::MajoritiesRing(_)) => "could reach only its neighbors",
-        Fault::Partition(Shape::Bridge { .. }) => "was in a partial partition",
-        Fault::Partition(_) => "was affected by a partition",
-        Fault::Packets(_) => "had a packet fault",
-        Fault::Pause(_) => "was paused",
-        Fault::Kill(_) | Fault::StartKill(_) | Fault::CrashLoop(_) => "was killed",
-        Fault::Stop(_) | Fault::Restart(_) => "was stopped",
-        Fault::PowerLoss(_) => "lost power",
-        Fault::Disk(_) => "had a disk fault",
-        Fault::Damage(_) => "had corrupted files",
-        Fault::Clock(_) => "had a skewed clock",
+        FaultAction::Partition(Shape::ClientCut(_)) => "was partitioned from the clients",
+        FaultAction::Partition(Shape::OneWay { .. }) => "was in a one-way partition",
+        FaultAction::Partition(Shape::MajoritiesRing(_)) => "could reach only its neighbors",
+        FaultAction::Partition(Shape::Bridge { .. }) => "was in a partial partition",
+        FaultAction::Partition(_) => "was affected by a partition",
+        FaultAction::Packets(_) => "had a packet fault",
+        FaultAction::Pause(_) => "was paused",
+        FaultAction::Kill(_) | FaultAction::StartKill(_) | FaultAction::CrashLoop(_) => {
+            "was killed"
+        }
+        FaultAction::Stop(_) | FaultAction::Restart(_) => "was stopped",
+        FaultAction::PowerLoss(_) => "lost power",
+        FaultAction::Disk(_) => "had a disk fault",
+        FaultAction::Damage(_) => "had corrupted files",
+        FaultAction::Clock(_) => "had a skewed clock",
+        FaultAction::Version(_) => "was restarted in another version",
+        FaultAction::Chase(_) => "was one of several leaders that were isolated in turn",
+        FaultAction::Hold(_) => "had connections that were delivered late",
         _ => "was affected by a fault",
     }
 }
@@ -230,7 +231,7 @@ mod tests {
             ("bridge n1 | n2 | n3", 3, false),
             ("one-way n1 -> n3", 3, false),
         ] {
-            let Ok(Fault::Partition(shape)) = notation.parse() else {
+            let Ok(FaultAction::Partition(shape)) = notation.parse() else {
                 panic!("{notation} is not a partition");
             };
             assert_eq!(leaves_majority(&shape, nodes), expected, "{notation}");

@@ -1,8 +1,8 @@
 //! The view of one fault, from its plan to its heal.
 
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{FaultEffect, FaultReport, FaultSpec};
-use ordeal_nemesis::{Edge, Endpoint, Fault, Node, Packets, Proof, Scope, Shape, Targets};
+use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultEffect, FaultReport, FaultSpec};
+use ordeal_nemesis::{Edge, Endpoint, Node, Packets, Scope, Shape, Targets};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A start time and an end time.
@@ -67,9 +67,11 @@ impl FaultView {
         };
         let restarted = match record.effect.proof() {
             // These faults restart all their nodes. The proof omits one that crashed again.
-            Some(Proof::Killed { .. } | Proof::Stopped { .. } | Proof::PowerLost { .. }) => {
-                record.nodes.clone()
-            }
+            Some(
+                Confirmation::Killed { .. }
+                | Confirmation::Stopped { .. }
+                | Confirmation::PowerLost { .. },
+            ) => record.nodes.clone(),
             Some(proof) => proof.restarted(),
             None => Vec::new(),
         };
@@ -166,16 +168,16 @@ fn affected_nodes(record: &FaultReport) -> Vec<Node> {
         let side = std::cmp::min_by_key(left, right, |side| side.len());
         side.iter().copied().collect()
     };
-    let shape = match record.planned.fault.basic() {
+    let shape = match &record.planned.fault.action {
         _ if record.planned.fault.selector.is_some() => return record.nodes.clone(),
-        Some(Fault::Partition(shape)) => shape,
-        Some(Fault::Packets(packets)) => return packet_targets(record, packets),
+        FaultAction::Partition(shape) => shape,
+        FaultAction::Packets(packets) => return packet_targets(record, packets),
         _ => return record.nodes.clone(),
     };
     match shape {
         Shape::Isolate(node) => vec![*node],
         Shape::IsolateLeader => match record.effect.proof() {
-            Some(Proof::Cut(dropped)) => {
+            Some(Confirmation::Cut(dropped)) => {
                 common_endpoints(record, &dropped.packets.keys().collect::<Vec<_>>())
             }
             _ => Vec::new(),
@@ -192,7 +194,7 @@ fn affected_nodes(record: &FaultReport) -> Vec<Node> {
 /// Returns the nodes that a packet fault targeted: the named nodes, or the leader.
 fn packet_targets(record: &FaultReport, packets: &Packets) -> Vec<Node> {
     match (&packets.scope, record.effect.proof()) {
-        (Scope::Around(Targets::Leader), Some(Proof::Shaped(shaped))) => {
+        (Scope::Around(Targets::Leader), Some(Confirmation::Shaped(shaped))) => {
             common_endpoints(record, &shaped.edges.keys().collect::<Vec<_>>())
         }
         (Scope::Around(Targets::Leader), _) => Vec::new(),
@@ -296,7 +298,7 @@ mod tests {
             nodes: vec![Node(1), Node(2), Node(3)],
             window_ns: Some((1, 2)),
             effect: FaultEffect::Installed(
-                Proof::Cut(Dropped {
+                Confirmation::Cut(Dropped {
                     packets: edges.collect(),
                     resumed_after_ms: None,
                 })
@@ -323,7 +325,7 @@ mod tests {
             nodes: nodes.iter().copied().map(Node).collect(),
             window_ns: Some((1, 2)),
             effect: FaultEffect::Installed(
-                Proof::Shaped(Shaped {
+                Confirmation::Shaped(Shaped {
                     edges: edges
                         .iter()
                         .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))

@@ -180,7 +180,7 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
 pub(super) fn not_exercised(missing: &NotExercised) -> Option<String> {
     // Few targets declare the added classes, so these are named only if they are missing.
     let is_named =
-        |class: &&FaultKind| class.basic().is_some() || missing.fault_classes.contains(class);
+        |class: &&FaultKind| class.released().is_some() || missing.fault_classes.contains(class);
     let classes = FaultKind::ALL.iter().filter(is_named);
     let (absent, present): (Vec<&FaultKind>, Vec<_>) =
         classes.partition(|class| missing.fault_classes.contains(class));

@@ -8,13 +8,13 @@ use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultPhase;
-use ordeal_nemesis::internal::{FaultKind, FaultUpdate};
+use ordeal_nemesis::internal::{Confirmation, FaultKind, FaultUpdate};
 use ordeal_nemesis::proof::{
     CrashLooped, Damaged, DamagedNode, DiskHits, Dropped, Killed, Lost, Paused, PowerLost, Slowed,
     StartKilled, Starved, Stopped, Successor,
 };
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
-use ordeal_nemesis::{Edge, Node, Proof};
+use ordeal_nemesis::{Edge, Node};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -49,9 +49,9 @@ fn disk_events(killed: Killed) -> [FaultUpdate; 3] {
         refused: true,
     };
     [
-        Proof::PowerLost { nodes: vec![lost] },
-        Proof::DiskMet { nodes: vec![met] },
-        Proof::Damaged {
+        Confirmation::PowerLost { nodes: vec![lost] },
+        Confirmation::DiskMet { nodes: vec![met] },
+        Confirmation::Damaged {
             nodes: vec![damaged],
         },
     ]
@@ -98,26 +98,26 @@ fn process_events(successor: Option<Successor>) -> [FaultUpdate; 5] {
         successor,
     };
     let proofs = [
-        Proof::Stopped {
+        Confirmation::Stopped {
             processes: vec![stopped],
         },
-        Proof::CrashLooped {
+        Confirmation::CrashLooped {
             nodes: vec![looped],
         },
-        Proof::StartKilled {
+        Confirmation::StartKilled {
             processes: vec![start],
         },
-        Proof::Slowed {
+        Confirmation::Slowed {
             processes: vec![slowed],
         },
-        Proof::Starved {
+        Confirmation::Starved {
             processes: vec![starved],
         },
     ];
     proofs.map(fault_event)
 }
 
-fn fault_event(proof: Proof) -> FaultUpdate {
+fn fault_event(proof: Confirmation) -> FaultUpdate {
     FaultUpdate {
         time_ns: 1,
         fault: 1,
@@ -171,13 +171,13 @@ fn reference_documents_every_stored_key() {
         sample.observations,
         disk_events(killed.clone()),
         process_events(killed.successor.clone()),
-        fault_event(Proof::Killed {
+        fault_event(Confirmation::Killed {
             processes: vec![killed]
         }),
-        fault_event(Proof::Paused {
+        fault_event(Confirmation::Paused {
             processes: vec![paused]
         }),
-        fault_event(Proof::Cut(Dropped::default())),
+        fault_event(Confirmation::Cut(Dropped::default())),
         step_event(),
     ]);
     let mut found = BTreeSet::new();

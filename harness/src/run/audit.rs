@@ -5,8 +5,8 @@ use super::setting::RunSetting;
 use crate::facts::NodeEventKind;
 use crate::plan::Plan;
 use ordeal_checker::finding::Finding;
-use ordeal_nemesis::planner::atlas;
-use ordeal_nemesis::{Damage, DiskFaultKind, Fault, Node};
+use ordeal_nemesis::internal::FaultAction;
+use ordeal_nemesis::{Damage, DiskFaultKind, Node};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
@@ -64,11 +64,13 @@ impl Audit {
 /// fsyncs and a few flipped bits do not count as destruction: a node that writes a trace must
 /// rewrite and verify the data that it reads back.
 fn is_auditable(plan: &Plan) -> bool {
-    let mut schedule = plan.faults().basic();
-    schedule.faults.retain(|planned| match &planned.fault {
-        Fault::Disk(fault) => fault.ailment != DiskFaultKind::FsyncError,
-        Fault::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
-        _ => true,
-    });
-    atlas::max_destroyed(&schedule, plan.nodes) == 0
+    let mut schedule = plan.faults().into_owned();
+    schedule
+        .faults
+        .retain(|planned| match &planned.fault.action {
+            FaultAction::Disk(fault) => fault.ailment != DiskFaultKind::FsyncError,
+            FaultAction::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
+            _ => true,
+        });
+    schedule.max_destroyed(plan.nodes) == 0
 }

@@ -94,7 +94,7 @@ impl DiskKind {
                 (disks, Some(Arc::new(prepare)))
             }
             DiskKind::Seccomp => {
-                let disks = SeccompDisks::new(paths, &plan.faults().basic().disk_fault_kinds())?;
+                let disks = SeccompDisks::new(paths, &plan.faults().disk_fault_kinds())?;
                 let disks = Arc::new(match clocks {
                     Some(clocks) => disks.with_clocks(clocks),
                     None => disks,

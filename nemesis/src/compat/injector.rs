@@ -1,17 +1,94 @@
 //! The released injector, which runs the released faults through the [`FaultDriver`].
 
+use serde::{Deserialize, Serialize};
+
+use super::{
+    fault::FaultClass,
+    proof::{Effect, Proof},
+    schedule::{PlannedFault, Schedule},
+};
 use crate::{
+    backend::{FaultBackends, Observer},
     fault::{
-        ClusterModel, PlannedFault,
-        injection::{FaultDriver, FaultEvent, FaultRecord, FaultReport, FaultUpdate, Injector},
+        ClusterModel,
+        injection::{FaultDriver, FaultPhase, FaultReport, FaultUpdate, Timeouts},
     },
     injector::Pacing,
+    node::{Edge, Node},
     process::UnexpectedExit,
-    proof::{Confirmation, Effect, FaultEffect},
-    schedule::Schedule,
+    proof::Confirmation,
     sync::Stop,
     topology::Topology,
 };
+
+/// One line of `faults.jsonl`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultEvent {
+    /// The time of the event, in nanoseconds on the harness's clock.
+    pub time_ns: u64,
+    /// The id of the planned fault.
+    pub fault: u32,
+    /// The class of the fault.
+    pub class: FaultClass,
+    /// The phase that the fault entered.
+    pub what: FaultPhase,
+    /// The affected nodes, once they are known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<Node>,
+    /// The affected network edges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub edges: Vec<Edge>,
+    /// The evidence that the fault took effect, if there is any yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<Proof>,
+    /// A human-readable description of the event.
+    pub message: String,
+}
+
+/// The outcome of one planned fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultRecord {
+    /// The fault as it was planned.
+    pub planned: PlannedFault,
+    /// The affected nodes. For a network fault, the nodes at the ends of its edges, or the holders
+    /// of the role that a partition names.
+    pub nodes: Vec<Node>,
+    /// The start and end of the fault's active window, in nanoseconds on the harness's clock, or
+    /// `None` if it was never active.
+    pub window_ns: Option<(u64, u64)>,
+    /// Whether the fault took effect, with the evidence or the reason.
+    pub effect: Effect,
+    /// Whether the fault is known to be inactive. False only if healing failed.
+    pub healed: bool,
+    /// The node and pid of each process that was affected by the fault. Recorded only for faults
+    /// that can make a process exit, so that such an exit can be attributed to them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub met_by: Vec<(Node, u32)>,
+}
+
+/// Injects and heals faults. Use [`Injector::run`] for a schedule and [`Injector::inject`] for a
+/// single fault.
+pub struct Injector<'a> {
+    /// The initial number of cluster members.
+    pub nodes: u16,
+    /// The number of spare nodes that run in addition to the members.
+    pub spares: u16,
+    /// The fault backends.
+    pub levers: &'a FaultBackends,
+    /// The source of the current leader and of the nodes' serving state.
+    pub observer: &'a dyn Observer,
+    /// A function that returns the harness's monotonic time in nanoseconds.
+    pub clock: &'a (dyn Fn() -> u64 + Sync),
+    /// A callback that receives each fault event as it happens.
+    pub sink: &'a (dyn Fn(FaultEvent) + Sync),
+    /// A signal that ends the run early.
+    pub stop: &'a Stop,
+    /// The plan's seed. It determines random choices at injection time, such as which packets a
+    /// fault hits.
+    pub seed: u64,
+    /// The timeouts for leaders, restarts and membership changes.
+    pub patience: Timeouts,
+}
 
 impl Injector<'_> {
     /// Runs `schedule`, with its times counted from now. Blocks until every fault has finished, and
@@ -96,13 +173,7 @@ fn record(report: FaultReport, planned: &PlannedFault) -> FaultRecord {
         planned: planned.clone(),
         nodes: report.nodes,
         window_ns: report.window_ns,
-        effect: match report.effect {
-            FaultEffect::Installed(Confirmation::Measured(proof)) => Effect::Installed(proof),
-            FaultEffect::Installed(other) => Effect::Indeterminate(other.to_string()),
-            FaultEffect::Skipped(reason) => Effect::Skipped(reason),
-            FaultEffect::NoEffect(reason) => Effect::NoEffect(reason),
-            FaultEffect::Indeterminate(reason) => Effect::Indeterminate(reason),
-        },
+        effect: report.effect.released(),
         healed: report.healed,
         met_by: report.met_by,
     }
@@ -112,14 +183,11 @@ fn event(update: FaultUpdate) -> Option<FaultEvent> {
     Some(FaultEvent {
         time_ns: update.time_ns,
         fault: update.fault,
-        class: update.class.basic()?,
+        class: update.class.released()?,
         what: update.what,
         nodes: update.nodes,
         edges: update.edges,
-        proof: match update.proof {
-            Some(Confirmation::Measured(proof)) => Some(proof),
-            _ => None,
-        },
+        proof: update.proof.and_then(Confirmation::released),
         message: update.message,
     })
 }

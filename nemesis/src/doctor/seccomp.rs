@@ -8,7 +8,7 @@ use std::{
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
-use super::{Row, examine};
+use super::{Row, examine, probed_classes};
 use crate::{
     disk::{DiskBackend, DiskBackendPreference, DiskChoice, Disks, SeccompDisks},
     fault::{DiskFaultKind, FaultClass, disk::probe::mount_point},
@@ -16,7 +16,7 @@ use crate::{
     probe::{N1, ProbeBudget, ProbeError, ProbeResult, command, probe_failure, with_retry},
     process::{Lifecycle, Processes, State},
     sandbox::Sandbox,
-    schedule::Schedule,
+    schedule::FaultPlan,
 };
 
 pub(super) const MECHANISM: &str = "seccomp user notification";
@@ -25,12 +25,12 @@ const PROBE: &str = "make `sync` of a directory fail with EIO, heal, run `sync` 
 /// Selects the disk backend for `schedule`, and probes the schedule's disk faults with it. If any
 /// row is unavailable, the schedule cannot run here as requested. The choice is `None` if the
 /// schedule has no disk faults.
-pub fn choose_disk(
+pub fn choose_disks(
     sandbox: &Sandbox,
     preference: DiskBackendPreference,
-    schedule: &Schedule,
+    schedule: &FaultPlan,
 ) -> (Option<DiskChoice>, Vec<Row>) {
-    let mut classes = schedule.classes();
+    let mut classes = probed_classes(schedule);
     classes.retain(|class| class.needs_disk());
     let choice = |backend, why: &str| {
         let why = why.to_owned();

@@ -28,7 +28,7 @@ use crate::{
     grudge::Grudge,
     network::{Network, PartitionId},
     node::Node,
-    proof::{Dropped, Effect, Proof},
+    proof::{Confirmation, Dropped, FaultEffect},
     trigger::events::Occurrence,
 };
 
@@ -93,9 +93,9 @@ impl Injection<'_> {
         let (dropped, healed) = outcome?;
         if dropped.total() == 0 {
             let reason = "the partitions dropped no packets".to_owned();
-            return Ok((Effect::NoEffect(reason), healed));
+            return Ok((FaultEffect::NoEffect(reason), healed));
         }
-        Ok((Effect::Installed(Proof::Cut(dropped)), healed))
+        Ok((FaultEffect::Installed(Confirmation::Cut(dropped)), healed))
     }
 
     /// Returns the packets that all partitions dropped, and whether they are all healed.
@@ -138,7 +138,7 @@ impl Injection<'_> {
             if let Some(dropped) = network.dropped(cut).ok().filter(|it| it.total() > 0)
                 && (next.is_none() || round == fault.leaders)
             {
-                self.installed(&Proof::Cut(dropped));
+                self.installed(&Confirmation::Cut(dropped));
             }
             let Some((next, _)) = next else { break };
             leader = next;

@@ -9,14 +9,14 @@ pub(crate) use self::{
     strength::{Strength, StrengthStream},
 };
 use crate::{
-    fault::{Fault, FaultClass},
+    fault::{FaultAction, FaultKind},
     node::{NODES_MAX, Node},
 };
 
 /// A source of random faults of one kind, with its scheduling constraints.
 #[derive(Clone, Copy)]
 pub(crate) struct Generator {
-    pub(crate) class: FaultClass,
+    pub(crate) class: FaultKind,
     /// The smallest cluster in which the fault has an effect.
     pub(crate) nodes_min: u16,
     /// The largest cluster that supports the fault.
@@ -27,7 +27,7 @@ pub(crate) struct Generator {
     /// replication nor leadership.
     pub(crate) is_damage_safe: bool,
     /// The function that generates a fault with random parameters.
-    pub(crate) draw: fn(&mut Draw<'_>) -> Fault,
+    pub(crate) draw: fn(&mut Draw<'_>) -> FaultAction,
 }
 
 /// The nodes whose processes a fault may kill or stop. The fault is scheduled only when such nodes
@@ -64,9 +64,9 @@ pub(crate) enum DurationRule {
 
 impl Generator {
     pub(crate) const fn new(
-        class: FaultClass,
+        class: FaultKind,
         blast_radius: BlastRadius,
-        draw: fn(&mut Draw<'_>) -> Fault,
+        draw: fn(&mut Draw<'_>) -> FaultAction,
     ) -> Self {
         Self {
             class,
@@ -86,23 +86,23 @@ impl Generator {
 
     /// Returns true if the generator produces power losses.
     pub(crate) fn takes_power(&self) -> bool {
-        self.class == FaultClass::PowerLoss
+        self.class == FaultKind::PowerLoss
     }
 
     /// Returns true if the planner treats this generator's faults as process faults: they may kill
     /// or stop a process, or they change the membership. Such faults may have to wait for earlier
     /// ones.
     pub(crate) fn hits_processes(&self) -> bool {
-        self.blast_radius != BlastRadius::NoNodes || self.class == FaultClass::Membership
+        self.blast_radius != BlastRadius::NoNodes || self.class == FaultKind::Membership
     }
 
     /// Returns true if a fault of this kind may be scheduled in the cluster state `view`.
     pub(crate) fn is_possible(&self, view: &ClusterView) -> bool {
         let is_class_allowed = match self.class {
             _ if view.has_damaged_node && !self.is_damage_safe => false,
-            FaultClass::Clock => view.clocks_are_correct,
-            FaultClass::Membership => view.has_original_members,
-            FaultClass::Damage => view.all_caught_up,
+            FaultKind::Clock => view.clocks_are_correct,
+            FaultKind::Membership => view.has_original_members,
+            FaultKind::Damage => view.all_caught_up,
             _ => true,
         };
         let has_candidate = |among: &[Node]| view.budget > 0 && !among.is_empty();

@@ -141,11 +141,7 @@ impl HoldTap {
 }
 
 impl Injection<'_> {
-    pub(super) fn hold_connections(
-        &mut self,
-        _: &BTreeSet<Node>,
-        fault: &Hold,
-    ) -> FaultResult<FaultEffect> {
+    pub(super) fn hold_connections(&mut self, _: &BTreeSet<Node>, fault: &Hold) -> FaultResult {
         let (network, edges) = (self.network()?, self.edges_of(&fault.scope)?);
         let tap = Arc::new(HoldTap {
             edges: edges.clone(),

@@ -6,7 +6,6 @@ pub(crate) mod election;
 mod event;
 mod outcome;
 mod point;
-mod record;
 mod report;
 mod reservation;
 mod send;
@@ -22,15 +21,13 @@ use std::{
 use rand::{Rng, SeedableRng, rngs::ChaCha8Rng};
 
 pub use self::{
-    driver::{FaultDriver, Injector, Timeouts},
-    record::{FaultEvent, FaultPhase, FaultRecord},
-    report::{FaultReport, FaultUpdate},
+    driver::{FaultDriver, Timeouts},
+    report::{FaultPhase, FaultReport, FaultUpdate},
 };
 use self::{election::Election, stimulus::StimulusSchedule};
 pub(crate) use self::{
     outcome::{
         Abort, Failures, FaultResult, at_least_one, at_least_one_ended, each, each_in_parallel,
-        widen,
     },
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
@@ -43,7 +40,7 @@ use crate::{
     network::Network,
     node::{Edge, Node},
     process::Lifecycle,
-    proof::{Cause, Confirmation, FaultEffect, Proof},
+    proof::{Cause, Confirmation, FaultEffect},
     text::{joined, spaced},
 };
 
@@ -298,8 +295,8 @@ impl<'a> Injection<'a> {
     }
 
     /// Emits the `installed` event with `proof`. Later calls do nothing.
-    pub(crate) fn installed(&mut self, proof: &Proof) {
-        self.confirmed(proof.clone().into());
+    pub(crate) fn installed(&mut self, proof: &Confirmation) {
+        self.confirmed(proof.clone());
     }
 
     /// Emits the `installed` event for any kind of evidence. Later calls do nothing.

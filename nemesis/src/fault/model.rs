@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Fault, FaultAction, FaultSpec, Targets, target::is_selector};
+use super::{FaultAction, FaultSpec, Targets, target::is_selector};
 use crate::{
     backend::AdminCommandKind,
     node::Node,
@@ -44,7 +44,7 @@ pub fn is_reserved(word: &str) -> bool {
         "of in on at after before any that ahead clients leaders follower rest partition";
     is_selector(word)
         || OTHERS.split(' ').any(|other| other == word)
-        || FaultAction::is_keyword(word)
+        || FaultAction::WORDS.contains(&word)
         || word.parse::<Node>().is_ok()
 }
 
@@ -157,9 +157,7 @@ impl ClusterModel {
         let first = fault.named().pop_first();
         let named = first.map(|node| self.topology.role_of(node).name.as_str());
         match &mut fault.action {
-            FaultAction::Basic(Fault::Admin(_) | Fault::Member(_)) => {
-                Ok(Some(self.topology.admin_group()))
-            }
+            FaultAction::Admin(_) | FaultAction::Member(_) => Ok(Some(self.topology.admin_group())),
             FaultAction::Custom(custom) => {
                 let name = &custom.name;
                 let unknown = || format!("the target has no [faults.{name}]{}", self.names_hint());

@@ -10,7 +10,7 @@ use crate::{
 
 /// The reason that a fault's notation is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NotationError {
+pub(crate) enum NotationError {
     /// The first word is not one of the listed keywords.
     #[error("unknown fault type `{0}`; expected {list}", list = listed(.1))]
     Kind(String, &'static [&'static str]),

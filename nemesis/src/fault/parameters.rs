@@ -6,7 +6,7 @@ use super::{notation::NotationError, target::Targets};
 use crate::node::{Edge, Endpoint, Node};
 
 /// The interface of every parameter type in the fault table.
-pub(super) trait FaultParameters: fmt::Display {
+pub(crate) trait FaultParameters: fmt::Display {
     /// Parses `rest`, the text after the fault's keyword.
     fn read(word: &str, rest: &str) -> Result<Self, NotationError>
     where

@@ -31,7 +31,7 @@ pub use self::{
 };
 use crate::{
     fault::generator::{BlastRadius, Draw, Generator},
-    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets, target::targets},
+    fault::{FaultAction, FaultKind, FaultParameters, NotationError, Targets, target::targets},
     text::unsigned,
 };
 
@@ -103,11 +103,11 @@ fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
     Ok((targets, number.ok_or_else(error)?))
 }
 
-const fn some(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+const fn some(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(class, BlastRadius::Some, draw)
 }
 
-const fn any_nodes(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+const fn any_nodes(class: FaultKind, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
     Generator::new(class, BlastRadius::AnyNode, draw)
 }
 

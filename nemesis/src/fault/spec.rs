@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Damage, DiskFaultKind, Fault, FaultAction, FaultKind, FaultTextError, InvalidFault,
-    PlannedFault, Targets, notation::NotationError,
+    Damage, DiskFaultKind, FaultAction, FaultKind, FaultTextError, InvalidFault, Targets,
+    notation::NotationError,
 };
 use crate::{
     aim::Aim,
@@ -16,7 +16,7 @@ use crate::{
     trigger::Trigger,
 };
 
-/// Any fault that a plan can contain. It extends the released [`Fault`], which cannot grow.
+/// A fault that can be injected into a cluster and later healed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct FaultSpec {
@@ -50,25 +50,18 @@ impl FaultSpec {
         self.action.class()
     }
 
-    /// Returns the fault if it is one of the released ones.
-    pub fn basic(&self) -> Option<&Fault> {
-        match &self.action {
-            FaultAction::Basic(fault) => Some(fault),
-            _ => None,
-        }
-    }
-
-    /// See [`Fault::targets`].
+    /// Returns the nodes that the fault targets, or `None` if it has no node list.
     pub fn targets(&self) -> Option<&Targets> {
         self.action.parameters().targets()
     }
 
-    /// See [`Fault::hits_processes`].
+    /// Returns true if the fault may kill or stop a process. Two such faults must not be active on
+    /// the same node at the same time.
     pub fn hits_processes(&self) -> bool {
         self.action.parameters().hits_processes()
     }
 
-    /// See [`Fault::needs_leader`].
+    /// Returns true if the current leader must be known before the fault can be injected.
     pub fn needs_leader(&self) -> bool {
         self.action.parameters().needs_leader() && self.selector != Some(Selector::That)
     }
@@ -110,10 +103,12 @@ impl FaultSpec {
     fn conflict(&self) -> Option<&'static str> {
         use DiskFaultKind::{FsyncError, Full, WriteError};
         let is_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
-        let is_basic = |class| self.class() == class && self.basic().is_some();
-        let is_outage =
-            self.is_crash() || is_basic(FaultKind::Pause) || is_basic(FaultKind::Partition);
-        let is_in_file = matches!(self.basic(), Some(Fault::Damage(fault))
+        let is_cut = matches!(
+            self.action,
+            FaultAction::Pause(_) | FaultAction::Partition(_)
+        );
+        let is_outage = self.is_crash() || is_cut;
+        let is_in_file = matches!(&self.action, FaultAction::Damage(fault)
             if matches!(fault.damage, Damage::BitFlip(_) | Damage::Truncate));
         Some(match (&self.trigger, self.selector) {
             _ if self.aim.is_some() && !is_in_file => {
@@ -139,13 +134,23 @@ impl FaultSpec {
         })
     }
 
-    /// See [`Fault::is_background_latency`].
+    /// Returns true if the fault only adds the normal latency of a real cluster, at most 10 ms.
     pub fn is_background_latency(&self) -> bool {
-        self.basic().is_some_and(Fault::is_background_latency)
+        matches!(&self.action, FaultAction::Packets(packets) if packets.is_background_latency())
     }
 
     pub(crate) fn disk_fault_kind(&self) -> Option<DiskFaultKind> {
-        self.basic()?.disk_fault_kind()
+        match &self.action {
+            FaultAction::Disk(fault) => Some(fault.ailment),
+            _ => None,
+        }
+    }
+
+    /// Returns every node that the fault could target in a cluster of `count` nodes. A role such as
+    /// `leader` can match any node.
+    pub(crate) fn possible_targets(&self, count: u16) -> BTreeSet<Node> {
+        let targets = self.targets();
+        targets.map_or_else(BTreeSet::new, |targets| targets.possible(count))
     }
 
     pub(crate) fn named(&self) -> BTreeSet<Node> {
@@ -174,10 +179,10 @@ impl FaultSpec {
     }
 }
 
-impl From<Fault> for FaultSpec {
-    fn from(fault: Fault) -> Self {
+impl From<FaultAction> for FaultSpec {
+    fn from(action: FaultAction) -> Self {
         Self {
-            action: FaultAction::Basic(fault),
+            action,
             scope: None,
             trigger: None,
             selector: None,
@@ -261,7 +266,7 @@ fn without_selector(text: &str) -> (String, Option<Selector>) {
 
 stored_as_text!(FaultSpec);
 
-/// One entry of a plan's schedule. The fields are those of the released [`PlannedFault`].
+/// One entry of a plan's schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScheduledFault<F = FaultSpec> {
@@ -288,27 +293,6 @@ impl<F> ScheduledFault<F> {
             at_ms: self.at_ms,
             for_ms: self.for_ms,
             fault,
-        }
-    }
-
-    /// Returns a released entry with the same id and times for `fault`.
-    pub(crate) fn planned(&self, fault: Fault) -> PlannedFault {
-        PlannedFault {
-            id: self.id,
-            at_ms: self.at_ms,
-            for_ms: self.for_ms,
-            fault,
-        }
-    }
-}
-
-impl From<PlannedFault> for ScheduledFault {
-    fn from(planned: PlannedFault) -> Self {
-        Self {
-            id: planned.id,
-            at_ms: planned.at_ms,
-            for_ms: planned.for_ms,
-            fault: planned.fault.into(),
         }
     }
 }

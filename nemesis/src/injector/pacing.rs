@@ -122,8 +122,7 @@ impl<'a> Progress<'a> {
             outcome.map_or(end.is_none(), |(ended, _)| is_within(*ended, ms))
         });
         let endangers = |one: &ScheduledFault, other: &ScheduledFault| {
-            one.fault.class() == FaultKind::Damage
-                && !other.fault.basic().is_some_and(is_damage_safe)
+            one.fault.class() == FaultKind::Damage && !is_damage_safe(&other.fault)
         };
         let needs_gap = endangers(self.planned, next) || endangers(next, self.planned);
         let gap_ms = next.at_ms.checked_sub(self.planned.heal_ms());

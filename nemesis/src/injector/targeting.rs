@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     fault::{
-        AdminFault, Fault, Scope, Selector, Shape, Targets,
+        AdminFault, FaultAction, Scope, Selector, Shape, Targets,
         injection::{Abort, FaultReport, FaultResult, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
@@ -42,7 +42,7 @@ impl<'a> Injection<'a> {
         }
     }
 
-    fn inject_when_due(&mut self, nodes: &BTreeSet<Node>) -> FaultResult<FaultEffect> {
+    fn inject_when_due(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
         match &self.planned.fault.trigger {
             Some(Trigger::Point(point) | Trigger::FirstStart(point)) => self.at_point(nodes, point),
             Some(Trigger::Send(send)) => self.after_send(nodes, send),
@@ -176,18 +176,20 @@ impl<'a> Injection<'a> {
             return Ok(None);
         };
         let planned = self.planned;
-        match planned.fault.basic() {
+        match &planned.fault.action {
             // Damage must wait until all nodes are up and can catch up. See the atlas module.
-            Some(Fault::Damage(_)) => match reservations.any_reserved(planned) {
+            FaultAction::Damage(_) => match reservations.any_reserved(planned) {
                 Some(reserved) => Err(reserved),
                 None => reservations.reserve(nodes, planned).map(Some),
             },
             _ if planned.fault.hits_processes() => reservations.reserve(nodes, planned).map(Some),
             _ if reservations.has_triggered(nodes) => Ok(None),
             // A node that is down cannot receive a command.
-            Some(Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_))) | None => {
-                reservations.reserve(nodes, planned).map(|_| None)
-            }
+            FaultAction::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_))
+            | FaultAction::Version(_)
+            | FaultAction::Custom(_)
+            | FaultAction::Hold(_)
+            | FaultAction::Chase(_) => reservations.reserve(nodes, planned).map(|_| None),
             _ => Ok(None),
         }
     }
@@ -196,13 +198,13 @@ impl<'a> Injection<'a> {
     /// role.
     pub(crate) fn find_role_holders(&self) -> Vec<Node> {
         let leaders = self.leaders.iter().copied();
-        match self.planned.fault.basic() {
-            Some(Fault::Partition(Shape::IsolateLeader)) => match self.planned.fault.selector {
+        match &self.planned.fault.action {
+            FaultAction::Partition(Shape::IsolateLeader) => match self.planned.fault.selector {
                 Some(Selector::Ahead) => self.most_advanced().into_iter().collect(),
                 _ => leaders.take(1).collect(),
             },
-            Some(Fault::Partition(Shape::IsolateLeaders)) => leaders.collect(),
-            Some(Fault::Packets(packets)) => match &packets.scope {
+            FaultAction::Partition(Shape::IsolateLeaders) => leaders.collect(),
+            FaultAction::Packets(packets) => match &packets.scope {
                 Scope::Around(Targets::Nodes(_) | Targets::All) | Scope::Between { .. } => {
                     Vec::new()
                 }

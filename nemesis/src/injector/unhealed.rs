@@ -8,7 +8,7 @@ use crate::{
         injection::{FaultDriver, FaultPhase, FaultReport, FaultUpdate, Injection},
     },
     network::Network,
-    proof::{FaultEffect, Proof},
+    proof::{Confirmation, FaultEffect},
 };
 
 impl FaultDriver<'_> {
@@ -119,7 +119,7 @@ impl FaultDriver<'_> {
 /// Returns true if `record` is of a membership change that may take effect after it was healed.
 pub fn may_change_members(record: &FaultReport) -> bool {
     let is_open = matches!(record.effect, FaultEffect::Indeterminate(_))
-        || matches!(record.effect.proof(), Some(Proof::AskedAlone { .. }));
+        || matches!(record.effect.proof(), Some(Confirmation::AskedAlone { .. }));
     record.planned.fault.class() == FaultKind::Membership && (is_open || !record.healed)
 }
 

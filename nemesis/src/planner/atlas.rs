@@ -54,11 +54,11 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::spec::{PlanSpec, Stream};
 #[allow(deprecated, reason = "re-exported at its released path")]
-pub use crate::compat::{destroyed_most, expendable_most};
+pub use crate::compat::{destroyed, destroyed_most, expendable_most, max_destroyed, too_close};
 use crate::{
-    fault::{AdminFault, DiskFaultKind, Fault, Shape, Targets},
+    fault::{AdminFault, DiskFaultKind, FaultAction, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
-    schedule::{PlannedFault, Schedule},
+    schedule::FaultPlan,
 };
 
 /// The time, in milliseconds, that nodes are given to catch up after a fault is healed.
@@ -77,132 +77,139 @@ pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
     nodes.into_iter().take(most).collect()
 }
 
-/// Returns every node whose disk `schedule` could destroy. A role such as `leader` can match any
-/// node.
-pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
-    let (mut destroyed, mut powered_off, mut lied_to) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    let mut unwritten = BTreeSet::new();
-    for planned in &schedule.faults {
-        let nodes = planned.fault.possible_targets(count);
-        match &planned.fault {
-            Fault::Damage(_) => destroyed.extend(nodes),
-            Fault::PowerLoss(_) => {
-                // Only earlier fsync errors count: data whose fsync fails later was never
-                // acknowledged.
-                destroyed.extend(nodes.intersection(&unwritten));
-                powered_off.extend(nodes);
-            }
-            Fault::Disk(fault) if fault.ailment.is_silent_loss() => lied_to.extend(nodes),
-            Fault::Disk(fault) if fault.ailment == DiskFaultKind::FsyncError => {
-                unwritten.extend(nodes);
-            }
-            // A node that reads corrupt data during startup may truncate its log.
-            Fault::Disk(fault) if fault.ailment == DiskFaultKind::ReadFlip => {
-                destroyed.extend(nodes);
-            }
-            _ => {}
-        }
-    }
-    destroyed.extend(powered_off.intersection(&lied_to));
-    destroyed
-}
-
 /// Returns true if `fault` affects neither replication nor leadership, so that it may overlap disk
 /// damage.
-pub(crate) fn is_damage_safe(fault: &Fault) -> bool {
-    match fault {
-        Fault::Partition(Shape::ClientCut(_)) => true,
-        Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
+pub(crate) fn is_damage_safe(fault: &FaultSpec) -> bool {
+    match &fault.action {
+        FaultAction::Partition(Shape::ClientCut(_)) => true,
+        FaultAction::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
         // A lying disk has no effect until the power is lost.
-        Fault::Disk(fault) => fault.ailment.is_silent_loss(),
-        fault => fault.is_background_latency(),
+        FaultAction::Disk(fault) => fault.ailment.is_silent_loss(),
+        _ => fault.is_background_latency(),
     }
 }
 
-/// Returns a pair of faults that are too close in time, if there is one. The first makes a node
-/// lose stored data, and the second may prevent other nodes from having a copy of that data.
-pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &PlannedFault)> {
-    let faults = &schedule.faults;
-    let is_lie = |planned: &&PlannedFault| {
-        let kind = planned.fault.disk_fault_kind();
-        kind.is_some_and(DiskFaultKind::is_silent_loss)
-    };
-    let lies: Vec<&PlannedFault> = faults.iter().filter(is_lie).collect();
-    let loses_data = |planned: &PlannedFault| match &planned.fault {
-        Fault::Damage(_) => true,
-        Fault::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
-        Fault::PowerLoss(_) => {
-            let powered_off = planned.fault.possible_targets(count);
-            lies.iter().any(|lie| {
-                lie.at_ms <= planned.heal_ms()
-                    && !lie.fault.possible_targets(count).is_disjoint(&powered_off)
-            })
-        }
-        _ => false,
-    };
-    let recovered_ms = |planned: &PlannedFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
-    // The faults are sorted, so one that is too early for a loss is too early for all later ones.
-    let mut others = faults.as_slice();
-    faults.iter().filter(|one| loses_data(one)).find_map(|one| {
-        let is_near =
-            |other: &PlannedFault| one.at_ms < recovered_ms(other) && !is_damage_safe(&other.fault);
-        others = &others[others.iter().take_while(|other| !is_near(other)).count()..];
-        let mut started = others
-            .iter()
-            .take_while(|other| other.at_ms < recovered_ms(one));
-        let close = started.find(|other| other.id != one.id && is_near(other));
-        close.map(|other| (one, other))
-    })
-}
-
-/// Returns an upper bound on the number of disks that `schedule` destroys. A role such as `leader`
-/// may match different nodes in each fault.
-pub fn max_destroyed(schedule: &Schedule, count: u16) -> usize {
-    let (mut named, mut unnamed) = (Schedule::default(), 0);
-    // The named nodes with fsync errors, and how many of them lose power afterward.
-    let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
-    let faults = schedule.faults.iter().map(|planned| &planned.fault);
-    let mut later_losses: VecDeque<&Fault> = faults
-        .filter(|fault| matches!(fault, Fault::PowerLoss(_)))
-        .collect();
-    for planned in &schedule.faults {
-        let fault = &planned.fault;
-        if matches!(fault, Fault::PowerLoss(_)) {
-            later_losses.pop_front();
-        }
-        match (fault, fault.targets()) {
-            (Fault::Damage(_), Some(Targets::Nodes(_))) => named.faults.push(planned.clone()),
-            (Fault::Damage(_), Some(targets)) => unnamed += targets.max_nodes(count),
-            (Fault::Disk(disk), Some(targets)) if disk.ailment == DiskFaultKind::FsyncError => {
-                let (most, mut taken) = (targets.max_nodes(count), 0);
-                for loss in &later_losses {
-                    taken = most.min(taken + max_powered_off(fault, loss, count));
-                    if taken == most {
-                        break;
-                    }
+impl FaultPlan {
+    /// Returns every node whose disk the plan could destroy. A role such as `leader` can match
+    /// any node.
+    pub(crate) fn destroyed(&self, count: u16) -> BTreeSet<Node> {
+        let (mut destroyed, mut powered_off, mut lied_to) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut unwritten = BTreeSet::new();
+        for planned in &self.faults {
+            let nodes = planned.fault.possible_targets(count);
+            match &planned.fault.action {
+                FaultAction::Damage(_) => destroyed.extend(nodes),
+                FaultAction::PowerLoss(_) => {
+                    // Only earlier fsync errors count: data whose fsync fails later was never
+                    // acknowledged.
+                    destroyed.extend(nodes.intersection(&unwritten));
+                    powered_off.extend(nodes);
                 }
-                match targets {
-                    Targets::Nodes(nodes) => {
-                        failing.extend(nodes);
-                        powered_off += taken;
-                    }
-                    _ => unnamed += taken,
+                FaultAction::Disk(fault) if fault.ailment.is_silent_loss() => lied_to.extend(nodes),
+                FaultAction::Disk(fault) if fault.ailment == DiskFaultKind::FsyncError => {
+                    unwritten.extend(nodes);
                 }
+                // A node that reads corrupt data during startup may truncate its log.
+                FaultAction::Disk(fault) if fault.ailment == DiskFaultKind::ReadFlip => {
+                    destroyed.extend(nodes);
+                }
+                _ => {}
             }
-            _ => named.faults.push(planned.clone()),
         }
+        destroyed.extend(powered_off.intersection(&lied_to));
+        destroyed
     }
 
-    let named = destroyed(&named, count);
-    let unwritten = powered_off.min(failing.difference(&named).count());
-    usize::from(count).min(named.len() + unwritten + unnamed)
+    /// Returns a pair of faults that are too close in time, if there is one. The first makes a
+    /// node lose stored data, and the second may prevent other nodes from having a copy of it.
+    pub fn too_close(&self, count: u16) -> Option<(&ScheduledFault, &ScheduledFault)> {
+        let faults = &self.faults;
+        let is_lie = |planned: &&ScheduledFault| {
+            let kind = planned.fault.disk_fault_kind();
+            kind.is_some_and(DiskFaultKind::is_silent_loss)
+        };
+        let lies: Vec<&ScheduledFault> = faults.iter().filter(is_lie).collect();
+        let loses_data = |planned: &ScheduledFault| match &planned.fault.action {
+            FaultAction::Damage(_) => true,
+            FaultAction::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
+            FaultAction::PowerLoss(_) => {
+                let powered_off = planned.fault.possible_targets(count);
+                lies.iter().any(|lie| {
+                    lie.at_ms <= planned.heal_ms()
+                        && !lie.fault.possible_targets(count).is_disjoint(&powered_off)
+                })
+            }
+            _ => false,
+        };
+        let recovered_ms = |planned: &ScheduledFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
+        // The faults are sorted, so one that is too early for a loss is so for all later ones.
+        let mut others = faults.as_slice();
+        faults.iter().filter(|one| loses_data(one)).find_map(|one| {
+            let is_near = |other: &ScheduledFault| {
+                one.at_ms < recovered_ms(other) && !is_damage_safe(&other.fault)
+            };
+            others = &others[others.iter().take_while(|other| !is_near(other)).count()..];
+            let mut started = others
+                .iter()
+                .take_while(|other| other.at_ms < recovered_ms(one));
+            let close = started.find(|other| other.id != one.id && is_near(other));
+            close.map(|other| (one, other))
+        })
+    }
+
+    /// Returns an upper bound on the number of disks that the plan destroys. A role such as
+    /// `leader` may match different nodes in each fault.
+    pub fn max_destroyed(&self, count: u16) -> usize {
+        let (mut named, mut unnamed) = (Self::default(), 0);
+        // The named nodes with fsync errors, and how many of them lose power afterward.
+        let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
+        let faults = self.faults.iter().map(|planned| &planned.fault);
+        let mut later_losses: VecDeque<&FaultSpec> = faults
+            .filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)))
+            .collect();
+        for planned in &self.faults {
+            let fault = &planned.fault;
+            if matches!(fault.action, FaultAction::PowerLoss(_)) {
+                later_losses.pop_front();
+            }
+            match (&fault.action, fault.targets()) {
+                (FaultAction::Damage(_), Some(Targets::Nodes(_))) => {
+                    named.faults.push(planned.clone());
+                }
+                (FaultAction::Damage(_), Some(targets)) => unnamed += targets.max_nodes(count),
+                (FaultAction::Disk(disk), Some(targets))
+                    if disk.ailment == DiskFaultKind::FsyncError =>
+                {
+                    let (most, mut taken) = (targets.max_nodes(count), 0);
+                    for loss in &later_losses {
+                        taken = most.min(taken + max_powered_off(fault, loss, count));
+                        if taken == most {
+                            break;
+                        }
+                    }
+                    match targets {
+                        Targets::Nodes(nodes) => {
+                            failing.extend(nodes);
+                            powered_off += taken;
+                        }
+                        _ => unnamed += taken,
+                    }
+                }
+                _ => named.faults.push(planned.clone()),
+            }
+        }
+
+        let named = named.destroyed(count);
+        let unwritten = powered_off.min(failing.difference(&named).count());
+        usize::from(count).min(named.len() + unwritten + unnamed)
+    }
 }
 
 /// Returns an upper bound on the number of nodes that the fsync error `failing` and the power loss
 /// `other` both hit, or 0 if `other` is not a power loss.
-fn max_powered_off(failing: &Fault, other: &Fault, count: u16) -> usize {
-    let Fault::PowerLoss(loss) = other else {
+fn max_powered_off(failing: &FaultSpec, other: &FaultSpec, count: u16) -> usize {
+    let FaultAction::PowerLoss(loss) = &other.action else {
         return 0;
     };
     let both = &failing.possible_targets(count) & &other.possible_targets(count);
@@ -212,22 +219,21 @@ fn max_powered_off(failing: &Fault, other: &Fault, count: u16) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schedule::PlannedFault;
 
-    fn schedule(faults: &[&str]) -> Schedule {
-        let faults = (1_u32..).zip(faults).map(|(id, text)| PlannedFault {
+    fn schedule(faults: &[&str]) -> FaultPlan {
+        let faults = (1_u32..).zip(faults).map(|(id, text)| ScheduledFault {
             id,
             at_ms: u64::from(id),
             for_ms: 1,
             fault: text.parse().unwrap(),
         });
-        Schedule {
+        FaultPlan {
             faults: faults.collect(),
         }
     }
 
     fn destroyed_by(faults: &[&str]) -> String {
-        let nodes = destroyed(&schedule(faults), 5);
+        let nodes = schedule(faults).destroyed(5);
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         names.join(" ")
     }
@@ -241,7 +247,7 @@ mod tests {
 
     #[test]
     fn each_role_counts_as_new_nodes() {
-        let most = |faults: &[&str]| max_destroyed(&schedule(faults), 5);
+        let most = |faults: &[&str]| schedule(faults).max_destroyed(5);
         assert_eq!(most(&["damage leader: truncate"]), 1);
         assert_eq!(most(&["damage leader: truncate", "damage one: wipe"]), 2);
         assert_eq!(
@@ -260,7 +266,7 @@ mod tests {
         assert_eq!(destroyed_by(&["power-loss all", failing]), "");
         assert_eq!(destroyed_by(&[failing, "power-loss n2 n3"]), "n2");
         assert_eq!(destroyed_by(&[failing, "power-loss leader"]), "n1 n2");
-        let most = |faults: &[&str]| max_destroyed(&schedule(faults), 5);
+        let most = |faults: &[&str]| schedule(faults).max_destroyed(5);
         assert_eq!(most(&[failing, "power-loss leader"]), 1);
         assert_eq!(
             most(&[failing, "power-loss leader", "power-loss leader"]),
@@ -293,16 +299,16 @@ mod tests {
     fn close(faults: &[(u64, u64, &str)]) -> Option<(u32, u32)> {
         let faults = (1..)
             .zip(faults)
-            .map(|(id, (at_ms, for_ms, text))| PlannedFault {
+            .map(|(id, (at_ms, for_ms, text))| ScheduledFault {
                 id,
                 at_ms: *at_ms,
                 for_ms: *for_ms,
                 fault: text.parse().unwrap(),
             });
-        let schedule = Schedule {
+        let schedule = FaultPlan {
             faults: faults.collect(),
         };
-        too_close(&schedule, 3).map(|(one, other)| (one.id, other.id))
+        schedule.too_close(3).map(|(one, other)| (one.id, other.id))
     }
 
     #[test]

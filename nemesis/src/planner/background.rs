@@ -23,9 +23,9 @@ use super::{
     spec::{FINAL_IDLE_MS, PlanSpec, Stream},
 };
 use crate::{
-    fault::{Fault, FaultClass, Shape, Targets},
+    fault::{FaultAction, FaultKind, ScheduledFault, Shape, Targets},
     node::Node,
-    schedule::{PlannedFault, Schedule},
+    schedule::FaultPlan,
 };
 
 /// The possible latencies between nodes: none, or that of one rack, one city or one country.
@@ -56,20 +56,20 @@ const STEP_MS: u64 = 250;
 /// Adds background faults to `schedule`: latency between nodes, brief leader partitions and one
 /// graceful restart. A single-node cluster gets only the restart.
 #[must_use]
-pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+pub fn with_background_faults(schedule: FaultPlan, spec: &PlanSpec) -> FaultPlan {
     let mut rng = spec.rng(Stream::Background);
     let mut faults = schedule.faults;
     let end_ms = spec.time_ms.saturating_sub(FINAL_IDLE_MS);
     let latency = LATENCIES.choose(&mut rng).copied().flatten();
-    let has = |class| !spec.without.contains(&class);
+    let has = |class| !spec.excludes(class);
     if spec.nodes > 1 {
         add_brief_partitions(&mut faults, end_ms, &mut rng);
     }
-    if has(FaultClass::Stop) {
+    if has(FaultKind::Stop) {
         add_restart(&mut faults, spec.nodes, end_ms, &mut rng);
     }
-    if let Some(latency) = latency.filter(|_| spec.nodes > 1 && has(FaultClass::Packet)) {
-        let latency = latency.parse().expect("the preset notation is valid");
+    if let Some(latency) = latency.filter(|_| spec.nodes > 1 && has(FaultKind::Packet)) {
+        let latency: FaultAction = latency.parse().expect("the preset notation is valid");
         faults.push(planned(0, end_ms, latency));
     }
     numbered(faults)
@@ -77,7 +77,7 @@ pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
 
 /// Adds brief isolations of the leader at times when no other partition is active and no fault
 /// needs a leader.
-fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
+fn add_brief_partitions(faults: &mut Vec<ScheduledFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
     let mut at_ms = rng.random_range(PARTITION_INTERVAL_MS) / 2;
     let (mut nearby, mut added) = (NearbyFaults::new(faults), Vec::new());
     while at_ms + 2 * PARTITION_MS.end() <= end_ms {
@@ -92,15 +92,15 @@ fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut C
             let class = fault.fault.class();
             // Restoring the members only starts at the planned healing time.
             let rest_ms = match class {
-                FaultClass::Membership => MEMBERSHIP_REST_MS,
+                FaultKind::Membership => MEMBERSHIP_REST_MS,
                 _ => CONFLICT_GAP_MS,
             };
             [
-                FaultClass::Partition,
-                FaultClass::Admin,
-                FaultClass::Membership,
-                FaultClass::PowerLoss,
-                FaultClass::Stop,
+                FaultKind::Partition,
+                FaultKind::Admin,
+                FaultKind::Membership,
+                FaultKind::PowerLoss,
+                FaultKind::Stop,
             ]
             .contains(&class)
                 && fault.at_ms < at_ms + for_ms + CONFLICT_GAP_MS
@@ -111,7 +111,7 @@ fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut C
             continue;
         }
         let isolation =
-            |at_ms, for_ms| planned(at_ms, for_ms, Fault::Partition(Shape::IsolateLeader));
+            |at_ms, for_ms| planned(at_ms, for_ms, FaultAction::Partition(Shape::IsolateLeader));
         added.push(isolation(at_ms, first_ms));
         if second_ms > OVERLAP_MS {
             added.push(isolation(at_ms + first_ms - OVERLAP_MS, second_ms));
@@ -122,7 +122,7 @@ fn add_brief_partitions(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut C
 }
 
 /// Adds a graceful restart in the first suitable interval after a random time.
-fn add_restart(faults: &mut Vec<PlannedFault>, nodes: u16, end_ms: u64, rng: &mut ChaCha8Rng) {
+fn add_restart(faults: &mut Vec<ScheduledFault>, nodes: u16, end_ms: u64, rng: &mut ChaCha8Rng) {
     let targets = if rng.random_ratio(1, 2) {
         Targets::Leader
     } else {
@@ -132,7 +132,7 @@ fn add_restart(faults: &mut Vec<PlannedFault>, nodes: u16, end_ms: u64, rng: &mu
     let mut nearby = NearbyFaults::new(faults);
     while at_ms + RESTART_MS <= end_ms {
         if !nearby.at(at_ms).any(|fault| blocks_removal(fault, at_ms)) {
-            return faults.push(planned(at_ms, RESTART_MS, Fault::Restart(targets)));
+            return faults.push(planned(at_ms, RESTART_MS, FaultAction::Restart(targets)));
         }
         at_ms += STEP_MS;
     }

@@ -17,10 +17,11 @@ use super::{
 };
 use crate::{
     fault::{
-        AdminFault, CommandTarget, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
+        AdminFault, CommandTarget, FaultAction, FaultKind, FaultSpec, Follower, MemberChange,
+        MemberFault, ScheduledFault, Targets,
     },
     node::Node,
-    schedule::{PlannedFault, Schedule},
+    schedule::FaultPlan,
 };
 
 /// The duration of an admin command's fault window.
@@ -37,10 +38,10 @@ const INTERVAL_MS: std::ops::Range<u64> = 1500..4000;
 
 /// Adds admin commands to the fault-free intervals of `schedule`. A single-node cluster gets none.
 #[must_use]
-pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+pub fn with_admin_commands(schedule: FaultPlan, spec: &PlanSpec) -> FaultPlan {
     let mut rng = spec.rng(Stream::Commands);
     let mut faults = schedule.faults;
-    let mut commands: Vec<PlannedFault> = Vec::new();
+    let mut commands: Vec<ScheduledFault> = Vec::new();
     let mut at_ms = rng.random_range(INTERVAL_MS);
     let (mut nearby, mut is_first) = (NearbyFaults::new(&faults), true);
     while spec.nodes > 1 && at_ms + FOR_MS + FINAL_IDLE_MS <= spec.time_ms {
@@ -64,7 +65,9 @@ pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
             AWAY_MS
         } else {
             let generated = random_commands(spec.nodes, &mut rng).into_iter();
-            commands.extend(generated.map(|command| planned(at_ms, FOR_MS, Fault::Admin(command))));
+            commands.extend(
+                generated.map(|command| planned(at_ms, FOR_MS, FaultAction::Admin(command))),
+            );
             FOR_MS
         };
         at_ms += for_ms + rng.random_range(INTERVAL_MS);
@@ -74,32 +77,28 @@ pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
 }
 
 /// Sorts `faults` by injection time and numbers them from 1.
-pub(super) fn numbered(mut faults: Vec<PlannedFault>) -> Schedule {
-    faults.sort_by_key(|fault| fault.at_ms);
-    for (id, fault) in (1..).zip(&mut faults) {
-        fault.id = id;
-    }
-    Schedule { faults }
+pub(super) fn numbered(faults: Vec<ScheduledFault>) -> FaultPlan {
+    FaultPlan { faults }.numbered()
 }
 
 /// Returns true if `fault` could prevent a command at `at_ms` from being accepted or confirmed.
-fn blocks_command(fault: &PlannedFault, at_ms: u64) -> bool {
+fn blocks_command(fault: &ScheduledFault, at_ms: u64) -> bool {
     let is_near = fault.at_ms < at_ms + FOR_MS + REST_MS && at_ms < fault.heal_ms() + REST_MS;
     is_near && !is_harmless(fault)
 }
 
-fn is_harmless(fault: &PlannedFault) -> bool {
+fn is_harmless(fault: &ScheduledFault) -> bool {
     fault.fault.is_background_latency()
-        || matches!(fault.fault.class(), FaultClass::Disk | FaultClass::Clock)
+        || matches!(fault.fault.class(), FaultKind::Disk | FaultKind::Clock)
 }
 
 /// Returns true if `fault` makes it unsafe to take a node out at `at_ms`, because it is disruptive
 /// and is active, has just healed, or starts before the node is back.
-pub(super) fn blocks_removal(fault: &PlannedFault, at_ms: u64) -> bool {
+pub(super) fn blocks_removal(fault: &ScheduledFault, at_ms: u64) -> bool {
     let is_disruptive = fault.fault.hits_processes() || !is_harmless(fault);
     // A node that exits on a disk error is restarted only after healing, so it needs longer.
     let rest_ms = match fault.fault.class() {
-        FaultClass::Disk => rest_ms(&fault.fault),
+        FaultKind::Disk => rest_ms(&fault.fault),
         _ => REST_MS,
     };
     let begins_before = at_ms + AWAY_MS + 2 * REST_MS;
@@ -108,14 +107,14 @@ pub(super) fn blocks_removal(fault: &PlannedFault, at_ms: u64) -> bool {
 }
 
 /// Generates a fault that removes one member and adds it back when healed.
-fn random_removal(nodes: u16, rng: &mut ChaCha8Rng) -> Fault {
+fn random_removal(nodes: u16, rng: &mut ChaCha8Rng) -> FaultAction {
     let node = Node(rng.random_range(1..=nodes));
     let targets = if rng.random_ratio(1, 3) {
         Targets::Leader
     } else {
         Targets::one(node)
     };
-    Fault::Member(MemberFault {
+    FaultAction::Member(MemberFault {
         change: MemberChange::Shrink(targets),
         asked: CommandTarget::Leader,
     })
@@ -137,11 +136,11 @@ fn random_commands(nodes: u16, rng: &mut ChaCha8Rng) -> Vec<AdminFault> {
     }
 }
 
-pub(super) fn planned(at_ms: u64, for_ms: u64, fault: Fault) -> PlannedFault {
-    PlannedFault {
+pub(super) fn planned(at_ms: u64, for_ms: u64, fault: impl Into<FaultSpec>) -> ScheduledFault {
+    ScheduledFault {
         id: 0,
         at_ms,
         for_ms,
-        fault,
+        fault: fault.into(),
     }
 }

@@ -23,13 +23,14 @@ use self::table::{COMPOUND_FAULTS, CompoundFault};
 use super::{
     Nemesis, PlanError, PlanSpec, atlas,
     commands::{numbered, planned},
-    plan,
+    pace::Spacing,
+    random::generate,
     spec::{FINAL_IDLE_MS, Stream},
 };
 use crate::{
-    fault::{Fault, FaultClass},
+    fault::{FaultKind, FaultSpec, ScheduledFault},
     node::Node,
-    schedule::{PlannedFault, Schedule, validate_targets},
+    schedule::{FaultPlan, validate_targets},
     text::spaced,
 };
 
@@ -41,17 +42,18 @@ const RANDOM_MIN_MS: u64 = 6000;
 /// The start of the first compound fault, which lets clients complete some operations first.
 const FIRST_MS: u64 = 500;
 
-/// Generates the schedule for `spec` like [`plan`], but starts it with compound faults if the
+/// Generates the schedule for `spec` like [`generate`], but starts it with compound faults if the
 /// nemesis is `mixed` and the run lasts at least 20 s.
 ///
 /// # Errors
 ///
-/// Fails in the same cases as [`plan`].
-pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError> {
+/// Fails in the same cases as [`generate`].
+pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<FaultPlan, PlanError> {
+    let plan = |spec: &PlanSpec| generate(spec, &[spec.nemesis], Spacing::Overlapping);
     if spec.nemesis != Nemesis::Mixed || spec.time_ms < TIME_MIN_MS {
         return plan(spec);
     }
-    let fifths = if spec.without.contains(&FaultClass::Admin) {
+    let fifths = if spec.excludes(FaultKind::Admin) {
         3
     } else {
         4
@@ -63,7 +65,7 @@ pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError>
         time_ms: spec.time_ms - part_ms,
         ..spec.clone()
     })?;
-    faults.extend(rest.faults.into_iter().map(|fault| PlannedFault {
+    faults.extend(rest.faults.into_iter().map(|fault| ScheduledFault {
         at_ms: fault.at_ms + part_ms,
         ..fault
     }));
@@ -110,9 +112,9 @@ const DAMAGE_MS: u64 = 1000;
 /// seed, the run ends with bit flips on a minority of the disks, and the faults that would be too
 /// close to that damage are removed. Runs shorter than 20 s are unchanged.
 #[must_use]
-pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+pub fn with_bit_rot(schedule: FaultPlan, spec: &PlanSpec) -> FaultPlan {
     let nodes = atlas::expendable(spec);
-    let is_possible = !nodes.is_empty() && !spec.without.contains(&FaultClass::Damage);
+    let is_possible = !nodes.is_empty() && !spec.excludes(FaultKind::Damage);
     if !is_possible || group(spec) != 0 || spec.time_ms < TIME_MIN_MS {
         return schedule;
     }
@@ -121,7 +123,7 @@ pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     faults.retain(|entry| {
         atlas::is_damage_safe(&entry.fault) || entry.heal_ms() + atlas::CATCH_UP_MS <= at_ms
     });
-    let damage = format!("damage {}: bit-flip 3", spaced(&nodes)).parse();
+    let damage = format!("damage {}: bit-flip 3", spaced(&nodes)).parse::<FaultSpec>();
     faults.push(planned(
         at_ms,
         DAMAGE_MS,
@@ -131,7 +133,7 @@ pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
 }
 
 /// Schedules compound faults one after another, as many as fit into `part_ms`.
-fn schedule_compounds(spec: &PlanSpec, part_ms: u64) -> Vec<PlannedFault> {
+fn schedule_compounds(spec: &PlanSpec, part_ms: u64) -> Vec<ScheduledFault> {
     let mut rng = spec.rng(Stream::Compounds);
     let (mut at_ms, mut faults) = (FIRST_MS, Vec::new());
     for compound in ordered_for_run(spec, &mut rng) {
@@ -141,8 +143,8 @@ fn schedule_compounds(spec: &PlanSpec, part_ms: u64) -> Vec<PlannedFault> {
         let steps = steps(compound, spec, &mut rng);
         // Skip it if a class is excluded, or if it needs a spare and the cluster is at the size
         // limit.
-        let is_possible = |(.., fault): &(u64, u64, Fault)| {
-            !spec.without.contains(&fault.class()) && validate_targets(0, fault, spec.nodes).is_ok()
+        let is_possible = |(.., fault): &(u64, u64, FaultSpec)| {
+            !spec.excludes(fault.class()) && validate_targets(0, fault, spec.nodes).is_ok()
         };
         if !steps.iter().all(is_possible) {
             continue;
@@ -161,7 +163,7 @@ fn steps(
     compound: &CompoundFault,
     spec: &PlanSpec,
     rng: &mut ChaCha8Rng,
-) -> Vec<(u64, u64, Fault)> {
+) -> Vec<(u64, u64, FaultSpec)> {
     let nodes = Node::shuffled(spec.nodes, rng);
     let expendable = atlas::expendable(spec).into_iter().next();
     let names = ["$a", "$b", "$c", "$d", "$e"].into_iter().zip(nodes);

@@ -1,5 +1,5 @@
-//! Schedules the faults and admin operations that a target declares, and the faults in the table
-//! of `fault/actions.rs`.
+//! Schedules the faults and admin operations that a target declares, and the faults that have
+//! no generator.
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -31,7 +31,7 @@ pub const CRASH_POINTS: &str = "crash-points";
 /// The fault-free time after each declared fault.
 const REST_MS: u64 = 500;
 
-/// A nemesis for a fault of `fault/actions.rs`.
+/// A nemesis for a fault that has no generator.
 struct AddedNemesis {
     /// The name that selects it in `--nemesis`.
     name: &'static str,

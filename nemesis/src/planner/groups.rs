@@ -11,7 +11,7 @@
 
 use super::{atlas::CATCH_UP_MS, spec::FINAL_IDLE_MS};
 use crate::{
-    fault::{ClusterModel, Fault, FaultKind, FaultSpec, ScheduledFault, Shape, Targets},
+    fault::{ClusterModel, FaultAction, FaultKind, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
     schedule::FaultPlan,
     topology::Topology,
@@ -144,18 +144,20 @@ pub fn within(mut plan: FaultPlan, topology: &Topology, group: &str) -> FaultPla
     };
     let moved = plan.faults.iter().filter_map(|one| {
         let mut fault = one.fault.renamed(rename)?;
-        let is_relative = match fault.basic() {
-            Some(Fault::Partition(Shape::ClientCut(nodes))) => {
+        let is_relative = match &fault.action {
+            FaultAction::Partition(Shape::ClientCut(nodes)) => {
                 nodes
                     .iter()
                     .find(|node| node.0 <= topology.serving_count())?;
                 false
             }
-            Some(Fault::Packets(_)) | None => {
-                fault.named().is_empty() && !fault.is_background_latency()
-            }
-            Some(Fault::Partition(_)) => fault.needs_leader(),
-            Some(Fault::Admin(_) | Fault::Member(_)) => true,
+            FaultAction::Packets(_)
+            | FaultAction::Version(_)
+            | FaultAction::Custom(_)
+            | FaultAction::Hold(_)
+            | FaultAction::Chase(_) => fault.named().is_empty() && !fault.is_background_latency(),
+            FaultAction::Partition(_) => fault.needs_leader(),
+            FaultAction::Admin(_) | FaultAction::Member(_) => true,
             _ => !matches!(fault.targets(), Some(Targets::Nodes(_))),
         };
         fault.scope = is_relative.then(|| group.to_owned());
@@ -170,7 +172,7 @@ mod tests {
     use super::*;
     use crate::{
         fault::model::tests::model,
-        planner::{self, Nemesis, PlanSpec, atlas, declared::default_episodes},
+        planner::{self, Nemesis, PlanSpec, declared::default_episodes, pace::Spacing},
     };
 
     #[test]
@@ -182,7 +184,8 @@ mod tests {
                 let mut spec = PlanSpec::new(*nemesis, 3, time_ms, seed);
                 spec.without = [crate::FaultClass::Admin, crate::FaultClass::Membership].into();
                 Episode::all_of(&within(
-                    planner::plan(&spec).unwrap().into(),
+                    planner::internal::generate(&spec, &[spec.nemesis], Spacing::Overlapping)
+                        .unwrap(),
                     topology,
                     group,
                 ))
@@ -192,9 +195,9 @@ mod tests {
             let plan = sequence(episodes, &FaultPlan::default(), time_ms);
             plan.validate(topology, time_ms).unwrap();
             assert!(plan.classes().contains(&FaultKind::Upgrade));
-            assert_eq!(atlas::too_close(&plan.footprint(topology), 8), None);
+            assert_eq!(plan.footprint(topology).too_close(8), None);
             for group in ["a", "b"] {
-                assert!(atlas::max_destroyed(&plan.of_group(topology, group), 3) <= 1);
+                assert!(plan.of_group(topology, group).max_destroyed(3) <= 1);
             }
         }
     }

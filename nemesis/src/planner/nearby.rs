@@ -2,7 +2,7 @@
 
 use std::{iter::Peekable, vec};
 
-use crate::schedule::PlannedFault;
+use crate::fault::ScheduledFault;
 
 /// The farthest that a fault can be from a time and still constrain what is planned there. It
 /// exceeds every recovery time, and the duration of every fault that is added to a schedule's gaps.
@@ -10,13 +10,13 @@ const REACH_MS: u64 = 5000;
 
 /// The faults near a time that only moves forward.
 pub(super) struct NearbyFaults<'a> {
-    upcoming: Peekable<vec::IntoIter<&'a PlannedFault>>,
-    near: Vec<&'a PlannedFault>,
+    upcoming: Peekable<vec::IntoIter<&'a ScheduledFault>>,
+    near: Vec<&'a ScheduledFault>,
 }
 
 impl<'a> NearbyFaults<'a> {
-    pub(super) fn new(faults: &'a [PlannedFault]) -> Self {
-        let mut sorted: Vec<&PlannedFault> = faults.iter().collect();
+    pub(super) fn new(faults: &'a [ScheduledFault]) -> Self {
+        let mut sorted: Vec<&ScheduledFault> = faults.iter().collect();
         sorted.sort_by_key(|fault| fault.at_ms);
         Self {
             upcoming: sorted.into_iter().peekable(),
@@ -26,7 +26,7 @@ impl<'a> NearbyFaults<'a> {
 
     /// Returns the faults that are active within [`REACH_MS`] of `at_ms`, which must not be less
     /// than in the previous call.
-    pub(super) fn at(&mut self, at_ms: u64) -> impl Iterator<Item = &'a PlannedFault> {
+    pub(super) fn at(&mut self, at_ms: u64) -> impl Iterator<Item = &'a ScheduledFault> {
         let horizon_ms = at_ms.saturating_add(REACH_MS);
         while let Some(fault) = self.upcoming.next_if(|fault| fault.at_ms <= horizon_ms) {
             self.near.push(fault);

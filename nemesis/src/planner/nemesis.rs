@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     fault::{
-        FaultClass,
+        FaultKind,
         admin::generators as admin,
         clock::generators as clock,
         disk::generators as disk,
@@ -100,7 +100,7 @@ nemeses! {
         "limit nodes to their current memory usage plus at most 1 MiB";
 
     // Network faults.
-    Partition "partition" = of_class(FaultClass::Partition, Pool::Mixed),
+    Partition "partition" = of_class(FaultKind::Partition, Pool::Mixed),
         "rotate through halves, isolate, isolate-leader, ring, one-way and client-cut";
     Halves "halves" Mixed[partition::HALVES], "split the cluster into two random halves";
     Isolate "isolate" Mixed[partition::ISOLATE], "partition one random node from all others";
@@ -116,7 +116,7 @@ nemeses! {
         "split the cluster in two, with one node connected to both sides";
     IsolateLeaders "isolate-leaders" Swarm[partition::ISOLATE_LEADERS],
         "isolate every node that claims to be the leader";
-    Packet "packet" = of_class(FaultClass::Packet, Pool::Swarm),
+    Packet "packet" = of_class(FaultKind::Packet, Pool::Swarm),
         "rotate through all packet faults except corrupt-deliver";
     Delay "delay" Swarm[effect!(Delay)], "delay packets, with jitter";
     Loss "loss" Swarm[effect!(Loss)], "drop packets";
@@ -136,7 +136,7 @@ nemeses! {
     PowerLoss "power-loss" Mixed[disk::POWER_LOSS, disk::POWER_LOSS_LEADER]
         Swarm[disk::POWER_LOSS_ALL],
         "cut power to some nodes, the leader or all nodes, losing unsynced writes";
-    Disk "disk" = select(|row, _, class| class == FaultClass::Disk && row != Nemesis::LyingFsync),
+    Disk "disk" = select(|row, _, class| class == FaultKind::Disk && row != Nemesis::LyingFsync),
         "rotate through read-error, write-error, fsync-error, disk-full and slow-fsync";
     ReadError "read-error" Swarm[disk::READ_ERROR], "fail disk reads with EIO";
     WriteError "write-error" Mixed[disk::WRITE_ERROR], "fail disk writes with EIO";
@@ -147,7 +147,7 @@ nemeses! {
     SlowFsync "slow-fsync" Mixed[disk::SLOW_FSYNC], "delay fsyncs by 5 to 100 ms";
     LyingFsync "lying-fsync" Named[disk::LYING_FSYNC, disk::BLACKOUT],
         "ignore fsyncs, then cut power to all nodes (no system can survive this)";
-    Damage "damage" = of_class(FaultClass::Damage, Pool::Swarm),
+    Damage "damage" = of_class(FaultKind::Damage, Pool::Swarm),
         "rotate through bit-flip, truncate, restore and wipe on a minority of disks";
     BitFlip "bit-flip" Swarm[disk::BIT_FLIP], "flip bits in a node's files";
     Truncate "truncate" Swarm[disk::TRUNCATE], "truncate one of a node's files";
@@ -155,7 +155,7 @@ nemeses! {
     Wipe "wipe" Swarm[disk::WIPE], "erase a node's disk";
 
     // Clock faults.
-    Clock "clock" = of_class(FaultClass::Clock, Pool::Swarm),
+    Clock "clock" = of_class(FaultKind::Clock, Pool::Swarm),
         "rotate through clock-offset, clock-rate and clock-strobe";
     ClockOffset "clock-offset" Swarm[clock::OFFSET],
         "move wall clocks forward or back by 11 ms to an hour";
@@ -164,7 +164,7 @@ nemeses! {
         "switch a wall-clock offset on and off every 1 to 100 ms";
 
     // Admin commands.
-    Membership "membership" = of_class(FaultClass::Membership, Pool::Swarm),
+    Membership "membership" = of_class(FaultKind::Membership, Pool::Swarm),
         "rotate through grow, shrink and replace; healing restores the members";
     Grow "grow" Swarm[admin::GROW], "add spare nodes to the cluster, then remove them";
     Shrink "shrink" Swarm[admin::SHRINK, admin::SHRINK_LEADER, admin::SHRINK_ISOLATED],
@@ -189,19 +189,19 @@ nemeses! {
 }
 
 /// Returns the generators for which `is_wanted` accepts the row, the pool and the fault class.
-fn select(is_wanted: impl Fn(Nemesis, Pool, FaultClass) -> bool) -> Vec<Generator> {
+fn select(is_wanted: impl Fn(Nemesis, Pool, FaultKind) -> bool) -> Vec<Generator> {
     let all = GENERATORS.iter().copied();
     let wanted = all.filter(|(row, pool, generator)| is_wanted(*row, *pool, generator.class));
     wanted.map(|(_, _, generator)| generator).collect()
 }
 
 /// Returns the generators of class `wanted` that the pool `choice` includes.
-fn of_class(wanted: FaultClass, choice: Pool) -> Vec<Generator> {
+fn of_class(wanted: FaultKind, choice: Pool) -> Vec<Generator> {
     select(|_, pool, class| class == wanted && pool <= choice)
 }
 
 /// Returns the generator of `class` that targets the leader, if there is one.
-pub(super) fn at_leader(class: FaultClass) -> Option<Generator> {
+pub(super) fn at_leader(class: FaultKind) -> Option<Generator> {
     let all = [kill::LEADER, pause::LEADER, disk::POWER_LOSS_LEADER];
     all.into_iter().find(|generator| generator.class == class)
 }

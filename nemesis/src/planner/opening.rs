@@ -8,9 +8,9 @@ use super::{
     spec::{FINAL_IDLE_MS, PlanSpec, Stream},
 };
 use crate::{
-    fault::{Fault, FaultClass, Shape, Targets},
+    fault::{FaultAction, FaultKind, FaultSpec, Shape, Targets},
     node::Node,
-    schedule::{Schedule, validate_targets},
+    schedule::{FaultPlan, validate_targets},
 };
 
 /// The faults of each third, with their durations in milliseconds. A fault without a duration is
@@ -50,11 +50,11 @@ const REST_MS: u64 = 500;
 /// schedule has anyway.
 #[must_use]
 pub fn with_opening(
-    schedule: Schedule,
+    schedule: FaultPlan,
     spec: &PlanSpec,
     is_paced: bool,
     gap_ms: u64,
-) -> (Schedule, Option<u64>) {
+) -> (FaultPlan, Option<u64>) {
     if spec.time_ms < TIME_MIN_MS {
         return (schedule, None);
     }
@@ -67,9 +67,9 @@ pub fn with_opening(
     let (third, mut faults, mut at_ms) = (third(spec.seed), Vec::new(), REST_MS);
     for (index, (node, (for_ms, text))) in nodes.iter().cycle().zip(third).enumerate() {
         let text = text.replace("$a", &node.to_string());
-        let fault: Fault = text.parse().expect("the table is valid");
-        if spec.without.contains(&fault.class())
-            || needs_restart(&fault) && spec.without.contains(&FaultClass::Kill)
+        let fault: FaultSpec = text.parse().expect("the table is valid");
+        if spec.excludes(fault.class())
+            || needs_restart(&fault) && spec.excludes(FaultKind::Kill)
             || validate_targets(0, &fault, spec.nodes).is_err()
             || present.contains(&variety(&fault))
         {
@@ -109,15 +109,15 @@ fn third(seed: u64) -> &'static [(u64, &'static str)] {
 }
 
 /// Returns what the opening tells apart: the class, and two cases that deserve their own fault.
-fn variety(fault: &Fault) -> (FaultClass, bool) {
+fn variety(fault: &FaultSpec) -> (FaultKind, bool) {
     let is_special = matches!(
-        fault,
-        Fault::Kill(Targets::All) | Fault::Partition(Shape::Isolate(_))
+        fault.action,
+        FaultAction::Kill(Targets::All) | FaultAction::Partition(Shape::Isolate(_))
     );
     (fault.class(), is_special)
 }
 
-fn needs_restart(fault: &Fault) -> bool {
-    use FaultClass::{CrashLoop, Memory, StartKill};
+fn needs_restart(fault: &FaultSpec) -> bool {
+    use FaultKind::{CrashLoop, Memory, StartKill};
     matches!(fault.class(), CrashLoop | StartKill | Memory)
 }

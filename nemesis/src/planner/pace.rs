@@ -8,7 +8,7 @@ use super::{
     nemesis::Nemesis,
     spec::{FINAL_IDLE_MS, PlanSpec},
 };
-use crate::fault::{Fault, FaultClass, Targets};
+use crate::fault::{FaultKind, FaultSpec, Targets};
 
 /// The default recovery time after a fault is healed, before the planner reuses its nodes. It also
 /// separates one clock fault from the next. Disk, damage and membership faults, and faults on all
@@ -25,11 +25,11 @@ pub(super) const MEMBERSHIP_REST_MS: u64 = 2000;
 /// The recovery time after a fault on all nodes, which must elect a leader before they can serve.
 const OUTAGE_REST_MS: u64 = 2000;
 
-pub(super) fn rest_ms(fault: &Fault) -> u64 {
+pub(super) fn rest_ms(fault: &FaultSpec) -> u64 {
     match fault.class() {
         _ if fault.targets() == Some(&Targets::All) => OUTAGE_REST_MS,
-        FaultClass::Disk | FaultClass::Damage => DISK_REST_MS,
-        FaultClass::Membership => MEMBERSHIP_REST_MS,
+        FaultKind::Disk | FaultKind::Damage => DISK_REST_MS,
+        FaultKind::Membership => MEMBERSHIP_REST_MS,
         _ => REST_MS,
     }
 }

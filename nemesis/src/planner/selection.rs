@@ -23,7 +23,7 @@ pub(super) fn generators(
         let mut generators = nemesis.generators();
         generators.retain(|generator| (generator.nodes_min..=generator.nodes_max).contains(&nodes));
         if nemesis.is_combined() {
-            generators.retain(|generator| !spec.without.contains(&generator.class));
+            generators.retain(|generator| !spec.excludes(generator.class));
         }
         generators
     };

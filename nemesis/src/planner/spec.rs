@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::nemesis::Nemesis;
-use crate::fault::FaultClass;
+use crate::fault::{FaultClass, FaultKind};
 
 /// The parameters from which a fault schedule is generated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,6 +97,11 @@ pub(super) enum Stream {
 }
 
 impl PlanSpec {
+    /// Returns true if `without` has `class`.
+    pub(super) fn excludes(&self, class: FaultKind) -> bool {
+        self.without.iter().any(|it| class == (*it).into())
+    }
+
     pub(super) fn rng(&self, stream: Stream) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
         rng.set_stream(stream as u64);

@@ -1,11 +1,13 @@
-//! The outcome of any fault. These types extend the released [`Effect`] and [`Proof`], which cannot
-//! grow, and are stored in the same form.
+//! The evidence that confirms a fault.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Proof};
+use super::{
+    CrashLooped, DamagedNode, DiskHits, Dropped, Killed, LogIndexes, Members, Paused, PowerLost,
+    Shaped, SkewedClock, Slowed, StartKilled, Starved, Stopped, StoppedProcess,
+};
 use crate::{
     aim::Aim,
     crash_point::CrashPoint,
@@ -13,58 +15,150 @@ use crate::{
     text::{counted, joined},
 };
 
-/// The outcome of a fault. The variants are those of [`Effect`].
-#[must_use = "an unconfirmed fault must not be counted as injected"]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "status", content = "detail", rename_all = "kebab-case")]
-pub enum FaultEffect {
-    /// The fault took effect.
-    Installed(Confirmation),
-    /// The fault was not attempted.
-    Skipped(String),
-    /// The fault affected nothing.
-    NoEffect(String),
-    /// The fault may or may not have taken effect.
-    Indeterminate(String),
+/// Declares an enum with the measurements of the backends, followed by its own variants. The
+/// released `Proof` has only these, so a new kind of evidence is a variant of [`Confirmation`].
+macro_rules! with_measurements {
+    ($(#[$attribute:meta])* pub enum $name:ident { $($own:tt)* }) => {
+        $(#[$attribute])*
+        pub enum $name {
+            /// Processes were reaped after SIGKILL. After healing, their replacements serve.
+            Killed {
+                /// The killed processes, in node order.
+                processes: Vec<Killed>,
+            },
+            /// Every thread of each node's processes was observed in state `T` (stopped).
+            Paused {
+                /// The paused processes, in node order.
+                processes: Vec<Paused>,
+            },
+            /// Processes were reaped after SIGTERM. After healing, their replacements serve.
+            Stopped {
+                /// The stopped processes, in node order.
+                processes: Vec<Stopped>,
+            },
+            /// Successive processes of a node were reaped after SIGKILL, each after it
+            /// started serving.
+            CrashLooped {
+                /// The affected nodes, in node order.
+                nodes: Vec<CrashLooped>,
+            },
+            /// A process was killed before it finished starting.
+            StartKilled {
+                /// The killed processes, in node order.
+                processes: Vec<StartKilled>,
+            },
+            /// A throttled process was observed to stop and resume repeatedly.
+            Slowed {
+                /// The throttled processes, in node order.
+                processes: Vec<Slowed>,
+            },
+            /// A process reached its memory limit.
+            Starved {
+                /// The limited processes, in node order.
+                processes: Vec<Starved>,
+            },
+            /// A partition dropped packets.
+            Cut(Dropped),
+            /// Every effect of a packet fault hit at least one packet.
+            Shaped(Shaped),
+            /// Processes were reaped and their unsynced writes dropped. After healing, their
+            /// replacements serve.
+            PowerLost {
+                /// The nodes that lost power, in node order.
+                nodes: Vec<PowerLost>,
+            },
+            /// Disk requests hit an injected disk fault.
+            DiskMet {
+                /// The affected disks, in node order.
+                nodes: Vec<DiskHits>,
+            },
+            /// Stored bytes were changed or removed.
+            Damaged {
+                /// The damaged disks, in node order.
+                nodes: Vec<DamagedNode>,
+            },
+            /// Wall clocks were read back and found to be skewed.
+            Clocks {
+                /// The skewed clocks, in node order.
+                nodes: Vec<SkewedClock>,
+            },
+            /// A leader committed a new membership and, after healing, the original one again.
+            Members {
+                /// The membership before the fault.
+                before: Members,
+                /// The membership while the fault was active.
+                during: Members,
+                /// The membership after healing, or `None` until then.
+                #[serde(default, skip_serializing_if = "Option::is_none")]
+                after: Option<Members>,
+            },
+            /// A leader accepted an admin command while it was partitioned from all other nodes.
+            AskedAlone {
+                /// The isolated leader.
+                node: Node,
+                /// The accepted command, in its text form.
+                order: String,
+                /// The packets that the partition dropped.
+                dropped: Dropped,
+                /// The membership after healing. `None` until then, or if the command did not
+                /// change the membership.
+                #[serde(default, skip_serializing_if = "Option::is_none")]
+                after: Option<Members>,
+            },
+            /// An admin command resulted in a leader in a higher term.
+            Led {
+                /// The leader and term before the command.
+                before: (Node, u64),
+                /// The leader and term after the command.
+                after: (Node, u64),
+            },
+            /// A node took a newer snapshot or compacted its log.
+            Logs {
+                /// The log indexes of the affected nodes, in node order.
+                nodes: Vec<LogIndexes>,
+            },
+            $($own)*
+        }
+    };
 }
+pub(crate) use with_measurements;
 
-/// Evidence that a fault took effect.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case")]
-pub enum Confirmation {
-    /// A command of the target succeeded.
-    Command {
-        /// The name of the command, such as `compact` or `confirm`.
-        command: String,
-        /// The nodes for which it succeeded, each with the last line of its output.
-        nodes: Vec<(Node, String)>,
-    },
-    /// The fault happened while nodes were held at a crash point.
-    CrashPoint {
-        /// The point.
-        point: CrashPoint,
-        /// The nodes that were held, each with the path of its operation.
-        paths: Vec<(Node, String)>,
-        /// The measurement of the fault itself.
-        proof: Box<Proof>,
-    },
-    /// The fault happened at a packet or an event, or at a place that was chosen during the run.
-    Aimed {
-        /// The packet, event or place.
-        cause: Cause,
-        /// The evidence of the fault itself.
-        effect: Box<Confirmation>,
-    },
-    /// The switch held the packets of TCP connections.
-    Held {
-        /// For each connection, the edge of its first held packet and the ports on that edge.
-        connections: Vec<(Edge, [u16; 2])>,
-        /// The number of packets, without retransmissions.
-        packets: usize,
-    },
-    /// A backend measured the effect.
-    #[serde(untagged)]
-    Measured(Proof),
+with_measurements! {
+    /// Evidence that a fault took effect.
+    #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(tag = "kind", rename_all = "kebab-case")]
+    pub enum Confirmation {
+        /// A command of the target succeeded.
+        Command {
+            /// The name of the command, such as `compact` or `confirm`.
+            command: String,
+            /// The nodes for which it succeeded, each with the last line of its output.
+            nodes: Vec<(Node, String)>,
+        },
+        /// The fault happened while nodes were held at a crash point.
+        CrashPoint {
+            /// The point.
+            point: CrashPoint,
+            /// The nodes that were held, each with the path of its operation.
+            paths: Vec<(Node, String)>,
+            /// The measurement of the fault itself.
+            proof: Box<Confirmation>,
+        },
+        /// The fault happened at a packet or an event, or at a place chosen during the run.
+        Aimed {
+            /// The packet, event or place.
+            cause: Cause,
+            /// The evidence of the fault itself.
+            effect: Box<Confirmation>,
+        },
+        /// The switch held the packets of TCP connections.
+        Held {
+            /// For each connection, the edge of its first held packet and the ports on that edge.
+            connections: Vec<(Edge, [u16; 2])>,
+            /// The number of packets, without retransmissions.
+            packets: usize,
+        },
+    }
 }
 
 /// The reason that a fault happened when or where it did.
@@ -90,80 +184,107 @@ pub enum Cause {
 }
 
 impl Confirmation {
-    fn proof(&self) -> Option<&Proof> {
+    /// Returns true if a backend measured this, in a fault that was not aimed.
+    pub(crate) fn is_measurement(&self) -> bool {
+        self.proof() == Some(self)
+    }
+
+    /// Returns the backend's measurement, if there is one.
+    pub(super) fn proof(&self) -> Option<&Self> {
         match self {
-            Self::Measured(proof) => Some(proof),
             Self::CrashPoint { proof, .. } => Some(proof),
             Self::Aimed { effect, .. } => effect.proof(),
             Self::Command { .. } | Self::Held { .. } => None,
+            measured => Some(measured),
         }
     }
-}
 
-impl FaultEffect {
-    /// Returns true if the fault is confirmed to have taken effect.
-    pub fn is_installed(&self) -> bool {
-        matches!(self, Self::Installed(_))
-    }
-
-    /// Returns the crash point at which the fault is confirmed to have happened, if any.
-    pub fn point(&self) -> Option<&CrashPoint> {
+    /// Returns the nodes that this fault stopped and that came back as a new process. A node
+    /// appears once per restart.
+    pub fn restarted(&self) -> Vec<Node> {
         match self {
-            Self::Installed(Confirmation::CrashPoint { point, .. }) => Some(point),
-            _ => None,
-        }
-    }
-
-    /// Returns true if the fault is confirmed to have happened at the discovered point `seen`.
-    pub fn reached(&self, seen: &CrashPoint) -> bool {
-        let Self::Installed(Confirmation::CrashPoint { point, paths, .. }) = self else {
-            return false;
-        };
-        let mut paths = paths.iter();
-        paths.any(|(_, path)| CrashPoint::of(point.operation, path, point.is_after) == *seen)
-    }
-
-    /// Returns the measurement that confirmed the fault, if there is one.
-    pub fn proof(&self) -> Option<&Proof> {
-        match self {
-            Self::Installed(confirmation) => confirmation.proof(),
-            _ => None,
+            Self::Killed { processes } => replaced(processes),
+            Self::PowerLost { nodes } => replaced(nodes),
+            Self::Damaged { nodes } => replaced(nodes),
+            Self::DiskMet { nodes } => replaced(nodes),
+            Self::Stopped { processes } => replaced(processes),
+            Self::StartKilled { processes } => replaced(processes),
+            Self::Starved { processes } => replaced(processes),
+            Self::CrashLooped { nodes } => loop_restarts(nodes),
+            Self::Paused { .. } | Self::Slowed { .. } => Vec::new(),
+            Self::Cut(_) | Self::Shaped(_) | Self::Clocks { .. } => Vec::new(),
+            Self::Members { .. } | Self::AskedAlone { .. } => Vec::new(),
+            Self::Led { .. } | Self::Logs { .. } => Vec::new(),
+            Self::Command { .. } | Self::Held { .. } => Vec::new(),
+            Self::CrashPoint { proof: it, .. } | Self::Aimed { effect: it, .. } => it.restarted(),
         }
     }
 }
 
-impl From<Effect> for FaultEffect {
-    fn from(effect: Effect) -> Self {
-        match effect {
-            Effect::Installed(proof) => Self::Installed(proof.into()),
-            Effect::Skipped(reason) => Self::Skipped(reason),
-            Effect::NoEffect(reason) => Self::NoEffect(reason),
-            Effect::Indeterminate(reason) => Self::Indeterminate(reason),
-        }
-    }
+fn replaced(ended: &[impl StoppedProcess]) -> Vec<Node> {
+    let replaced = ended.iter().filter(|process| process.successor().is_some());
+    replaced.map(StoppedProcess::node).collect()
 }
 
-impl From<Proof> for Confirmation {
-    fn from(proof: Proof) -> Self {
-        Self::Measured(proof)
-    }
-}
-
-impl fmt::Display for FaultEffect {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Installed(confirmation) => write!(f, "installed: {confirmation}"),
-            Self::Skipped(reason) => write!(f, "skipped: {reason}"),
-            Self::NoEffect(reason) => write!(f, "no effect: {reason}"),
-            Self::Indeterminate(reason) => write!(f, "indeterminate: {reason}"),
-        }
-    }
+/// Returns each node once per restart. Every kill but the last was followed by a restart, and the
+/// last one too if a replacement serves.
+fn loop_restarts(nodes: &[CrashLooped]) -> Vec<Node> {
+    let times = |process: &CrashLooped| {
+        let last_is_missing = process.successor.is_none();
+        process
+            .pids
+            .len()
+            .saturating_sub(usize::from(last_is_missing))
+    };
+    let each = nodes
+        .iter()
+        .flat_map(|process| std::iter::repeat_n(process.node, times(process)));
+    each.collect()
 }
 
 impl fmt::Display for Confirmation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Measured(proof) => proof.fmt(f),
+            Self::Killed { processes } => each(f, processes),
+            Self::Paused { processes } => each(f, processes),
+            Self::Stopped { processes } => each(f, processes),
+            Self::CrashLooped { nodes } => each(f, nodes),
+            Self::StartKilled { processes } => each(f, processes),
+            Self::Slowed { processes } => each(f, processes),
+            Self::Starved { processes } => each(f, processes),
+            Self::Cut(dropped) => dropped.fmt(f),
+            Self::Shaped(shaped) => shaped.fmt(f),
+            Self::PowerLost { nodes } => each(f, nodes),
+            Self::DiskMet { nodes } => each(f, nodes),
+            Self::Damaged { nodes } => each(f, nodes),
+            Self::Clocks { nodes } => each(f, nodes),
+            Self::Members {
+                before,
+                during,
+                after,
+            } => {
+                write!(f, "{before}, then {during}")?;
+                after.iter().try_for_each(|it| write!(f, ", then {it}"))
+            }
+            Self::AskedAlone {
+                node,
+                order,
+                dropped,
+                after,
+            } => {
+                write!(f, "isolated leader {node} accepted `{order}`, {dropped}")?;
+                after
+                    .iter()
+                    .try_for_each(|it| write!(f, ", after healing {it}"))
+            }
+            Self::Led { before, after } => {
+                let ((before, old), (after, new)) = (before, after);
+                write!(
+                    f,
+                    "leader {before} in term {old}, then {after} in term {new}"
+                )
+            }
+            Self::Logs { nodes } => each(f, nodes),
             Self::CrashPoint {
                 point,
                 paths,
@@ -172,33 +293,46 @@ impl fmt::Display for Confirmation {
                 let paths = paths.iter().map(|(node, path)| format!("{node} {path:?}"));
                 write!(f, "{point} ({}): {proof}", joined(paths, ", "))
             }
-            Self::Aimed { cause, effect } => match cause {
-                Cause::Sent { edge, bytes } => {
-                    let (from, to, bytes) = (edge.from, edge.to, counted(*bytes, "byte"));
-                    write!(f, "after {from} sent {bytes} to {to}: {effect}")
-                }
-                Cause::Event { node, delay_us } => {
-                    write!(f, "{delay_us} µs after the event on {node}: {effect}")
-                }
-                Cause::Place(aim) => write!(f, "{aim}: {effect}"),
-            },
+            Self::Aimed { cause, effect } => write!(f, "{cause}: {effect}"),
             Self::Held {
                 connections,
                 packets,
-            } => {
-                let connections = connections
-                    .iter()
-                    .map(|(edge, [from, to])| format!("{}:{from} and {}:{to}", edge.from, edge.to));
-                let packets = counted(*packets, "packet");
-                write!(f, "{packets} held between {}", joined(connections, ", "))
-            }
+            } => held(f, connections, *packets),
             Self::Command { command, nodes } => {
-                let nodes = nodes.iter().map(|(node, output)| match output.as_str() {
-                    "" => node.to_string(),
-                    output => format!("{node} ({output})"),
-                });
-                write!(f, "{command} succeeded on {}", joined(nodes, ", "))
+                write!(f, "{command} succeeded on {}", outputs(nodes))
             }
         }
     }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sent { edge, bytes } => {
+                let (from, to, bytes) = (edge.from, edge.to, counted(*bytes, "byte"));
+                write!(f, "after {from} sent {bytes} to {to}")
+            }
+            Self::Event { node, delay_us } => write!(f, "{delay_us} µs after the event on {node}"),
+            Self::Place(aim) => aim.fmt(f),
+        }
+    }
+}
+
+fn held(f: &mut fmt::Formatter<'_>, all: &[(Edge, [u16; 2])], packets: usize) -> fmt::Result {
+    let all = all.iter();
+    let all = all.map(|(edge, [from, to])| format!("{}:{from} and {}:{to}", edge.from, edge.to));
+    let packets = counted(packets, "packet");
+    write!(f, "{packets} held between {}", joined(all, ", "))
+}
+
+fn outputs(nodes: &[(Node, String)]) -> String {
+    let nodes = nodes.iter().map(|(node, output)| match output.as_str() {
+        "" => node.to_string(),
+        output => format!("{node} ({output})"),
+    });
+    joined(nodes, ", ")
+}
+
+fn each<T: fmt::Display>(f: &mut fmt::Formatter<'_>, all: &[T]) -> fmt::Result {
+    f.write_str(&joined(all, "; "))
 }

@@ -9,7 +9,7 @@ use super::{
     template::{Bindings, Template, Unbound},
 };
 use crate::{
-    fault::{ClusterModel, Fault, FaultKind, FaultSpec},
+    fault::{ClusterModel, FaultAction, FaultKind, FaultSpec},
     node::Node,
     text::joined,
 };
@@ -83,8 +83,8 @@ impl<'a> BoundNames<'a> {
                 "a scenario begins after the first start; use a [[fault]] table".to_owned(),
             );
         }
-        let spares = match fault.basic() {
-            Some(Fault::Member(fault)) => fault.joining(),
+        let spares = match &fault.action {
+            FaultAction::Member(fault) => fault.joining(),
             _ => BTreeSet::new(),
         };
         check_nodes_exist(template, self.model.topology.count(), &spares)?;

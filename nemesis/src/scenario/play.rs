@@ -19,7 +19,7 @@ use super::{
     template::{Bindings, Unbound},
 };
 use crate::{
-    fault::{ClusterModel, Fault, FaultKind, FaultSpec},
+    fault::{ClusterModel, FaultKind, FaultSpec},
     node::Node,
     text::spaced,
     topology::Topology,
@@ -41,7 +41,7 @@ pub enum Action {
         /// The id of the fault.
         id: u32,
         /// The fault to inject.
-        fault: Fault,
+        fault: crate::compat::Fault,
         /// The time after which the fault heals automatically, if any.
         lasts: Option<Duration>,
     },
@@ -150,18 +150,6 @@ impl<'a> Interpreter<'a> {
             step_index: 0,
             run: None,
         }
-    }
-
-    /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
-    /// Returns the actions to perform and the events to record.
-    pub fn observe(&mut self, observed: &Observation, time_ns: u64) -> Turn {
-        let (mut turn, request) = self.observe_any(observed, time_ns);
-        turn.acts
-            .extend(request.and_then(|FaultRequest { id, fault, lasts }| {
-                let fault = fault.basic()?.clone();
-                Some(Action::Inject { id, fault, lasts })
-            }));
-        turn
     }
 
     /// Advances the script like [`Interpreter::observe`], but returns the fault to inject

@@ -11,9 +11,8 @@ use super::{
     timeline::Timeline,
 };
 use crate::{
-    fault::{ClusterModel, DiskFaultKind, Fault},
-    planner::atlas,
-    schedule::{FaultPlan, Schedule},
+    fault::{ClusterModel, DiskFaultKind, FaultAction, FaultSpec},
+    schedule::FaultPlan,
     topology::Topology,
 };
 
@@ -42,16 +41,6 @@ pub struct ScriptError {
 pub type StepPair = [(usize, String); 2];
 
 impl Script {
-    /// Validates the script for a cluster of `count` nodes. Returns the faults that it may inject,
-    /// with placeholder nodes for those that are known only at run time.
-    ///
-    /// # Errors
-    ///
-    /// Returns the error of the first invalid step.
-    pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
-        Ok(self.check_in(&uniform(count))?.basic())
-    }
-
     /// Like [`Script::check`], for a cluster with roles or declared faults.
     #[doc(hidden)]
     pub fn check_in(&self, model: &ClusterModel) -> Result<FaultPlan, ScriptError> {
@@ -111,8 +100,9 @@ impl Script {
         Ok(timeline)
     }
 
-    /// Returns two steps whose faults are too close by [`atlas::too_close`]. The first makes a node
-    /// lose stored data, and the second may prevent other nodes from having a copy of that data.
+    /// Returns two steps whose faults are too close by the [atlas](crate::planner::atlas). The
+    /// first makes a node lose stored data, and the second may prevent other nodes from having a
+    /// copy of that data.
     pub fn too_close(&self, count: u16) -> Option<StepPair> {
         self.too_close_in(&uniform(count))
     }
@@ -122,7 +112,7 @@ impl Script {
     pub fn too_close_in(&self, model: &ClusterModel) -> Option<StepPair> {
         let timeline = self.timeline(model).ok()?;
         let schedule = timeline.schedule().footprint(&model.topology);
-        let (one, other) = atlas::too_close(&schedule, model.topology.count())?;
+        let (one, other) = schedule.too_close(model.topology.count())?;
         Some([one, other].map(|planned| {
             let scripted = &timeline.faults[planned.id as usize - 1];
             (scripted.number, scripted.fault.to_string())
@@ -142,20 +132,20 @@ impl Script {
         let timeline = self.timeline(model).unwrap_or_default();
         let faults = timeline.schedule().of_group(&model.topology, group).faults;
         let count = model.topology.size(group);
-        let nodes = |fault: &Fault| {
+        let nodes = |fault: &FaultSpec| {
             fault
                 .targets()
                 .map_or(0, |targets| targets.max_nodes(count))
         };
         let power_losses_from = |index: usize| -> usize {
             let later = faults[index..].iter().map(|one| &one.fault);
-            let losses = later.filter(|fault| matches!(fault, Fault::PowerLoss(_)));
+            let losses = later.filter(|fault| matches!(fault.action, FaultAction::PowerLoss(_)));
             losses.map(nodes).sum()
         };
         let destroyed = faults.iter().enumerate().map(|(index, one)| {
             let all = nodes(&one.fault);
-            let disks = match (&one.fault, one.fault.disk_fault_kind()) {
-                (Fault::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => all,
+            let disks = match (&one.fault.action, one.fault.disk_fault_kind()) {
+                (FaultAction::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => all,
                 (_, Some(ailment)) if ailment.is_silent_loss() && power_losses_from(0) > 0 => all,
                 // The data of a failed fsync is lost only if a power loss follows.
                 (_, Some(DiskFaultKind::FsyncError)) => all.min(power_losses_from(index)),

@@ -94,7 +94,9 @@ impl<'a> Timeline<'a> {
             _ => (None, (fault.class() != FaultKind::Membership).then_some(0)),
         };
         let clocks = match (fault.class(), text.names().next()) {
-            (FaultKind::Clock, None) => fault.footprint(topology).possible_targets(count),
+            (FaultKind::Clock, None) => {
+                FaultSpec::from(fault.footprint(topology)).possible_targets(count)
+            }
             (FaultKind::Clock, Some(_)) => {
                 let static_nodes = self.static_nodes(text);
                 static_nodes.unwrap_or_else(|| Node::first(count).collect())

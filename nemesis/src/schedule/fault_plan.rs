@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Schedule, ScheduleError};
+use super::ScheduleError;
 use crate::{
     backend::AdminCommandKind,
     fault::{
-        AdminFault, Fault, FaultAction, FaultKind, FaultSpec, InvalidFault, ScheduledFault, Shape,
-        Targets,
+        AdminFault, FaultAction, FaultKind, FaultSpec, InvalidFault, ScheduledFault, Shape, Targets,
     },
     node::Node,
     text::spaced,
@@ -17,7 +16,7 @@ use crate::{
     trigger::Trigger,
 };
 
-/// A list of faults in injection order. It extends the released [`Schedule`].
+/// A list of faults in injection order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FaultPlan {
@@ -31,12 +30,6 @@ impl FaultPlan {
         self.faults.iter().map(|one| one.fault.class()).collect()
     }
 
-    /// Returns the released faults without their scopes. They determine which backends and spare
-    /// nodes the plan needs.
-    pub fn basic(&self) -> Schedule {
-        self.schedule(|fault| fault.basic().cloned())
-    }
-
     /// Returns true if a fault waits for a disk operation or a packet, so that the simulated disk
     /// must be able to hold a node.
     pub fn holds_disks(&self) -> bool {
@@ -44,10 +37,13 @@ impl FaultPlan {
         triggers.any(|trigger| !matches!(trigger, Trigger::Event(..)))
     }
 
-    /// Returns released faults that need the same backends as this plan. A crash point needs the
-    /// simulated disk, as a power loss does.
-    pub fn needs(&self) -> Schedule {
-        let mut schedule = self.basic();
+    /// Returns faults that the doctor can probe, and that need the same backends as this plan. A
+    /// crash point needs the simulated disk, as a power loss does.
+    pub fn needs(&self) -> Self {
+        let mut schedule = self.with_actions(|fault| match &fault.action {
+            FaultAction::Hold(_) | FaultAction::Chase(_) => None,
+            action => Some(action.clone()),
+        });
         for one in &self.faults {
             let mut texts =
                 Vec::from_iter(one.fault.watches_disk().then(|| "power-loss all".into()));
@@ -58,34 +54,33 @@ impl FaultPlan {
             let faults = texts
                 .iter()
                 .map(|it| it.parse().expect("the notation is valid"));
-            schedule
-                .faults
-                .extend(faults.map(|fault| one.planned(fault)));
+            schedule.faults.extend(faults.map(|fault| one.with(fault)));
         }
         schedule
     }
 
     /// Returns a schedule that hinders the cluster as much as this plan may. It names the nodes
     /// that each scoped fault can affect.
-    pub fn footprint(&self, topology: &Topology) -> Schedule {
-        self.schedule(|fault| Some(fault.footprint(topology)))
+    pub fn footprint(&self, topology: &Topology) -> Self {
+        self.with_actions(|fault| Some(fault.footprint(topology)))
     }
 
     /// Returns the faults that affect the nodes of `group`, as if that were the whole cluster.
-    pub fn of_group(&self, topology: &Topology, group: &str) -> Schedule {
+    pub fn of_group(&self, topology: &Topology, group: &str) -> Self {
         let members = topology.members(Some(group));
         let rename = |node| Some(Node((1..).zip(&members).find(|(_, it)| **it == node)?.0));
-        self.schedule(|fault| match &fault.scope {
-            _ if topology.roles.len() == 1 => fault.basic().cloned(),
+        self.with_actions(|fault| match &fault.scope {
+            _ if topology.roles.len() == 1 => Some(fault.action.clone()),
             Some(scope) if topology.group(Some(scope)) != group => None,
-            _ => fault.renamed(rename)?.basic().cloned(),
+            _ => Some(fault.renamed(rename)?.action),
         })
     }
 
-    fn schedule(&self, convert: impl Fn(&FaultSpec) -> Option<Fault>) -> Schedule {
+    /// Replaces each fault by the action that `convert` returns, without a scope or a trigger.
+    fn with_actions(&self, convert: impl Fn(&FaultSpec) -> Option<FaultAction>) -> Self {
         let faults = self.faults.iter();
-        let faults = faults.filter_map(|one| Some(one.planned(convert(&one.fault)?)));
-        Schedule {
+        let faults = faults.filter_map(|one| Some(one.with(convert(&one.fault)?.into())));
+        Self {
             faults: faults.collect(),
         }
     }
@@ -99,7 +94,8 @@ impl FaultPlan {
         for one in &self.faults {
             one.fault.check_nodes(one.id, topology)?;
         }
-        self.footprint(topology).validate(topology.count(), time_ms)
+        self.footprint(topology)
+            .validate_uniform(topology.count(), time_ms)
     }
 
     /// Sorts the faults by injection time and numbers them from 1.
@@ -113,20 +109,12 @@ impl FaultPlan {
     }
 }
 
-impl From<Schedule> for FaultPlan {
-    fn from(schedule: Schedule) -> Self {
-        Self {
-            faults: schedule.faults.into_iter().map(Into::into).collect(),
-        }
-    }
-}
-
 impl FaultSpec {
     /// Returns the kind of admin command that the target must support for this fault, if any.
     pub fn admin_kind(&self) -> Option<AdminCommandKind> {
-        match self.basic()? {
-            Fault::Member(_) => Some(AdminCommandKind::Membership),
-            Fault::Admin(fault) => fault.kinds().last().copied(),
+        match &self.action {
+            FaultAction::Member(_) => Some(AdminCommandKind::Membership),
+            FaultAction::Admin(fault) => fault.kinds().last().copied(),
             _ => None,
         }
     }
@@ -159,8 +147,8 @@ impl FaultSpec {
         }
     }
 
-    /// Returns a released fault for the whole cluster that conflicts with the same faults.
-    pub(crate) fn footprint(&self, topology: &Topology) -> Fault {
+    /// Returns an action on the whole cluster that conflicts with the same faults.
+    pub(crate) fn footprint(&self, topology: &Topology) -> FaultAction {
         let mut nodes = self.targets().cloned().unwrap_or(Targets::All);
         if self.scope.is_some() && !matches!(nodes, Targets::Nodes(_)) {
             nodes = Targets::Nodes(
@@ -170,18 +158,26 @@ impl FaultSpec {
                     .collect(),
             );
         }
-        match (self.basic(), self.targets(), &nodes) {
-            (None, ..) if self.hits_processes() => Fault::Restart(nodes),
-            // A custom fault may keep nodes from replicating, like a partition.
-            (None, ..) if topology.count() > 1 => Fault::Partition(Shape::IsolateLeader),
-            (None, ..) => Fault::Admin(AdminFault::StepDown),
-            (Some(fault @ Fault::Member(_)), ..) => fault.clone(),
-            (Some(fault), Some(targets), Targets::Nodes(nodes)) => {
+        match (&self.action, self.targets(), &nodes) {
+            (
+                FaultAction::Version(_)
+                | FaultAction::Custom(_)
+                | FaultAction::Hold(_)
+                | FaultAction::Chase(_),
+                ..,
+            ) => match topology.count() {
+                _ if self.hits_processes() => FaultAction::Restart(nodes),
+                // A custom fault may keep nodes from replicating, like a partition.
+                2.. => FaultAction::Partition(Shape::IsolateLeader),
+                _ => FaultAction::Admin(AdminFault::StepDown),
+            },
+            (fault @ FaultAction::Member(_), ..) => fault.clone(),
+            (fault, Some(targets), Targets::Nodes(nodes)) => {
                 let text = fault.to_string();
                 let text = text.replacen(&format!(" {targets}"), &format!(" {}", spaced(nodes)), 1);
                 text.parse().unwrap_or_else(|_| fault.clone())
             }
-            (Some(fault), ..) => fault.clone(),
+            (fault, ..) => fault.clone(),
         }
     }
 }
@@ -189,7 +185,7 @@ impl FaultSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{planner::atlas, topology::tests::sharded};
+    use crate::topology::tests::sharded;
 
     fn overlapping(faults: &[&str]) -> FaultPlan {
         let faults = (1..).zip(faults).map(|(id, text)| ScheduledFault {
@@ -219,7 +215,7 @@ mod tests {
     #[test]
     fn destroyed_disks_are_counted_per_group() {
         let plan = overlapping(&["damage n3 n6: wipe", "damage leader of b: wipe"]);
-        let destroyed = |group| atlas::max_destroyed(&plan.of_group(&sharded(), group), 3);
+        let destroyed = |group| plan.of_group(&sharded(), group).max_destroyed(3);
         assert_eq!(["router", "a", "b"].map(destroyed), [0, 1, 2]);
     }
 }

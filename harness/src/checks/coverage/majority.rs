@@ -7,8 +7,8 @@
 //!   a majority   ├──────┤ none  ├───────┤
 //! ```
 
-use ordeal_nemesis::internal::{FaultAction, FaultKind, FaultReport, Topology};
-use ordeal_nemesis::{Edge, Node, Proof};
+use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultKind, FaultReport, Topology};
+use ordeal_nemesis::{Edge, Node};
 use std::collections::BTreeSet;
 
 /// A start and an end time, in nanoseconds on the run's clock.
@@ -86,7 +86,9 @@ fn stopped_nodes(record: &FaultReport) -> &[Node] {
 /// Returns the directed edges on which the fault drops all packets.
 fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
     let dropped = match record.effect.proof() {
-        Some(Proof::Cut(dropped) | Proof::AskedAlone { dropped, .. }) => Some(dropped),
+        Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
+            Some(dropped)
+        }
         _ => None,
     };
     let packets = dropped

@@ -6,7 +6,8 @@ use rand::{RngExt, seq::SliceRandom};
 
 use crate::{
     fault::{
-        AdminFault, CommandTarget, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
+        AdminFault, CommandTarget, FaultAction, FaultKind, Follower, MemberChange, MemberFault,
+        Targets,
         generator::{BlastRadius, Draw, Generator},
     },
     node::{NODES_MAX, Node},
@@ -65,26 +66,26 @@ pub(crate) const TRANSFER: Generator = command(|_| transfer(CommandTarget::Leade
 pub(crate) const TRANSFER_ISOLATED: Generator =
     command(|_| transfer(CommandTarget::Isolated)).at_least(2);
 pub(crate) const CAMPAIGN: Generator =
-    command(|_| Fault::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
-pub(crate) const STEP_DOWN: Generator = command(|_| Fault::Admin(AdminFault::StepDown));
+    command(|_| FaultAction::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
+pub(crate) const STEP_DOWN: Generator = command(|_| FaultAction::Admin(AdminFault::StepDown));
 pub(crate) const SNAPSHOT: Generator = Generator {
     is_damage_safe: true,
-    ..command(|draw| Fault::Admin(AdminFault::Snapshot(pick_running(draw))))
+    ..command(|draw| FaultAction::Admin(AdminFault::Snapshot(pick_running(draw))))
 };
 pub(crate) const COMPACT: Generator = Generator {
     is_damage_safe: true,
-    ..command(|draw| Fault::Admin(AdminFault::Compact(pick_running(draw))))
+    ..command(|draw| FaultAction::Admin(AdminFault::Compact(pick_running(draw))))
 };
 
 /// The maximum number of spare nodes that a generated fault adds.
 const SPARES: usize = 2;
 
-const fn members(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Membership, blast_radius, draw)
+const fn members(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+    Generator::new(FaultKind::Membership, blast_radius, draw)
 }
 
-const fn command(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Admin, BlastRadius::NoNodes, draw)
+const fn command(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+    Generator::new(FaultKind::Admin, BlastRadius::NoNodes, draw)
 }
 
 fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
@@ -92,22 +93,22 @@ fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
     all.take(SPARES).collect()
 }
 
-fn change(change: MemberChange, recipient: CommandTarget) -> Fault {
-    Fault::Member(MemberFault {
+fn change(change: MemberChange, recipient: CommandTarget) -> FaultAction {
+    FaultAction::Member(MemberFault {
         change,
         asked: recipient,
     })
 }
 
 /// Returns a fault that replaces the `old` members with the first spare node.
-fn replace(draw: &Draw<'_>, old: Targets) -> Fault {
+fn replace(draw: &Draw<'_>, old: Targets) -> FaultAction {
     let new = spares(draw).into_iter().take(1).collect();
     change(MemberChange::Replace { old, new }, CommandTarget::Leader)
 }
 
-fn transfer(recipient: CommandTarget) -> Fault {
+fn transfer(recipient: CommandTarget) -> FaultAction {
     let to = Follower::Any;
-    Fault::Admin(AdminFault::Transfer {
+    FaultAction::Admin(AdminFault::Transfer {
         to,
         asked: recipient,
     })

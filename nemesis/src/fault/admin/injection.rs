@@ -12,10 +12,10 @@ use crate::{
     backend::{Admin, AdminCommand, AdminError, NodeStatus},
     fault::{
         AdminFault, CommandTarget, Follower,
-        injection::{Abort, FaultResult, Injection, each, widen},
+        injection::{Abort, FaultResult, Injection, each},
     },
     node::Node,
-    proof::{Confirmation, Effect, FaultEffect, LogIndexes, Proof},
+    proof::{Confirmation, FaultEffect, LogIndexes},
     text::{joined, spaced},
 };
 
@@ -31,20 +31,16 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         fault: &AdminFault,
-    ) -> FaultResult<FaultEffect> {
-        let outcome = match fault {
+    ) -> FaultResult {
+        match fault {
             AdminFault::Transfer { to, asked } => self.transfer(*to, *asked),
             AdminFault::Campaign(follower) => self.campaign(*follower),
             AdminFault::StepDown => self.step_down(),
-            AdminFault::Snapshot(_) => {
-                return self.compact_logs(nodes, vec![AdminCommand::Snapshot]);
-            }
+            AdminFault::Snapshot(_) => self.compact_logs(nodes, vec![AdminCommand::Snapshot]),
             AdminFault::Compact(_) => {
-                return self
-                    .compact_logs(nodes, vec![AdminCommand::Snapshot, AdminCommand::Compact]);
+                self.compact_logs(nodes, vec![AdminCommand::Snapshot, AdminCommand::Compact])
             }
-        };
-        outcome.map(widen)
+        }
     }
 
     fn transfer(&mut self, to: Follower, asked: CommandTarget) -> FaultResult {
@@ -172,8 +168,8 @@ impl Injection<'_> {
     }
 
     /// Reports `effect` if it is confirmed, then waits for the end of the fault's duration.
-    fn hold(&mut self, effect: Effect) -> FaultResult {
-        if let Effect::Installed(proof) = &effect {
+    fn hold(&mut self, effect: FaultEffect) -> FaultResult {
+        if let FaultEffect::Installed(proof) = &effect {
             self.installed(proof);
         }
         self.await_healing();
@@ -227,7 +223,7 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         mut commands: Vec<AdminCommand>,
-    ) -> FaultResult<FaultEffect> {
+    ) -> FaultResult {
         let admin = self.admin()?;
         commands.retain(|command| admin.supports(command.kind()));
         let command = joined(&commands, " and ");
@@ -239,9 +235,7 @@ impl Injection<'_> {
         let was_needless = commands == [AdminCommand::Snapshot] && !were_current.contains(&false);
         let has_indexes = |log: &LogIndexes| log.first != (0, 0) || log.snapshot != (0, 0);
         if !errors.is_empty() || logs.iter().any(has_indexes) {
-            return self
-                .hold(log_effect(logs, &errors, was_needless))
-                .map(widen);
+            return self.hold(log_effect(logs, &errors, was_needless));
         }
         // The target does not report its log, so its acknowledgment is the only evidence.
         let nodes = nodes.iter().map(|node| (*node, String::new())).collect();
@@ -276,22 +270,22 @@ fn new_term_effect(
     after: Option<(Node, u64)>,
     new_leader: Option<Node>,
     reply: Result<(), AdminError>,
-) -> Effect {
+) -> FaultEffect {
     match (after, reply) {
         (Some(after), Ok(())) if new_leader.is_none_or(|new_leader| new_leader == after.0) => {
-            Effect::Installed(Proof::Led { before, after })
+            FaultEffect::Installed(Confirmation::Led { before, after })
         }
-        (Some((node, term)), Ok(())) => Effect::Indeterminate(format!(
+        (Some((node, term)), Ok(())) => FaultEffect::Indeterminate(format!(
             "{node} became the leader of term {term} instead of the intended node"
         )),
         (Some((node, term)), Err(error)) => {
-            Effect::Indeterminate(format!("{error}; {node} is the leader of term {term}"))
+            FaultEffect::Indeterminate(format!("{error}; {node} is the leader of term {term}"))
         }
-        (None, Err(error)) if error.is_refusal() => Effect::NoEffect(error.to_string()),
-        (None, Err(error)) => Effect::Indeterminate(error.to_string()),
+        (None, Err(error)) if error.is_refusal() => FaultEffect::NoEffect(error.to_string()),
+        (None, Err(error)) => FaultEffect::Indeterminate(error.to_string()),
         (None, Ok(())) => {
             let (node, term) = before;
-            Effect::NoEffect(format!("no leader was elected after {node} in term {term}"))
+            FaultEffect::NoEffect(format!("no leader was elected after {node} in term {term}"))
         }
     }
 }
@@ -315,17 +309,19 @@ fn compact_log(
     Ok((log, before.snapshot == before.applied))
 }
 
-fn log_effect(logs: Vec<LogIndexes>, errors: &[AdminError], was_needless: bool) -> Effect {
+fn log_effect(logs: Vec<LogIndexes>, errors: &[AdminError], was_needless: bool) -> FaultEffect {
     let reason = joined(errors, "; ");
     let moved = |log: &LogIndexes| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
     let has_moved = logs.iter().any(moved);
-    let proof = Proof::Logs { nodes: logs };
+    let proof = Confirmation::Logs { nodes: logs };
     match (has_moved, errors.is_empty()) {
-        (true, true) => Effect::Installed(proof),
-        (true, false) => Effect::Indeterminate(format!("{proof}; {reason}")),
-        (false, true) if was_needless => Effect::NoEffect(NOTHING_TO_SNAPSHOT.to_owned()),
-        (false, true) => Effect::NoEffect("no snapshot or log index changed".to_owned()),
-        (false, false) if errors.iter().all(AdminError::is_refusal) => Effect::NoEffect(reason),
-        (false, false) => Effect::Indeterminate(reason),
+        (true, true) => FaultEffect::Installed(proof),
+        (true, false) => FaultEffect::Indeterminate(format!("{proof}; {reason}")),
+        (false, true) if was_needless => FaultEffect::NoEffect(NOTHING_TO_SNAPSHOT.to_owned()),
+        (false, true) => FaultEffect::NoEffect("no snapshot or log index changed".to_owned()),
+        (false, false) if errors.iter().all(AdminError::is_refusal) => {
+            FaultEffect::NoEffect(reason)
+        }
+        (false, false) => FaultEffect::Indeterminate(reason),
     }
 }

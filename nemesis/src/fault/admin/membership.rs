@@ -25,7 +25,7 @@ use crate::{
     grudge::Grudge,
     network::NetworkError,
     node::Node,
-    proof::{Effect, Members, Proof},
+    proof::{Confirmation, FaultEffect, Members},
     text::spaced,
 };
 
@@ -63,7 +63,7 @@ impl Injection<'_> {
         );
         self.injecting((old | new).iter().copied().collect(), Vec::new(), &action);
         let before = self.members(admin)?;
-        let proof = |during, after| Proof::Members {
+        let proof = |during, after| Confirmation::Members {
             before: before.clone(),
             during,
             after,
@@ -79,14 +79,14 @@ impl Injection<'_> {
         // A removed node cannot serve before it is a member again.
         self.extend_window();
         let effect = match (change, restored) {
-            (Ok(during), Ok(after)) => Effect::Installed(proof(during, Some(after))),
+            (Ok(during), Ok(after)) => FaultEffect::Installed(proof(during, Some(after))),
             (Ok(during), Err(reason)) => {
-                Effect::Indeterminate(format!("{}; {reason}", proof(during, None)))
+                FaultEffect::Indeterminate(format!("{}; {reason}", proof(during, None)))
             }
-            (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.reason),
-            (Err(change), Ok(_)) => Effect::Indeterminate(change.reason),
+            (Err(change), Ok(_)) if !change.may_have_begun => FaultEffect::NoEffect(change.reason),
+            (Err(change), Ok(_)) => FaultEffect::Indeterminate(change.reason),
             (Err(change), Err(restore_error)) => {
-                Effect::Indeterminate(format!("{}; {restore_error}", change.reason))
+                FaultEffect::Indeterminate(format!("{}; {restore_error}", change.reason))
             }
         };
         Ok((effect, healed))
@@ -133,15 +133,15 @@ impl Injection<'_> {
         })?;
         let after = after.map_err(Abort::unhealed)?;
         let effect = match reply {
-            Ok(()) if dropped.total() > 0 => Effect::Installed(Proof::AskedAlone {
+            Ok(()) if dropped.total() > 0 => FaultEffect::Installed(Confirmation::AskedAlone {
                 node: leader,
                 order: command.to_string(),
                 dropped,
                 after,
             }),
-            Ok(()) => Effect::NoEffect("the partition dropped no packets".to_owned()),
-            Err(error) if error.is_refusal() => Effect::NoEffect(error.to_string()),
-            Err(error) => Effect::Indeterminate(error.to_string()),
+            Ok(()) => FaultEffect::NoEffect("the partition dropped no packets".to_owned()),
+            Err(error) if error.is_refusal() => FaultEffect::NoEffect(error.to_string()),
+            Err(error) => FaultEffect::Indeterminate(error.to_string()),
         };
         Ok((effect, healed))
     }

@@ -12,7 +12,7 @@ use crate::{
     fault::Skew,
     fault::injection::{Abort, Failures, FaultResult, Injection},
     node::Node,
-    proof::{Effect, Proof, SkewedClock},
+    proof::{Confirmation, FaultEffect, SkewedClock},
     text::spaced,
 };
 
@@ -61,10 +61,10 @@ impl Injection<'_> {
         let all_unskewed = !strobes && readings.iter().all(is_unskewed);
         let uncertainty =
             contradiction(&readings, &reports).or_else(|| unconfirmed(&readings, &reports));
-        let proof = Proof::Clocks { nodes: readings };
+        let proof = Confirmation::Clocks { nodes: readings };
         Ok(match uncertainty {
             Some(reason) if failures.is_empty() && !all_unskewed => {
-                failures.conclude(Effect::Indeterminate(reason))
+                failures.conclude(FaultEffect::Indeterminate(reason))
             }
             _ => failures.confirm_if(!all_unskewed, proof, "no process had a skewed clock"),
         })
@@ -85,7 +85,7 @@ impl Injection<'_> {
             }
             if !is_waiting && !readings.is_empty() {
                 let nodes = readings.iter().map(|clock| with_report(clock, reports));
-                self.installed(&Proof::Clocks {
+                self.installed(&Confirmation::Clocks {
                     nodes: nodes.collect(),
                 });
             }
@@ -170,7 +170,7 @@ fn unconfirmed(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<Stri
     if !has_reports || node_reports.any(|node_reports| node_reports.skewed_ns.is_some()) {
         return None;
     }
-    let proof = Proof::Clocks {
+    let proof = Confirmation::Clocks {
         nodes: readings.to_vec(),
     };
     Some(format!("{proof}; no node reported a skewed time"))

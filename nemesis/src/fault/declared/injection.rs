@@ -11,7 +11,7 @@ use crate::{
     fault::injection::{Abort, Failures, FaultResult, Injection},
     node::Node,
     process::State,
-    proof::{Confirmation, Effect, FaultEffect, Proof},
+    proof::{Confirmation, FaultEffect},
     sync::in_parallel,
     text::spaced,
 };
@@ -30,11 +30,7 @@ impl<'a> Injection<'a> {
 
     /// Runs the commands of a custom fault. It is confirmed by its `confirm` command if it has
     /// one, and otherwise by the success of `inject`.
-    pub(crate) fn custom(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &CustomFault,
-    ) -> FaultResult<FaultEffect> {
+    pub(crate) fn custom(&mut self, nodes: &BTreeSet<Node>, fault: &CustomFault) -> FaultResult {
         let (backend, processes) = (self.declared()?, self.processes()?);
         let run = |step, nodes: &BTreeSet<Node>| run_step(backend, &fault.name, step, nodes);
         self.injecting_at(nodes, &format!("{} on {}", fault.name, spaced(nodes)));
@@ -135,11 +131,11 @@ impl<'a> Injection<'a> {
                 break;
             }
         }
-        let proof = Proof::Stopped {
+        let proof = Confirmation::Stopped {
             processes: restarted,
         };
         let outcome = failures.confirm(proof);
-        if let (Effect::Installed(proof), _) = &outcome {
+        if let (FaultEffect::Installed(proof), _) = &outcome {
             self.installed(proof);
         }
         self.healing();

@@ -12,7 +12,7 @@ use crate::{
     fault::injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
     node::Node,
     process::{Lifecycle, State},
-    proof::{Cause, Damaged, DamagedNode, Killed, Proof},
+    proof::{Cause, Confirmation, Damaged, DamagedNode, Killed},
     text::spaced,
 };
 
@@ -45,7 +45,7 @@ impl Injection<'_> {
         }
         let has_effect = results.iter().any(|result| result.damaged.bytes > 0);
         if has_effect {
-            self.installed(&Proof::Damaged {
+            self.installed(&Confirmation::Damaged {
                 nodes: results.clone(),
             });
         }
@@ -58,7 +58,11 @@ impl Injection<'_> {
             }
         }
         let otherwise = "no stored byte changed";
-        Ok(failures.confirm_if(has_effect, Proof::Damaged { nodes: results }, otherwise))
+        Ok(failures.confirm_if(
+            has_effect,
+            Confirmation::Damaged { nodes: results },
+            otherwise,
+        ))
     }
 
     /// Keeps the damaged `nodes` down until the other nodes have a leader and have had time to

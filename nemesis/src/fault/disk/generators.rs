@@ -5,12 +5,13 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::fault::{
-    Damage, DamageFault, DiskFault, DiskFaultKind, Fault, FaultClass, Keep, PowerLoss, Targets,
+    Damage, DamageFault, DiskFault, DiskFaultKind, FaultAction, FaultKind, Keep, PowerLoss,
+    Targets,
     generator::{BlastRadius, Draw, DurationRule, Generator, StrengthStream},
 };
 
 pub(crate) const POWER_LOSS: Generator =
-    Generator::new(FaultClass::PowerLoss, BlastRadius::Some, |draw| {
+    Generator::new(FaultKind::PowerLoss, BlastRadius::Some, |draw| {
         let targets = draw.some();
         power_loss(draw, targets)
     });
@@ -20,7 +21,7 @@ pub(crate) const POWER_LOSS_ALL: Generator = blackout(|draw| power_loss(draw, Ta
 /// A power loss on all nodes in which no unsynced write survives.
 pub(crate) const BLACKOUT: Generator = blackout(|_| {
     let (targets, keep) = (Targets::All, Keep::Nothing);
-    Fault::PowerLoss(PowerLoss { targets, keep })
+    FaultAction::PowerLoss(PowerLoss { targets, keep })
 });
 
 pub(crate) const READ_ERROR: Generator = failing(BlastRadius::Some, |draw| {
@@ -62,33 +63,33 @@ pub(crate) const TRUNCATE: Generator = damaged(|draw| damage(draw, Damage::Trunc
 pub(crate) const RESTORE: Generator = damaged(|draw| damage(draw, Damage::Restore));
 pub(crate) const WIPE: Generator = damaged(|draw| damage(draw, Damage::Wipe));
 
-const fn blackout(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::PowerLoss, BlastRadius::AnyNode, draw)
+const fn blackout(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+    Generator::new(FaultKind::PowerLoss, BlastRadius::AnyNode, draw)
 }
 
-const fn failing(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Disk, blast_radius, draw)
+const fn failing(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+    Generator::new(FaultKind::Disk, blast_radius, draw)
 }
 
 /// Builds a damage generator. It needs three nodes, because a smaller cluster has no minority whose
 /// disks can be lost.
-const fn damaged(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Damage, BlastRadius::Expendable, draw).at_least(3)
+const fn damaged(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+    Generator::new(FaultKind::Damage, BlastRadius::Expendable, draw).at_least(3)
 }
 
 /// Returns a power loss on `targets` with a random choice of which unsynced writes survive.
-fn power_loss(draw: &mut Draw<'_>, targets: Targets) -> Fault {
+fn power_loss(draw: &mut Draw<'_>, targets: Targets) -> FaultAction {
     let keep = [Keep::Nothing, Keep::Some, Keep::Torn][draw.rng.random_range(0..3)];
-    Fault::PowerLoss(PowerLoss { targets, keep })
+    FaultAction::PowerLoss(PowerLoss { targets, keep })
 }
 
-fn disk(targets: Targets, ailment: DiskFaultKind) -> Fault {
-    Fault::Disk(DiskFault { targets, ailment })
+fn disk(targets: Targets, ailment: DiskFaultKind) -> FaultAction {
+    FaultAction::Disk(DiskFault { targets, ailment })
 }
 
 /// Returns a fault that damages one available node out of those whose disks may be destroyed.
-fn damage(draw: &mut Draw<'_>, damage: Damage) -> Fault {
+fn damage(draw: &mut Draw<'_>, damage: Damage) -> FaultAction {
     let node = draw.one_of(&draw.view.among(&draw.view.expendable));
     let targets = Targets::one(node);
-    Fault::Damage(DamageFault { targets, damage })
+    FaultAction::Damage(DamageFault { targets, damage })
 }

@@ -14,7 +14,7 @@ use crate::{
     },
     node::Node,
     process::{State, UnexpectedExit},
-    proof::{DiskHits, Proof},
+    proof::{Confirmation, DiskHits},
     text::spaced,
 };
 
@@ -60,7 +60,7 @@ impl Injection<'_> {
             self.restart_exited(&mut met, &restarted, &mut failures);
         }
         let was_hit = met.iter().any(|disk| disk.requests > 0);
-        let proof = Proof::DiskMet { nodes: met };
+        let proof = Confirmation::DiskMet { nodes: met };
         if was_hit {
             self.installed(&proof);
         }
@@ -88,7 +88,7 @@ impl Injection<'_> {
             }
             if installed.iter().any(|(_, disk)| disk.requests > 0) {
                 let nodes = installed.iter().map(|(_, disk)| disk.clone()).collect();
-                self.installed(&Proof::DiskMet { nodes });
+                self.installed(&Confirmation::DiskMet { nodes });
             }
             if !self.is_installed
                 && let Some(round) = self.next_stimulus()

@@ -23,7 +23,7 @@ use crate::{
     grudge::Grudge,
     network::Network,
     node::Node,
-    proof::{Killed, PowerLost, Proof},
+    proof::{Confirmation, Killed, PowerLost},
     text::spaced,
 };
 
@@ -52,7 +52,7 @@ impl Injection<'_> {
         // It was not a power loss if the node survived, kept its unsynced writes or stayed
         // reachable.
         if failures.is_empty() {
-            self.installed(&Proof::PowerLost {
+            self.installed(&Confirmation::PowerLost {
                 nodes: lost.clone(),
             });
         }
@@ -63,7 +63,7 @@ impl Injection<'_> {
             failures.note_healed(healed);
         }
         self.restart_all(processes, &mut lost, &mut failures);
-        Ok(failures.confirm(Proof::PowerLost { nodes: lost }))
+        Ok(failures.confirm(Confirmation::PowerLost { nodes: lost }))
     }
 
     /// Drops the unsynced writes and the network state of each killed node.

@@ -6,7 +6,7 @@
 
 use super::{FaultReport, Injection};
 use crate::{
-    fault::{Fault, FaultAction, FaultSpec},
+    fault::{FaultAction, FaultSpec},
     node::Node,
     process::UnexpectedExit,
 };
@@ -40,17 +40,15 @@ impl Injection<'_> {
 
 /// Returns true if a fault of this kind can cause this kind of exit.
 fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
-    let FaultAction::Basic(fault) = &fault.action else {
-        return matches!(&fault.action, FaultAction::Custom(custom) if custom.may_stop);
-    };
-    match fault {
-        Fault::Memory(limit) => {
+    match &fault.action {
+        FaultAction::Custom(custom) => custom.may_stop,
+        FaultAction::Memory(limit) => {
             // Some runtimes, including Go's, do not check every allocation.
             (limit.room_mb <= TIGHT_HEADROOM_MB && exit.is_segmentation_fault())
                 || (exit.is_self_terminated() && exit.mentions_out_of_memory())
         }
-        Fault::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
-        Fault::Damage(_) => exit.is_self_terminated(),
+        FaultAction::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
+        FaultAction::Damage(_) => exit.is_self_terminated(),
         _ => false,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{FaultEvent, FaultUpdate};
+use super::FaultUpdate;
 use crate::{
     backend::{DeclaredFaults, FaultBackends, Observer},
     fault::ClusterModel,
@@ -36,32 +36,8 @@ impl Default for Timeouts {
     }
 }
 
-/// Injects and heals faults. Use [`Injector::run`] for a schedule and [`Injector::inject`] for a
-/// single fault.
-pub struct Injector<'a> {
-    /// The initial number of cluster members.
-    pub nodes: u16,
-    /// The number of spare nodes that run in addition to the members.
-    pub spares: u16,
-    /// The fault backends.
-    pub levers: &'a FaultBackends,
-    /// The source of the current leader and of the nodes' serving state.
-    pub observer: &'a dyn Observer,
-    /// A function that returns the harness's monotonic time in nanoseconds.
-    pub clock: &'a (dyn Fn() -> u64 + Sync),
-    /// A callback that receives each fault event as it happens.
-    pub sink: &'a (dyn Fn(FaultEvent) + Sync),
-    /// A signal that ends the run early.
-    pub stop: &'a Stop,
-    /// The plan's seed. It determines random choices at injection time, such as which packets a
-    /// fault hits.
-    pub seed: u64,
-    /// The timeouts for leaders, restarts and membership changes.
-    pub patience: Timeouts,
-}
-
 /// Injects and heals the faults of schedules and scenarios. The fields without a description are
-/// those of [`Injector`], which is the released form of this type.
+/// those of [`Injector`](crate::injector::Injector), which is the released form of this type.
 #[derive(Clone, Copy)]
 #[allow(missing_docs, reason = "documented in `Injector`")]
 pub struct FaultDriver<'a> {

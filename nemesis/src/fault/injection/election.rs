@@ -12,7 +12,7 @@ use std::{
 
 use super::Injection;
 use crate::{
-    fault::{Fault, FaultSpec, ScheduledFault, Shape, Targets},
+    fault::{FaultAction, FaultSpec, ScheduledFault, Shape, Targets},
     node::Node,
     trigger::Trigger,
 };
@@ -28,14 +28,17 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 pub fn takes_out_leader(fault: &FaultSpec) -> bool {
     // A fault that waits for an event may never happen.
     let is_timely = !fault.restarts_at_once() && !matches!(fault.trigger, Some(Trigger::Event(..)));
-    let lasting = fault.basic().filter(|_| is_timely && fault.needs_leader());
-    lasting.is_some_and(|fault| match fault {
-        Fault::Partition(shape) => matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders),
-        Fault::Kill(_) | Fault::Pause(_) | Fault::Stop(_) | Fault::PowerLoss(_) => {
-            fault.targets() == Some(&Targets::Leader)
+    let is_aimed = match &fault.action {
+        FaultAction::Partition(shape) => {
+            matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders)
         }
+        FaultAction::Kill(_)
+        | FaultAction::Pause(_)
+        | FaultAction::Stop(_)
+        | FaultAction::PowerLoss(_) => fault.targets() == Some(&Targets::Leader),
         _ => false,
-    })
+    };
+    is_timely && is_aimed && fault.needs_leader()
 }
 
 /// Returns the time in the schedule by which the election that `planned` causes should be over.

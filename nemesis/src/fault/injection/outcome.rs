@@ -5,17 +5,12 @@ use std::{collections::BTreeSet, fmt};
 use crate::{
     node::Node,
     process::ProcessError,
-    proof::{Effect, FaultEffect, Proof},
+    proof::{Confirmation, FaultEffect},
     sync::in_parallel,
 };
 
 /// A fault's effect and whether it was fully healed, or the reason it was aborted.
-pub(crate) type FaultResult<E = Effect> = Result<(E, bool), Abort>;
-
-/// Converts the outcome of a fault that a backend measures into that of any fault.
-pub(crate) fn widen((effect, healed): (impl Into<FaultEffect>, bool)) -> (FaultEffect, bool) {
-    (effect.into(), healed)
-}
+pub(crate) type FaultResult<E = FaultEffect> = Result<(E, bool), Abort>;
 
 /// The reason that a fault ended without evidence: it was skipped, or a backend failed.
 pub(crate) struct Abort {
@@ -170,27 +165,27 @@ impl Failures {
     }
 
     /// Returns a confirmed effect with `proof`, or an indeterminate one if any error occurred.
-    pub(crate) fn confirm(&self, proof: Proof) -> (Effect, bool) {
+    pub(crate) fn confirm(&self, proof: Confirmation) -> (FaultEffect, bool) {
         self.conclude(if self.is_empty() {
-            Effect::Installed(proof)
+            FaultEffect::Installed(proof)
         } else {
-            Effect::Indeterminate(format!("{proof}; {self}"))
+            FaultEffect::Indeterminate(format!("{proof}; {self}"))
         })
     }
 
     /// Concludes a fault that is confirmed only if it affected something, such as a request or a
-    /// process. If it affected nothing and no error occurred, returns [`Effect::NoEffect`] with the
-    /// reason `otherwise`.
+    /// process. If it affected nothing and no error occurred, returns [`FaultEffect::NoEffect`]
+    /// with the reason `otherwise`.
     pub(crate) fn confirm_if(
         &self,
         was_hit: bool,
-        proof: Proof,
+        proof: Confirmation,
         otherwise: &str,
-    ) -> (Effect, bool) {
+    ) -> (FaultEffect, bool) {
         if was_hit || !self.is_empty() {
             self.confirm(proof)
         } else {
-            self.conclude(Effect::NoEffect(otherwise.to_owned()))
+            self.conclude(FaultEffect::NoEffect(otherwise.to_owned()))
         }
     }
 }

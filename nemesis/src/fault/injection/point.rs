@@ -13,14 +13,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Abort, FaultResult, Injection, POLL_INTERVAL, at_least_one_ended, each, widen};
+use super::{Abort, FaultResult, Injection, POLL_INTERVAL, at_least_one_ended, each};
 use crate::{
     crash_point::{CrashPoint, PointTrigger},
     disk::crash_points::{CrashPoints, Trap},
     fault::{FaultKind, Selector, Targets},
     node::Node,
     process::State,
-    proof::{Effect, FaultEffect},
+    proof::FaultEffect,
     text::spaced,
 };
 
@@ -34,7 +34,7 @@ pub(super) type Reached = (CrashPoint, Vec<(Node, String)>);
 enum Waited {
     Reached(Reached),
     /// The fault's effect, and whether it is healed.
-    Missed((Effect, bool)),
+    Missed((FaultEffect, bool)),
 }
 
 impl<'a> Injection<'a> {
@@ -47,7 +47,7 @@ impl<'a> Injection<'a> {
         &mut self,
         nodes: &BTreeSet<Node>,
         trigger: &PointTrigger,
-    ) -> FaultResult<FaultEffect> {
+    ) -> FaultResult {
         let points = self.crash_points();
         let points =
             points.ok_or_else(|| Abort::skipped("crash points need the simulated disk"))?;
@@ -79,7 +79,7 @@ impl<'a> Injection<'a> {
                 self.reached = Some((point, paths));
                 self.inject_triggered(nodes, source)
             }
-            Waited::Missed(outcome) => Ok(widen(outcome)),
+            Waited::Missed(outcome) => Ok(outcome),
         });
         self.release_trigger();
         result
@@ -135,7 +135,7 @@ impl<'a> Injection<'a> {
                 started.map_err(|error| Abort::failed(error.to_string()))?;
             }
         }
-        let missed = Effect::NoEffect("the first start ended before the point".to_owned());
+        let missed = FaultEffect::NoEffect("the first start ended before the point".to_owned());
         let reached = self.await_point_in_startup(points, nodes, since)?;
         Ok(reached.map_or(Waited::Missed((missed, true)), Waited::Reached))
     }
@@ -158,7 +158,7 @@ impl<'a> Injection<'a> {
         };
         // The target need not survive a kill in order to be tested with disk errors.
         if self.driver.stop.is_requested() || self.planned.fault.class() == FaultKind::Disk {
-            return Ok(Waited::Missed((Effect::NoEffect(missed), true)));
+            return Ok(Waited::Missed((FaultEffect::NoEffect(missed), true)));
         }
         let (processes, all) = (self.processes()?, Vec::from_iter(nodes.iter().copied()));
         let nodes = &match self.held_count(nodes) {
@@ -185,9 +185,9 @@ impl<'a> Injection<'a> {
         self.restart_all(processes, &mut killed, &mut failures);
         self.healing();
         Ok(Waited::Missed(failures.conclude(if failures.is_empty() {
-            Effect::NoEffect(format!("{missed}, even in a restart"))
+            FaultEffect::NoEffect(format!("{missed}, even in a restart"))
         } else {
-            Effect::Indeterminate(format!("{missed}; {failures}"))
+            FaultEffect::Indeterminate(format!("{missed}; {failures}"))
         })))
     }
 }

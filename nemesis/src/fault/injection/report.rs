@@ -1,10 +1,7 @@
-//! The events and the final record of any fault. These types extend the released
-//! [`FaultEvent`](super::FaultEvent) and [`FaultRecord`](super::FaultRecord), which cannot grow,
-//! and have the same fields.
+//! The events that a fault emits, and its final record.
 
 use serde::{Deserialize, Serialize};
 
-use super::FaultPhase;
 use crate::{
     crash_point::PointTrigger,
     fault::{FaultKind, FaultSpec, ScheduledFault},
@@ -35,6 +32,32 @@ pub struct FaultUpdate {
     pub proof: Option<Confirmation>,
     /// A human-readable description of the event.
     pub message: String,
+}
+
+/// The phases of a fault's lifecycle.
+///
+/// ```text
+///  injecting ──▶ installed ──▶ healing ──▶ healed
+///      │  └──────────────────────▲  └────▶ no-effect | indeterminate
+///      └▶ skipped | indeterminate
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FaultPhase {
+    /// The targets are resolved and the fault is about to be injected.
+    Injecting,
+    /// The fault is confirmed to be active.
+    Installed,
+    /// The fault is about to be healed.
+    Healing,
+    /// The fault was healed, and the healing was verified.
+    Healed,
+    /// The fault was not attempted.
+    Skipped,
+    /// The fault was active but affected nothing.
+    NoEffect,
+    /// The fault may or may not have taken effect, or may not be fully healed.
+    Indeterminate,
 }
 
 /// The outcome of one scheduled fault.

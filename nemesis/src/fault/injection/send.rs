@@ -101,7 +101,7 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         trigger: &SendTrigger,
-    ) -> FaultResult<FaultEffect> {
+    ) -> FaultResult {
         let (network, points) = (self.network()?, self.crash_points().cloned());
         if trigger.unsynced.is_some() && points.is_none() {
             return Err(Abort::skipped("`with unsynced` needs the simulated disk"));

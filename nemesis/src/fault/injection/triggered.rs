@@ -9,7 +9,7 @@ use super::{FaultResult, Injection};
 use crate::{
     fault::Selector,
     node::Node,
-    proof::{Cause, Confirmation, FaultEffect},
+    proof::{Cause, Confirmation},
     sync::micros,
     trigger::Trigger,
 };
@@ -19,11 +19,7 @@ const DOWNTIME: Duration = Duration::from_millis(10);
 
 impl Injection<'_> {
     /// Injects the fault on `nodes`, now that `source` is held at a crash point or a packet.
-    pub(super) fn inject_triggered(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        source: Node,
-    ) -> FaultResult<FaultEffect> {
+    pub(super) fn inject_triggered(&mut self, nodes: &BTreeSet<Node>, source: Node) -> FaultResult {
         let (fault, now) = (&self.planned.fault, Instant::now());
         self.source = Some(source);
         self.restart_duration(now);
@@ -61,11 +57,13 @@ impl Injection<'_> {
     /// Adds the crash point, packet, event or place of the fault, if any, to `confirmation`.
     pub(super) fn with_trigger(&self, confirmation: Confirmation) -> Confirmation {
         match (confirmation, self.reached.clone(), self.cause.clone()) {
-            (Confirmation::Measured(proof), Some((point, paths)), _) => Confirmation::CrashPoint {
-                point,
-                paths,
-                proof: Box::new(proof),
-            },
+            (proof, Some((point, paths)), _) if proof.is_measurement() => {
+                Confirmation::CrashPoint {
+                    point,
+                    paths,
+                    proof: Box::new(proof),
+                }
+            }
             (effect, _, Some(cause)) => Confirmation::Aimed {
                 cause,
                 effect: Box::new(effect),

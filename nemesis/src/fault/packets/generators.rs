@@ -2,7 +2,7 @@
 //! packet nemesis, to severe.
 
 use crate::fault::{
-    Fault, FaultClass, PacketEffect, Packets, Scope,
+    FaultAction, FaultKind, PacketEffect, Packets, Scope,
     generator::{BlastRadius, Draw, Generator, StrengthStream},
 };
 
@@ -18,7 +18,7 @@ macro_rules! effect {
 pub(crate) use effect;
 
 /// Generates a fault with the single `effect` at a random intensity.
-pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> Fault {
+pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> FaultAction {
     let point = draw.point(StrengthStream(10 + effect as u64), 3);
     let value = match effect {
         PacketEffect::Delay => {
@@ -56,8 +56,8 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
     around(draw, &shaping)
 });
 
-pub(crate) const fn packets(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Packet, BlastRadius::NoNodes, draw).at_least(2)
+pub(crate) const fn packets(draw: fn(&mut Draw<'_>) -> FaultAction) -> Generator {
+    Generator::new(FaultKind::Packet, BlastRadius::NoNodes, draw).at_least(2)
 }
 
 /// Formats `share`, given in parts per million, as a percentage with one decimal.
@@ -66,8 +66,8 @@ fn percent(share: u64) -> String {
 }
 
 /// Returns a fault that applies `shaping` to the traffic of randomly chosen nodes.
-fn around(draw: &mut Draw<'_>, shaping: &str) -> Fault {
-    Fault::Packets(Packets {
+fn around(draw: &mut Draw<'_>, shaping: &str) -> FaultAction {
+    FaultAction::Packets(Packets {
         scope: Scope::Around(draw.any_nodes()),
         shaping: shaping.parse().expect("generated notation is valid"),
     })

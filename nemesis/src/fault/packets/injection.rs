@@ -12,7 +12,7 @@ use crate::{
     },
     network::{Network, PacketFaultId, PacketSeed},
     node::{Edge, Node},
-    proof::{Effect, Proof, Shaped},
+    proof::{Confirmation, FaultEffect, Shaped},
     text::{counted, joined},
 };
 
@@ -40,11 +40,11 @@ impl Injection<'_> {
         let shaped = network.unshape(id).map_err(|error| failed_heal(&error))?;
         let healed = !network.shapings().contains(&id);
         if let Some(reason) = missing_effects(&shaped) {
-            return Ok((Effect::NoEffect(reason), healed));
+            return Ok((FaultEffect::NoEffect(reason), healed));
         }
-        let proof = Proof::Shaped(shaped);
+        let proof = Confirmation::Shaped(shaped);
         self.installed(&proof);
-        Ok((Effect::Installed(proof), healed))
+        Ok((FaultEffect::Installed(proof), healed))
     }
 
     /// Resolves `scope` to its edges, and skips the fault if there are none.
@@ -66,7 +66,7 @@ impl Injection<'_> {
             if let Ok(shaped) = &shaped
                 && missing_effects(shaped).is_none()
             {
-                self.installed(&Proof::Shaped(shaped.clone()));
+                self.installed(&Confirmation::Shaped(shaped.clone()));
                 return;
             }
             // A partition may be dropping all the traffic that this fault could affect.

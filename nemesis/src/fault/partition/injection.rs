@@ -12,7 +12,7 @@ use crate::{
     grudge::Grudge,
     network::{Network, NetworkError, PartitionId, last_attempt},
     node::{Edge, Endpoint, Node},
-    proof::{Dropped, Effect, Proof},
+    proof::{Confirmation, Dropped, FaultEffect},
     sync::millis,
 };
 
@@ -81,11 +81,11 @@ impl Injection<'_> {
         let (dropped, healed) = heal(network, cut, grudge)?;
         if dropped.total() == 0 {
             let reason = "the partition dropped no packets".to_owned();
-            return Ok((Effect::NoEffect(reason), healed));
+            return Ok((FaultEffect::NoEffect(reason), healed));
         }
-        let proof = Proof::Cut(dropped);
+        let proof = Confirmation::Cut(dropped);
         self.installed(&proof);
-        Ok((Effect::Installed(proof), healed))
+        Ok((FaultEffect::Installed(proof), healed))
     }
 
     pub(crate) fn install_partition(
@@ -128,7 +128,7 @@ impl Injection<'_> {
         while !self.is_due_unhit(&senders) {
             match network.dropped(cut) {
                 Ok(dropped) if dropped.total() > 0 => {
-                    self.installed(&Proof::Cut(dropped));
+                    self.installed(&Confirmation::Cut(dropped));
                     return;
                 }
                 // A failed read of the counters is not fatal, because the final count decides.

@@ -10,11 +10,11 @@ use super::{notation, small, some, some_or_leader};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError, State},
-    proof::{CrashLooped, Proof},
+    proof::{Confirmation, CrashLooped},
     sync::in_parallel,
     text::spaced,
 };
@@ -35,8 +35,8 @@ notation! {
 
 pub(crate) const SOME: Generator = Generator {
     duration: DurationRule::UntilServing,
-    ..some(FaultClass::CrashLoop, |draw| {
-        Fault::CrashLoop(CrashLoop {
+    ..some(FaultKind::CrashLoop, |draw| {
+        FaultAction::CrashLoop(CrashLoop {
             targets: some_or_leader(draw),
             kills: small(draw.strength(StrengthStream(1), &[3, 5, 10])).into(),
         })
@@ -74,14 +74,18 @@ impl Injection<'_> {
         }
         let is_loop = looped.iter().any(|process| process.pids.len() > 1);
         if is_loop {
-            self.installed(&Proof::CrashLooped {
+            self.installed(&Confirmation::CrashLooped {
                 nodes: looped.clone(),
             });
         }
         self.healing();
         self.restart_all(processes, &mut looped, &mut failures);
         let otherwise = "no node restarted in time to be killed a second time";
-        Ok(failures.confirm_if(is_loop, Proof::CrashLooped { nodes: looped }, otherwise))
+        Ok(failures.confirm_if(
+            is_loop,
+            Confirmation::CrashLooped { nodes: looped },
+            otherwise,
+        ))
     }
 
     /// Repeatedly starts `node` and kills it once it serves, until `pids` holds `kills` killed

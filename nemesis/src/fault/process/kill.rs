@@ -6,19 +6,20 @@ use super::{any_nodes, some};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
-    proof::Proof,
+    proof::Confirmation,
     text::spaced,
 };
 
-pub(crate) const SOME: Generator = some(FaultClass::Kill, |draw| Fault::Kill(draw.some()));
+pub(crate) const SOME: Generator = some(FaultKind::Kill, |draw| FaultAction::Kill(draw.some()));
 
-pub(crate) const LEADER: Generator = any_nodes(FaultClass::Kill, |_| Fault::Kill(Targets::Leader));
+pub(crate) const LEADER: Generator =
+    any_nodes(FaultKind::Kill, |_| FaultAction::Kill(Targets::Leader));
 
-pub(crate) const ALL: Generator = any_nodes(FaultClass::Kill, |_| Fault::Kill(Targets::All));
+pub(crate) const ALL: Generator = any_nodes(FaultKind::Kill, |_| FaultAction::Kill(Targets::All));
 
 impl Injection<'_> {
     pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
@@ -28,12 +29,12 @@ impl Injection<'_> {
         let (mut killed, mut failures) =
             at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_active();
-        self.installed(&Proof::Killed {
+        self.installed(&Confirmation::Killed {
             processes: killed.clone(),
         });
         self.await_healing();
         self.restart_all(processes, &mut killed, &mut failures);
-        Ok(failures.confirm(Proof::Killed { processes: killed }))
+        Ok(failures.confirm(Confirmation::Killed { processes: killed }))
     }
 }
 

@@ -12,11 +12,11 @@ use super::{notation, some, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError},
-    proof::{Proof, StartKilled},
+    proof::{Confirmation, StartKilled},
     sync::micros,
     text::spaced,
 };
@@ -39,8 +39,8 @@ notation! {
     "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms"
 }
 
-pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
-    Fault::StartKill(StartKill {
+pub(crate) const SOME: Generator = some(FaultKind::StartKill, |draw| {
+    FaultAction::StartKill(StartKill {
         targets: some_or_leader(draw),
         within: Duration::from_millis(draw.strength(StrengthStream(2), &[2, 10, 50])),
     })
@@ -66,7 +66,7 @@ impl Injection<'_> {
             .for_each(|error| failures.push_kill_error(error));
         let was_hit = done.iter().any(|process| !process.was_up);
         if was_hit {
-            self.installed(&Proof::StartKilled {
+            self.installed(&Confirmation::StartKilled {
                 processes: done.clone(),
             });
         }
@@ -77,7 +77,11 @@ impl Injection<'_> {
             process.successor = first.and_then(|first| first.successor.clone());
         }
         let otherwise = "startup finished before every attempt to kill the node";
-        Ok(failures.confirm_if(was_hit, Proof::StartKilled { processes: done }, otherwise))
+        Ok(failures.confirm_if(
+            was_hit,
+            Confirmation::StartKilled { processes: done },
+            otherwise,
+        ))
     }
 
     /// Starts `node` and kills it after a random delay. If it had already finished starting,

@@ -6,11 +6,11 @@ use super::{notation, small, some, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, State},
-    proof::{Effect, Proof, Starved},
+    proof::{Confirmation, FaultEffect, Starved},
     text::spaced,
 };
 
@@ -32,8 +32,8 @@ notation! {
     "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb"
 }
 
-pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
-    Fault::Memory(MemoryLimit {
+pub(crate) const SOME: Generator = some(FaultKind::Memory, |draw| {
+    FaultAction::Memory(MemoryLimit {
         targets: some_or_leader(draw),
         room_mb: small(draw.strength(StrengthStream(4), &[0, 0, 1])).into(),
     })
@@ -64,7 +64,7 @@ impl Injection<'_> {
                 self.sample(processes, process);
             }
             if !self.is_installed && limited.iter().any(Starved::reached_limit) {
-                self.installed(&Proof::Starved {
+                self.installed(&Confirmation::Starved {
                     processes: limited.clone(),
                 });
             }
@@ -90,11 +90,11 @@ impl Injection<'_> {
         let down = limited.iter_mut().filter(|process| process.ended.is_some());
         self.restart_all(processes, down, &mut failures);
         let was_hit = limited.iter().any(Starved::reached_limit);
-        let proof = Proof::Starved { processes: limited };
+        let proof = Confirmation::Starved { processes: limited };
         if was_hit {
             self.installed(&proof);
         } else if !failures.is_empty() {
-            return Ok(failures.conclude(Effect::Indeterminate(failures.to_string())));
+            return Ok(failures.conclude(FaultEffect::Indeterminate(failures.to_string())));
         }
         let otherwise = "no process reached its memory limit";
         Ok(failures.confirm_if(was_hit, proof, otherwise))

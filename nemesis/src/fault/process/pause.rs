@@ -6,20 +6,20 @@ use super::{any_nodes, some};
 use crate::{
     fault::generator::Generator,
     fault::injection::{Abort, Failures, FaultResult, Injection, each},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::{Lifecycle, ProcessError, State},
-    proof::Proof,
+    proof::Confirmation,
     text::spaced,
 };
 
-pub(crate) const SOME: Generator = some(FaultClass::Pause, |draw| Fault::Pause(draw.some()));
+pub(crate) const SOME: Generator = some(FaultKind::Pause, |draw| FaultAction::Pause(draw.some()));
 
 pub(crate) const LEADER: Generator =
-    any_nodes(FaultClass::Pause, |_| Fault::Pause(Targets::Leader));
+    any_nodes(FaultKind::Pause, |_| FaultAction::Pause(Targets::Leader));
 
-pub(crate) const ALL: Generator = any_nodes(FaultClass::Pause, |_| Fault::Pause(Targets::All));
+pub(crate) const ALL: Generator = any_nodes(FaultKind::Pause, |_| FaultAction::Pause(Targets::All));
 
 impl Injection<'_> {
     pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
@@ -28,7 +28,7 @@ impl Injection<'_> {
         self.injecting_at(nodes, &action);
         let (paused, errors) = each(nodes, |node| processes.pause(node));
         self.mark_active();
-        let proof = (!paused.is_empty()).then_some(Proof::Paused { processes: paused });
+        let proof = (!paused.is_empty()).then_some(Confirmation::Paused { processes: paused });
         if let Some(proof) = &proof {
             self.installed(proof);
             self.await_healing();

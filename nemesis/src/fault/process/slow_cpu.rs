@@ -7,11 +7,11 @@ use super::{notation, small, some, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one, each},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
-    proof::{Proof, Slowed},
+    proof::{Confirmation, Slowed},
     text::spaced,
 };
 
@@ -29,8 +29,8 @@ notation! {
     "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%"
 }
 
-pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
-    Fault::SlowCpu(SlowCpu {
+pub(crate) const SOME: Generator = some(FaultKind::SlowCpu, |draw| {
+    FaultAction::SlowCpu(SlowCpu {
         targets: some_or_leader(draw),
         percent: small(draw.strength(StrengthStream(3), &[5, 20, 50])),
     })
@@ -50,7 +50,7 @@ impl Injection<'_> {
             let so_far = slowed.iter().filter_map(|node| processes.slowed(*node));
             let so_far: Vec<Slowed> = so_far.collect();
             if so_far.iter().any(|process| process.stops > 0) {
-                self.installed(&Proof::Slowed { processes: so_far });
+                self.installed(&Confirmation::Slowed { processes: so_far });
             } else {
                 self.wait_to_poll();
             }
@@ -62,7 +62,7 @@ impl Injection<'_> {
             failures.push_unhealed(error);
         }
         let was_hit = processes.iter().any(|process| process.stops > 0);
-        let proof = Proof::Slowed { processes };
+        let proof = Confirmation::Slowed { processes };
         if was_hit {
             self.installed(&proof);
         }

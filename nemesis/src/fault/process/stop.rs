@@ -7,28 +7,30 @@ use super::{any_nodes, some, some_or_leader};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each_in_parallel},
-    fault::{Fault, FaultClass, Targets},
+    fault::{FaultAction, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
-    proof::{Effect, Proof},
+    proof::{Confirmation, FaultEffect},
     text::spaced,
 };
 
-pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(some_or_leader(draw)));
+pub(crate) const SOME: Generator = some(FaultKind::Stop, |draw| {
+    FaultAction::Stop(some_or_leader(draw))
+});
 
-pub(crate) const RESTART: Generator = some(FaultClass::Stop, |draw| {
-    Fault::Restart(some_or_leader(draw))
+pub(crate) const RESTART: Generator = some(FaultKind::Stop, |draw| {
+    FaultAction::Restart(some_or_leader(draw))
 });
 
 pub(crate) const RESTART_ALL: Generator =
-    any_nodes(FaultClass::Stop, |_| Fault::Restart(Targets::All));
+    any_nodes(FaultKind::Stop, |_| FaultAction::Restart(Targets::All));
 
 impl Injection<'_> {
     /// Sends SIGTERM to `nodes`. A `restart` starts them again immediately, and a `stop` when it is
     /// healed.
     pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
-        let is_restart = matches!(self.planned.fault.basic(), Some(Fault::Restart(_)));
+        let is_restart = matches!(self.planned.fault.action, FaultAction::Restart(_));
         let processes = self.processes()?;
         let action = format!("stop {}", spaced(nodes));
         self.injecting_at(nodes, &action);
@@ -38,7 +40,7 @@ impl Injection<'_> {
         self.mark_active();
         let is_graceful = stopped.iter().all(|process| process.in_order);
         if is_graceful {
-            self.installed(&Proof::Stopped {
+            self.installed(&Confirmation::Stopped {
                 processes: stopped.clone(),
             });
         }
@@ -50,9 +52,9 @@ impl Injection<'_> {
             // Keep the window open: if the node was the leader, clients see the effect only now.
             self.await_healing();
         }
-        let proof = Proof::Stopped { processes: stopped };
+        let proof = Confirmation::Stopped { processes: stopped };
         if !is_graceful && failures.is_empty() {
-            return Ok(failures.conclude(Effect::Indeterminate(proof.to_string())));
+            return Ok(failures.conclude(FaultEffect::Indeterminate(proof.to_string())));
         }
         Ok(failures.confirm(proof))
     }

@@ -1,0 +1,116 @@
+//! The functions of the planner and the doctor on released schedules.
+
+use std::collections::BTreeSet;
+
+use super::schedule::{PlannedFault, Schedule};
+use crate::{
+    disk::{DiskBackendPreference, DiskChoice},
+    doctor::{self, Row},
+    network::{BackendPreference, Choice},
+    node::Node,
+    planner::{
+        Nemesis, PlanError, PlanSpec,
+        internal::{self, Spacing},
+    },
+    sandbox::Sandbox,
+};
+
+/// Generates the fault schedule for `spec`. The same spec always gives the same schedule.
+///
+/// # Errors
+///
+/// Fails if the nemesis does not support the cluster size, if no fault fits into the main phase, or
+/// if a range in `spec` is invalid.
+pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
+    plan_list(spec, &[spec.nemesis], Spacing::Overlapping)
+}
+
+/// Generates a schedule for a list of nemeses, like [`plan`].
+///
+/// # Errors
+///
+/// Fails in the same cases as [`plan`], for any member.
+pub fn plan_list(
+    spec: &PlanSpec,
+    members: &[Nemesis],
+    spacing: Spacing,
+) -> Result<Schedule, PlanError> {
+    Ok(internal::generate(spec, members, spacing)?.released())
+}
+
+/// Generates the schedule for `spec` like [`plan`], but starts it with compound faults if the
+/// nemesis is `mixed` and the run lasts at least 20 s.
+///
+/// # Errors
+///
+/// Fails in the same cases as [`plan`].
+pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError> {
+    Ok(internal::plan_with_compound_faults(spec)?.released())
+}
+
+/// Adds background faults to `schedule`: latency between nodes, brief leader partitions and one
+/// graceful restart. A single-node cluster gets only the restart.
+#[must_use]
+pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+    internal::with_background_faults(schedule.into(), spec).released()
+}
+
+/// Adds admin commands to the fault-free intervals of `schedule`. A single-node cluster gets none.
+#[must_use]
+pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+    internal::with_admin_commands(schedule.into(), spec).released()
+}
+
+/// Adds bit rot to `schedule`, for targets that claim to detect disk corruption. For every third
+/// seed, the run ends with bit flips on a minority of the disks, and the faults that would be too
+/// close to that damage are removed. Runs shorter than 20 s are unchanged.
+#[must_use]
+pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+    internal::with_bit_rot(schedule.into(), spec).released()
+}
+
+/// Returns every node whose disk `schedule` could destroy. A role such as `leader` can match any
+/// node.
+pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
+    schedule.current().destroyed(count)
+}
+
+/// Returns a pair of faults that are too close in time, if there is one. The first makes a node
+/// lose stored data, and the second may prevent other nodes from having a copy of that data.
+pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &PlannedFault)> {
+    let plan = schedule.current();
+    let (one, other) = plan.too_close(count)?;
+    let original = |fault| {
+        schedule
+            .faults
+            .get(plan.faults.iter().position(|it| it == fault)?)
+    };
+    original(one).zip(original(other))
+}
+
+/// Returns an upper bound on the number of disks that `schedule` destroys. A role such as `leader`
+/// may match different nodes in each fault.
+pub fn max_destroyed(schedule: &Schedule, count: u16) -> usize {
+    schedule.current().max_destroyed(count)
+}
+
+/// Selects the network backend for `schedule`, and probes the schedule's faults with it, except for
+/// disk faults. If any row is unavailable, the schedule cannot run here as requested.
+pub fn choose(
+    sandbox: &Sandbox,
+    preference: BackendPreference,
+    schedule: &Schedule,
+) -> (Choice, Vec<Row>) {
+    doctor::choose_network(sandbox, preference, &schedule.current())
+}
+
+/// Selects the disk backend for `schedule`, and probes the schedule's disk faults with it. If any
+/// row is unavailable, the schedule cannot run here as requested. The choice is `None` if the
+/// schedule has no disk faults.
+pub fn choose_disk(
+    sandbox: &Sandbox,
+    preference: DiskBackendPreference,
+    schedule: &Schedule,
+) -> (Option<DiskChoice>, Vec<Row>) {
+    doctor::seccomp::choose_disks(sandbox, preference, &schedule.current())
+}

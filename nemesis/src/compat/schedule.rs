@@ -1,0 +1,176 @@
+//! The released schedules.
+
+use std::{collections::BTreeSet, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::fault::{Fault, FaultClass};
+use crate::{
+    backend::AdminCommandKind,
+    fault::{ClusterModel, DiskFaultKind, PacketEffect, ScheduledFault},
+    scenario::{Action, Interpreter, Observation, Script, ScriptError, Turn, play::FaultRequest},
+    schedule::{FaultPlan, ScheduleError},
+    topology::Topology,
+};
+
+/// One entry of a schedule: a fault, its injection time and its duration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlannedFault {
+    /// The identifier used in events and reports. It is unique within the schedule.
+    pub id: u32,
+    /// The injection time, in milliseconds from the start of the main phase.
+    pub at_ms: u64,
+    /// The time from injection to healing, in milliseconds.
+    pub for_ms: u64,
+    /// The fault to inject.
+    pub fault: Fault,
+}
+
+impl PlannedFault {
+    /// Returns the healing time, in milliseconds from the start of the main phase.
+    pub fn heal_ms(&self) -> u64 {
+        self.at_ms.saturating_add(self.for_ms)
+    }
+}
+
+impl fmt::Display for PlannedFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            id,
+            at_ms,
+            for_ms,
+            fault,
+        } = self;
+        let seconds = |ms: u64| format!("{}.{:03}", ms / 1000, ms % 1000);
+        write!(
+            f,
+            "{id:>3}  at {:>7} s  for {} s  {fault}",
+            seconds(*at_ms),
+            seconds(*for_ms)
+        )
+    }
+}
+
+impl From<PlannedFault> for ScheduledFault {
+    fn from(planned: PlannedFault) -> Self {
+        Self {
+            id: planned.id,
+            at_ms: planned.at_ms,
+            for_ms: planned.for_ms,
+            fault: planned.fault.into(),
+        }
+    }
+}
+
+/// A list of faults in injection order.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Schedule {
+    /// The faults, sorted by `at_ms`. [`Schedule::validate`] checks the order.
+    pub faults: Vec<PlannedFault>,
+}
+
+impl Schedule {
+    /// Returns the fault classes in the schedule.
+    pub fn classes(&self) -> BTreeSet<FaultClass> {
+        self.faults.iter().map(|it| it.fault.class()).collect()
+    }
+
+    /// Returns the kinds of disk faults in the schedule.
+    pub fn disk_fault_kinds(&self) -> BTreeSet<DiskFaultKind> {
+        self.current().disk_fault_kinds()
+    }
+
+    /// Returns the packet effects in the schedule.
+    pub fn effects(&self) -> BTreeSet<PacketEffect> {
+        self.current().effects()
+    }
+
+    /// Returns the number of spare nodes that the schedule needs in addition to the `count` initial
+    /// members.
+    pub fn spares(&self, count: u16) -> u16 {
+        self.current().spares(count)
+    }
+
+    /// Returns the kinds of admin commands that the target must support to run the schedule.
+    pub fn admin_command_kinds(&self) -> BTreeSet<AdminCommandKind> {
+        let kinds = self.faults.iter().flat_map(|it| match &it.fault {
+            Fault::Member(_) => &[AdminCommandKind::Membership][..],
+            Fault::Admin(fault) => fault.kinds(),
+            _ => &[],
+        });
+        kinds.copied().collect()
+    }
+
+    /// Checks that the schedule can run on `count` nodes in a main phase of `time_ms` milliseconds.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first problem found, with the id of the fault.
+    pub fn validate(&self, count: u16, time_ms: u64) -> Result<(), ScheduleError> {
+        self.current().validate_uniform(count, time_ms)
+    }
+
+    pub(super) fn current(&self) -> FaultPlan {
+        self.clone().into()
+    }
+}
+
+/// Formats one line per fault, with its id, time, duration and notation.
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut faults = self.faults.iter();
+        faults.try_for_each(|planned| writeln!(f, "{planned}"))
+    }
+}
+
+impl From<Schedule> for FaultPlan {
+    fn from(schedule: Schedule) -> Self {
+        let faults = schedule.faults.into_iter().map(Into::into).collect();
+        Self { faults }
+    }
+}
+
+impl FaultPlan {
+    /// Returns the released faults, without their scopes and triggers.
+    pub(super) fn released(self) -> Schedule {
+        let faults = self.faults.into_iter().filter_map(|one| {
+            Some(PlannedFault {
+                id: one.id,
+                at_ms: one.at_ms,
+                for_ms: one.for_ms,
+                fault: one.fault.released()?,
+            })
+        });
+        let faults = faults.collect();
+        Schedule { faults }
+    }
+}
+
+impl Script {
+    /// Validates the script for a cluster of `count` nodes. Returns the faults that it may inject,
+    /// with placeholder nodes for those that are known only at run time.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the first invalid step.
+    pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
+        let model = ClusterModel::new(Topology::uniform(count));
+        Ok(self.check_in(&model)?.released())
+    }
+}
+
+impl Interpreter<'_> {
+    /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
+    /// Returns the actions to perform and the events to record.
+    pub fn observe(&mut self, observed: &Observation, time_ns: u64) -> Turn {
+        let (mut turn, request) = self.observe_any(observed, time_ns);
+        turn.acts
+            .extend(request.and_then(|FaultRequest { id, fault, lasts }| {
+                let fault = fault.released()?;
+                Some(Action::Inject { id, fault, lasts })
+            }));
+        turn
+    }
+}
