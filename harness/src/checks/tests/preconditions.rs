@@ -86,6 +86,29 @@ fn loss_window_permits_only_nearby_rollbacks() {
 }
 
 #[test]
+fn loss_window_surrounds_a_change_of_leader() {
+    expect("0 durability.loss_window", |run| {
+        run.own = None;
+        // This is the result of the read at 8.25 s.
+        run.events[331].value = json!(7800);
+        run.evidence.cluster.push(leader("n3", 8000));
+        run.evidence.plan.guarantees.loss_window = "500ms".parse().ok();
+    });
+}
+
+#[test]
+fn liveness_violation_fails_a_run_that_makes_progress() {
+    let trace = || {
+        let counts = json!({ "safety_violations": 0 });
+        Some(Finding::new("trace", Validity::Invalid, &counts))
+    };
+    expect("1 trace.trace!", |run| run.record().trace = trace());
+    expect("3 progress.recovery! trace.trace!", |run| {
+        (run.record().trace, run.record().served[0]) = (trace(), None);
+    });
+}
+
+#[test]
 fn remaining_fault_leaves_recovery_and_final_reads_open() {
     let open = "2 durability.final_reads progress.recovery? coverage.faults!";
     assert_eq!(expect(open, Run::leave_unhealed).timing.recovery_ms, None);

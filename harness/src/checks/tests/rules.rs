@@ -276,6 +276,26 @@ fn operations_must_succeed_in_total_and_under_faults() {
 }
 
 #[test]
+fn timeouts_of_impatient_clients_are_not_counted() {
+    let mut run = Run::clean();
+    let plan = &mut run.evidence.plan;
+    (plan.concurrency, plan.readers) = (1, 1);
+    run.fail(|f, ms| f == "read" && (2000..5000).contains(&ms));
+    let reads = &run.verdict().coverage.findings[1].statistics["reads"];
+    assert_eq!(*reads, json!({ "asked": 10, "ok": 10 }));
+}
+
+#[test]
+fn disk_faults_are_optional_among_several_roles() {
+    expect("0", |run| {
+        run.describe("roles.a.count = 2\nroles.b.count = 1");
+        run.evidence.plan.nemesis = Nemesis::Mixed.into();
+        let disk = unconfirmed(2, "disk n2: write-error");
+        run.record().faults.push(disk);
+    });
+}
+
+#[test]
 fn node_that_serves_after_the_bound_is_late() {
     for (outcome, fails_until) in [("0", 6800), ("3 progress.recovery!", 7100)] {
         expect(outcome, |run| {
