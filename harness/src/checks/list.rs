@@ -1,7 +1,7 @@
 //! The list of all checks, and the conditions under which each applies. `docs/verdicts.md` explains
 //! their rules.
 
-use super::survey::Survey;
+use super::survey::{Survey, final_reads};
 use super::{assertions, page_cache, progress, steps, test_commands};
 use crate::failure::Failure;
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
@@ -46,7 +46,7 @@ pub(super) const CHECKS: &[Check] = &[
 
     (Durability,  "*",                has_history,       Workload(WorkloadAxis::Durability)),
     (Durability,  "loss_window",      has_loss_window,   Maybe(|it| it.input.results.losses())),
-    (Durability,  "final_reads",      reads_under_fault, Maybe(|it| it.final_reads())),
+    (Durability,  "final_reads",      reads_under_fault, Maybe(final_reads)),
     (Durability,  "failed_fsyncs",    knows_operations,  Fsyncs(WorkloadAxis::Durability)),
     (Durability,  "no_history",       lacks_history,     One(test_commands::no_history)),
 

@@ -61,26 +61,26 @@ impl<'a> Survey<'a> {
             not_exercised: exercised.finish(),
         })
     }
+}
 
-    /// Checks the final reads of a run in which a fault was still active. Reads that succeeded are
-    /// still evidence, but if none did, durability is unknown.
-    pub(super) fn final_reads(&self) -> Option<Finding> {
-        let facts = FinalReads {
-            answered: self.outcomes.final_reads_ok,
-            unanswered: self.outcomes.final_reads_failed,
-            unhealed: self.evidence.record.unhealed()?,
-        };
-        let validity = match facts.answered {
-            0 => Validity::Unknown,
-            _ => Validity::Valid,
-        };
-        let mut finding = Finding::new("final_reads", validity, &facts);
-        finding.statistics.extend([
-            ("answered".into(), facts.answered.into()),
-            ("unanswered".into(), facts.unanswered.into()),
-        ]);
-        Some(finding)
-    }
+/// Checks the final reads of a run in which a fault was still active. Reads that succeeded are
+/// still evidence, but if none did, durability is unknown.
+pub(super) fn final_reads(survey: &Survey<'_>) -> Option<Finding> {
+    let facts = FinalReads {
+        answered: survey.outcomes.final_reads_ok,
+        unanswered: survey.outcomes.final_reads_failed,
+        unhealed: survey.evidence.record.unhealed()?,
+    };
+    let validity = match facts.answered {
+        0 => Validity::Unknown,
+        _ => Validity::Valid,
+    };
+    let mut finding = Finding::new("final_reads", validity, &facts);
+    finding.statistics.extend([
+        ("answered".into(), facts.answered.into()),
+        ("unanswered".into(), facts.unanswered.into()),
+    ]);
+    Some(finding)
 }
 
 /// The number of operations with each outcome, in total and among the final reads.

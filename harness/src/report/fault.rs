@@ -297,13 +297,10 @@ mod tests {
             },
             nodes: vec![Node(1), Node(2), Node(3)],
             window_ns: Some((1, 2)),
-            effect: FaultEffect::Installed(
-                Confirmation::Cut(Dropped {
-                    packets: edges.collect(),
-                    resumed_after_ms: None,
-                })
-                .into(),
-            ),
+            effect: FaultEffect::Installed(Confirmation::Cut(Dropped {
+                packets: edges.collect(),
+                resumed_after_ms: None,
+            })),
             healed: true,
             met_by: Vec::new(),
         };
@@ -324,15 +321,12 @@ mod tests {
             },
             nodes: nodes.iter().copied().map(Node).collect(),
             window_ns: Some((1, 2)),
-            effect: FaultEffect::Installed(
-                Confirmation::Shaped(Shaped {
-                    edges: edges
-                        .iter()
-                        .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))
-                        .collect(),
-                })
-                .into(),
-            ),
+            effect: FaultEffect::Installed(Confirmation::Shaped(Shaped {
+                edges: edges
+                    .iter()
+                    .map(|edge| (edge.parse().unwrap(), PacketCounts::default()))
+                    .collect(),
+            })),
             healed: true,
             met_by: Vec::new(),
         };

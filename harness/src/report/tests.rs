@@ -125,7 +125,7 @@ fn fault_event(proof: Confirmation) -> FaultUpdate {
         what: FaultPhase::Healed,
         nodes: vec![Node(1)],
         edges: vec![Edge::new(Node(1), Node(2))],
-        proof: Some(proof.into()),
+        proof: Some(proof),
         message: String::new(),
     }
 }

@@ -122,13 +122,13 @@ fn remaining_fault_leaves_recovery_and_final_reads_open() {
 #[test]
 fn scenario_checks_apply_only_to_a_scenario() {
     expect("0 progress.expectations coverage.scenario", |run| {
-        run.expect("met")
+        run.expect("met");
     });
     expect("3 progress.expectations! coverage.scenario", |run| {
-        run.expect("failed")
+        run.expect("failed");
     });
     expect("2 progress.expectations coverage.scenario!", |run| {
-        run.expect("missed")
+        run.expect("missed");
     });
     expect("2 progress.expectations? coverage.scenario", |run| {
         run.expect("failed");
@@ -161,15 +161,15 @@ fn failover_is_required_only_where_it_can_be_seen() {
     killed("2 coverage.failover?", |_| {});
     killed("0", |run| run.evidence.cluster.push(leader("n3", 9000)));
     killed("2 coverage.failover?", |run| {
-        run.evidence.cluster.push(leader("n3", 9001))
+        run.evidence.cluster.push(leader("n3", 9001));
     });
     killed("0 -coverage.activity", |run| run.evidence.cluster.clear());
     killed("0", |run| run.record().interrupted = Some("Ctrl-C".into()));
     killed("0 progress.expectations coverage.scenario", |run| {
-        run.expect("met")
+        run.expect("met");
     });
     killed("0", |run| {
-        run.evidence.plan.node_flags = vec!["--replication=async".into()]
+        run.evidence.plan.node_flags = vec!["--replication=async".into()];
     });
 }
 

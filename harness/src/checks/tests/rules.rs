@@ -127,7 +127,7 @@ fn events_from_inside_a_node_can_only_fail_a_run() {
     expect(passed, |run| run.record().digests_compared = 1);
     expect(passed, |run| run.describe("logs.fail = ['FATAL']"));
     expect("0 coverage.events", |run| {
-        run.describe("logs.events.e = 'elected'")
+        run.describe("logs.events.e = 'elected'");
     });
 }
 
@@ -219,10 +219,10 @@ fn faults_are_exempt_for_the_reasons_that_the_plan_records() {
         })
     };
     with("0", "campaign n2", |run| {
-        run.evidence.plan.admin_commands = true
+        run.evidence.plan.admin_commands = true;
     });
     with("0", "campaign n2", |run| {
-        run.evidence.plan.nemesis = parse(json!("crash-points"))
+        run.evidence.plan.nemesis = parse(json!("crash-points"));
     });
     with("2 coverage.faults?", "pause n2", |run| {
         run.record().interrupted = Some("Ctrl-C".into());
@@ -254,13 +254,13 @@ fn operations_must_succeed_in_total_and_under_faults() {
         assert_eq!(verdict.coverage.findings[1].details["type"], kind);
     };
     served("sufficient", &|run| {
-        run.fail(|_, ms| !(2000..3000).contains(&ms))
+        run.fail(|_, ms| !(2000..3000).contains(&ms));
     });
     served("too_few_successes", &|run| {
-        run.fail(|_, ms| !(2000..2950).contains(&ms))
+        run.fail(|_, ms| !(2000..2950).contains(&ms));
     });
     served("starved", &|run| {
-        run.fail(|f, ms| f == "write" && (2000..6000).contains(&ms))
+        run.fail(|f, ms| f == "write" && (2000..6000).contains(&ms));
     });
     // Few operations are invoked in a short window, so one success of each kind is enough.
     for (kind, until) in [("sufficient", 2500), ("too_few_under_faults", 2450)] {
