@@ -294,7 +294,8 @@ fn doctor_finds_a_network_without_tun() {
         "sh",
     ]);
     command.arg(env!("CARGO_BIN_EXE_ordeal")).arg("doctor");
-    let doctor = command.output().unwrap();
+    let place = Results::new();
+    let doctor = command.current_dir(place.path()).output().unwrap();
     assert_eq!(doctor.status.code(), Some(0), "{}", stderr(&doctor));
     let table = stdout(&doctor);
     assert!(row(&table, "partition").contains("switch"), "{table}");
@@ -309,7 +310,12 @@ fn row<'a>(table: &'a str, class: &str) -> &'a str {
 
 fn doctor_confirms_the_basic_fault_classes() {
     prerequisite::namespaces();
-    let doctor = ordeal(&["doctor"]).output().unwrap();
+    // The doctor also tests that it can write results to its working directory.
+    let place = Results::new();
+    let doctor = ordeal(&["doctor"])
+        .current_dir(place.path())
+        .output()
+        .unwrap();
     assert_eq!(
         doctor.status.code(),
         Some(0),

@@ -115,7 +115,7 @@ fn commands_inject_confirm_renew_and_heal_faults() {
     fs::write(files.at("state/renewed"), "").unwrap();
     let steps = [
         "inject = 'one-way n1 n2 -> n3'",
-        "inject = 'kill n3'; as = 'kill'",
+        "inject = 'kill n3', as = 'kill'",
         "heal = 'kill'",
         "inject = 'mark n2'",
         "wait = 'ok 30'",

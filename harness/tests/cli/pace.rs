@@ -1,5 +1,6 @@
 //! Waits, plans and assertions whose outcome does not depend on the speed of the machine.
 
+use crate::script::script;
 use crate::{Results, findings, transcript};
 use serde_json::Value;
 use std::process::Output;
@@ -19,18 +20,9 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Dur
     start.elapsed()
 }
 
-/// Returns the `[scenario]` table of a plan. In each of the `steps`, `; ` separates the keys. A
-/// step that waits for a condition does so until the [`DEADLINE`].
+/// Returns the `[scenario]` table of a [`script`] with these `steps`.
 pub(crate) fn scenario(steps: &[&str]) -> String {
-    let mut text = "\n[scenario]\nname = 's'\nsummary = 's'\n".to_owned();
-    for step in steps {
-        text += &format!("[[scenario.step]]\n{}\n", step.replace("; ", "\n"));
-        let awaited = step.strip_prefix("wait = '");
-        if awaited.is_some_and(|it| it.starts_with(char::is_alphabetic)) {
-            text += &format!("within = '{}s'\n", DEADLINE.as_secs());
-        }
-    }
-    text
+    script("", &steps.join("\n"))
 }
 
 impl Results {

@@ -63,12 +63,12 @@ fn scenario_uses_every_declaration() {
         &[
             "inject = 'read-only store'",
             "heal = 'all'",
-            "inject = 'failpoint n1'; as = 'failpoint'",
+            "inject = 'failpoint n1', as = 'failpoint'",
             "wait = 'down n1'",
             "heal = 'failpoint'",
             "admin = 'compact all'",
             "inject = 'upgrade all'",
-            "inject = 'partition proxy | store'; as = 'cut'",
+            "inject = 'partition proxy | store', as = 'cut'",
             "heal = 'cut'",
             "inject = 'kill one of proxy'",
             "wait = 'ok 60'",
@@ -284,7 +284,7 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
     let plan = scenario(
         &results,
         &[
-            "let = 'old'; is = '$leader of b'",
+            "let = 'old', is = '$leader of b'",
             "inject = 'kill leader of b'",
             "wait = 'leader is not $old'",
             "wait = 'ok 100'",

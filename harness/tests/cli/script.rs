@@ -11,7 +11,7 @@ pub(crate) fn script(settings: &str, steps: &str) -> String {
     let step = |keys: &str| {
         let is_timed = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
         match keys.strip_prefix("wait = '") {
-            Some(rest) if !is_timed(rest) => format!("{{ {keys}, within = '30s' }},\n"),
+            Some(rest) if !is_timed(rest) => format!("{{ {keys}, within = '120s' }},\n"),
             _ => format!("{{ {keys} }},\n"),
         }
     };

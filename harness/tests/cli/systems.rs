@@ -280,7 +280,7 @@ fn assert_validities(
 
 fn etcd_reads_are_stale_only_if_serializable() {
     let steps = [
-        "let = 'old'; is = '$leader'",
+        "let = 'old', is = '$leader'",
         "inject = 'isolate $old'",
         "wait = 'leader is not $old'",
         "wait = 'ok 60'",

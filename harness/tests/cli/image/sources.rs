@@ -178,10 +178,12 @@ fn plan_pins_the_digest_until_the_cache_is_cleaned() {
     );
 }
 
-/// Starts a registry on loopback, pushes `image.tar`, and runs `$@` twice.
+/// Starts a registry on loopback, pushes `image.tar`, and runs `$@` twice. It hides the machine's
+/// container storage, which skopeo uses and only root may be able to read.
 const WITH_REGISTRY: &str = "
+    { [ ! -d /var/lib/containers ] || mount -t tmpfs none /var/lib/containers; } &&
     ip link set lo up && { docker-registry serve registry.yml >registry.log 2>&1 & } &&
-    for attempt in $(seq 100); do grep -q listening registry.log && break; sleep 0.1; done &&
+    for attempt in $(seq 1200); do grep -q listening registry.log && break; sleep 0.1; done &&
     skopeo copy -q docker-archive:image.tar docker://127.0.0.1:5000/test:1 &&
     PATH=$PWD/engines \"$@\" && echo again >&2 && PATH=$PWD/engines \"$@\"";
 
