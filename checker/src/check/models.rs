@@ -20,7 +20,9 @@ use super::reading::InputError;
 use crate::history::{Event, Operation};
 use crate::model::{Describe, Model};
 use crate::trace::{KeyHistory, Object};
-pub(super) use erased::{Call, Encoded, ErasedModel, Request, take};
+#[cfg(test)]
+pub(super) use erased::take;
+pub(super) use erased::{Call, Encoded, ErasedModel, Request};
 
 /// The maximum number of initial values to try as an explanation for a violation.
 const CANDIDATES_MAX: usize = 12;

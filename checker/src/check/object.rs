@@ -19,7 +19,7 @@ use super::file_state::FileState;
 use super::initial::Initial;
 use super::level::Level;
 use super::models::{ErasedModel, ParseError, Request};
-use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
+use super::reading::{ANOTHER_KEY, InputError, event_error, has_name, key_of};
 use super::source::SourcePosition;
 use super::{CheckResult, EventError, EventSink};
 use crate::budget::Budget;
@@ -222,7 +222,7 @@ impl ObjectSink {
             let invoked = self.model.describe_request(call.bytes(), file.names());
             return Err(format!("the process's pending invocation is `{invoked}`").into());
         }
-        if event.key.is_some() && pending.key != key_of(event) {
+        if (event.key.as_ref()).is_some_and(|key| !has_name(key, &pending.key)) {
             return Err(ANOTHER_KEY.to_owned().into());
         }
         Ok(event.kind == EventKind::Ok && self.model.complete(call, event, file.names())?)

@@ -22,7 +22,7 @@ use crate::trace::{KeyHistory, Object};
 
 /// An encoded request, followed by its encoded result if it has one.
 #[derive(Clone, Default)]
-pub(crate) struct Call(SmallVec<[u8; 24]>);
+pub(crate) struct Call(SmallVec<[u8; 16]>);
 
 /// An operation whose request is the bytes of a [`Call`]. They include a result if it succeeded.
 pub(crate) type Encoded<'a> = Operation<&'a [u8], ()>;
@@ -255,7 +255,10 @@ impl Flavor for &mut Call {
 
     #[inline(never)]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
+        match bytes {
+            [byte] => self.0.push(*byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
         Ok(())
     }
 

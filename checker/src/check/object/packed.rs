@@ -6,16 +6,17 @@
 //!                       key c  ▒▒▒▒▒▒▒
 //! ```
 //!
-//! Positions and times are delta-encoded as postcard's variable-length integers. Failed operations
+//! Positions and times are delta-encoded as variable-length integers. Failed operations
 //! and indeterminate reads are not stored here. Memory use is therefore the encoded history plus
 //! the search state of the keys that are being checked.
 
-use serde::{Deserialize, Serialize};
-
-use crate::check::models::{Call, Encoded, take};
+use crate::check::models::{Call, Encoded};
 use crate::check::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::{SortIndirectly, sort_nearly_sorted};
+
+/// A size that is nearly always enough for the encoding of an operation without its call.
+const POSITIONS_BYTES: usize = 28;
 
 /// An operation and the position of its invocation in the file.
 #[derive(Clone, Copy)]
@@ -35,6 +36,11 @@ impl Invocation<'_> {
 }
 
 /// The encoded operations of one key.
+///
+/// Each operation starts with twice the length of its [`Call`], plus one if it succeeded. Then come
+/// its process, the position of its invocation, that of its completion if it succeeded, and the
+/// call. A position is relative to the previous invocation. Its event number and index usually
+/// advance as much as its line does, so only the remaining difference is stored.
 #[derive(Debug, Default)]
 pub(super) struct PackedOperations {
     bytes: Vec<u8>,
@@ -43,69 +49,84 @@ pub(super) struct PackedOperations {
     last: SourcePosition,
 }
 
-/// The start of an encoded operation. A [`PackedCompletion`] follows if it succeeded, and then its
-/// [`Call`].
-///
-/// `invoked` and `line` are differences from the previous invocation. `event` and `index` usually
-/// advance as much as `line` does, so only the remaining difference is stored.
-#[derive(Serialize, Deserialize)]
-struct PackedInvocation {
-    /// Twice the length of the call, plus one if the operation succeeded.
-    size: usize,
-    process: u64,
-    invoked: i64,
-    line: i64,
-    event: i64,
-    index: i64,
-}
-
-#[derive(Serialize, Deserialize)]
-struct PackedCompletion {
-    took: u64,
-    line: i64,
-    event: i64,
-}
-
 impl PackedOperations {
     /// Appends an operation. If `end` is `None`, the operation is indeterminate.
     pub(super) fn push(&mut self, invocation: Invocation<'_>, end: Option<SourcePosition>) {
-        let begin = invocation.at;
-        let last = std::mem::replace(&mut self.last, begin);
-        let (line, event) = (delta(begin.line, last.line), delta(begin.event, last.event));
+        let Invocation { process, call, at } = invocation;
+        let last = std::mem::replace(&mut self.last, at);
         self.count += 1;
-        self.encode(&PackedInvocation {
-            size: 2 * invocation.call.len() + usize::from(end.is_some()),
-            process: invocation.process.0,
-            invoked: delta(begin.time.0, last.time.0),
-            line,
-            event: event.wrapping_sub(line),
-            index: delta(begin.index, last.index).wrapping_sub(event),
-        });
-        if let Some(end) = end {
-            let line = delta(end.line, begin.line);
-            self.encode(&PackedCompletion {
-                took: end.time.0.wrapping_sub(begin.time.0),
-                line,
-                event: delta(end.event, begin.event).wrapping_sub(line),
-            });
-        }
-        self.extend(invocation.call);
-    }
-
-    fn encode(&mut self, integers: &impl Serialize) {
-        let mut buffer = [0; 64];
-        let bytes = postcard::to_slice(integers, &mut buffer);
-        self.extend(bytes.expect("six integers take at most 60 bytes"));
-    }
-
-    fn extend(&mut self, bytes: &[u8]) {
-        if self.bytes.capacity() - self.bytes.len() < bytes.len() {
+        let bytes = &mut self.bytes;
+        let size = call.len() + POSITIONS_BYTES;
+        if bytes.capacity() - bytes.len() < size {
             // Grow by an eighth, because doubling could leave half of the memory unused.
-            let more = bytes.len().max(self.bytes.len() / 8).max(16);
-            self.bytes.reserve_exact(more);
+            bytes.reserve_exact(size.max(bytes.len() / 8));
         }
-        self.bytes.extend_from_slice(bytes);
+        put(bytes, 2 * call.len() as u64 + u64::from(end.is_some()));
+        put(bytes, process.0);
+        let event = put_step(bytes, last, at);
+        put_signed(bytes, at.index.wrapping_sub(last.index).wrapping_sub(event));
+        if let Some(end) = end {
+            put_step(bytes, at, end);
+        }
+        bytes.extend_from_slice(call);
     }
+}
+
+/// Appends the step from `from` to `to`, except for the index. Returns the number of events in it.
+fn put_step(bytes: &mut Vec<u8>, from: SourcePosition, to: SourcePosition) -> u64 {
+    let (line, event) = (
+        to.line.wrapping_sub(from.line),
+        to.event.wrapping_sub(from.event),
+    );
+    put_signed(bytes, to.time.0.wrapping_sub(from.time.0));
+    put_signed(bytes, line);
+    put_signed(bytes, event.wrapping_sub(line));
+    event
+}
+
+/// Reverses [`put_step`]. The result has the index of `from`.
+fn get_step(bytes: &mut &[u8], from: SourcePosition) -> SourcePosition {
+    let (time, line) = (get_signed(bytes), get_signed(bytes));
+    SourcePosition {
+        line: from.line.wrapping_add(line),
+        event: from
+            .event
+            .wrapping_add(line)
+            .wrapping_add(get_signed(bytes)),
+        index: from.index,
+        time: Time(from.time.0.wrapping_add(time)),
+    }
+}
+
+/// Appends `number` in LEB128. postcard does the same, but calls `memcpy` for each number.
+fn put(bytes: &mut Vec<u8>, mut number: u64) {
+    while number > 0x7F {
+        bytes.push(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    bytes.push(number.to_le_bytes()[0]);
+}
+
+fn get(bytes: &mut &[u8]) -> u64 {
+    let (mut number, mut shift) = (0, 0);
+    while let Some(byte) = bytes.split_off_first() {
+        number |= u64::from(byte & 0x7F) << shift;
+        if *byte <= 0x7F {
+            break;
+        }
+        shift += 7;
+    }
+    number
+}
+
+/// Appends a wrapped difference in zigzag encoding, in which small negative ones are short too.
+fn put_signed(bytes: &mut Vec<u8>, difference: u64) {
+    put(bytes, (difference << 1) ^ (difference >> 63).wrapping_neg());
+}
+
+fn get_signed(bytes: &mut &[u8]) -> u64 {
+    let number = get(bytes);
+    (number >> 1) ^ (number & 1).wrapping_neg()
 }
 
 /// Returns the offset that is added to all recorded times, so that the `before` operations that set
@@ -213,41 +234,24 @@ impl PackedOperations {
         let mut left = self.bytes.as_slice();
         let mut at = SourcePosition::default();
         (0..self.count).map(move |_| {
-            let record: PackedInvocation = take(&mut left);
-            let event = record.event.wrapping_add(record.line);
-            let index = record.index.wrapping_add(event);
-            at = SourcePosition {
-                line: at.line.wrapping_add_signed(record.line),
-                event: at.event.wrapping_add_signed(event),
-                index: at.index.wrapping_add_signed(index),
-                time: Time(at.time.0.wrapping_add_signed(record.invoked)),
-            };
-            let end = (record.size % 2 == 1).then(|| {
-                let end: PackedCompletion = take(&mut left);
-                let event = end.event.wrapping_add(end.line);
-                SourcePosition {
-                    line: at.line.wrapping_add_signed(end.line),
-                    event: at.event.wrapping_add_signed(event),
-                    index: at.index,
-                    time: Time(at.time.0.wrapping_add(end.took)),
-                }
-            });
-            let (call, rest) = left.split_at(record.size / 2);
-            left = rest;
-            let process = Process(record.process);
+            let (size, process) = (get(&mut left), Process(get(&mut left)));
+            let last = at;
+            at = get_step(&mut left, last);
+            let index = get_signed(&mut left).wrapping_add(at.event.wrapping_sub(last.event));
+            at.index = last.index.wrapping_add(index);
+            let end = (size % 2 == 1).then(|| get_step(&mut left, at));
+            let length = usize::try_from(size / 2).expect("it was the length of a slice");
+            let call;
+            (call, left) = left.split_at(length);
             (Invocation { process, call, at }, end)
         })
     }
 }
 
-/// Returns `one - other`, with wrapping.
-fn delta(one: u64, other: u64) -> i64 {
-    one.wrapping_sub(other).cast_signed()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::models::take;
     use crate::model::{RegisterOp, RegisterRet};
 
     fn at(number: u64, time: u64) -> SourcePosition {
