@@ -9,6 +9,7 @@ use crate::prerequisite::{self, Missing};
 use clap::Parser;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use parking_lot::{Condvar, Mutex};
+use std::any::Any;
 use std::cmp::Reverse;
 use std::panic;
 use std::process::ExitCode;
@@ -103,7 +104,7 @@ impl Test {
         });
         match thread?
             .join()
-            .map_err(|payload| payload.downcast::<Missing>())
+            .map_err(Box::<dyn Any + Send>::downcast::<Missing>)
         {
             Ok(()) => Ok(Completion::Completed),
             Err(Ok(missing)) => Ok(Completion::ignored_with(missing.0)),
