@@ -165,17 +165,7 @@ fn attempt(
     let runtime = runtime.map_err(runtime_failure)?;
     let mut evidence = runtime.block_on(run_plan(plan, &setting, args.keep_data))?;
     let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
-    if let Some(scenario) = &evidence.plan.scenario
-        && verdict.signal.is_none()
-        && scenario.exit != verdict.exit().code()
-    {
-        print_error_line(format_args!(
-            "ordeal: scenario {} expects exit code {}, but the run's exit code is {}",
-            scenario.name,
-            scenario.exit,
-            verdict.exit().code()
-        ));
-    }
+    note_unexpected_exit(&evidence.plan, &verdict);
     let published = publish(&setting.directory, &evidence, &verdict, args.keep_data);
     if let Err(error) = stored.map_err(Failure::from).and(published) {
         let failure = Failure::harness(format!("the run finished, but {error}"));
@@ -186,6 +176,21 @@ fn attempt(
         failure.report();
     }
     Ok(verdict.exit_status())
+}
+
+/// Prints a note if the plan's scenario expects another exit code.
+fn note_unexpected_exit(plan: &Plan, verdict: &Verdict) {
+    if let Some(scenario) = &plan.scenario
+        && verdict.signal.is_none()
+        && scenario.exit != verdict.exit().code()
+    {
+        print_error_line(format_args!(
+            "ordeal: scenario {} expects exit code {}, but the run's exit code is {}",
+            scenario.name,
+            scenario.exit,
+            verdict.exit().code()
+        ));
+    }
 }
 
 fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool, Origin), PlanError> {
