@@ -60,8 +60,9 @@ const FORCED_CAMPAIGN: &str = "
 
 fn lease_reads_stay_linearizable_during_forced_campaign() {
     let results = Results::new();
-    let settings = "nodes = 3\nrate = 300\nconcurrency = 30\nwarm_up = '0s'\nrecovery_bound = '60s'\n\
-                    seed = 6\nnode_flags = ['--read-mode=lease', '--profile=etcd-default']";
+    let settings = "nodes = 3\nrate = 300\nconcurrency = 30\nwarm_up = '0s'\nseed = 6\n\
+                    recovery_bound = '60s'\n\
+                    node_flags = ['--read-mode=lease', '--profile=etcd-default']";
     let output = results.run(&[&results.plan(&script(settings, FORCED_CAMPAIGN))]);
     results.assert_survived(&output);
 }

@@ -1,6 +1,7 @@
 //! Tests runs on each network backend, and runs whose backends are unavailable or fail.
 
 use crate::leaks::Machine;
+use crate::pace::DEADLINE;
 use crate::script::{LIGHT, script};
 use crate::simulation::Behavior;
 use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
@@ -10,7 +11,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
 use tempfile::TempDir;
 
 tests! {
@@ -51,7 +51,7 @@ fn run_on(network: &str, more: &str) -> Vec<Value> {
         plan.contains(&format!("network_used = \"{network}")),
         "{plan}"
     );
-    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(60));
+    before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
     Vec::from_iter(results.proofs().iter().map(|proof| proof["kind"].clone()))
 }
 

@@ -1,6 +1,7 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
 use crate::leaks::{Machine, processes_of};
+use crate::pace::DEADLINE;
 use crate::script::{LIGHT, script};
 use crate::simulation::{Behavior, Incident};
 use crate::{Results, prerequisite, stderr, stdout};
@@ -20,9 +21,6 @@ tests! {
     interrupt_during_startup_is_not_a_harness_failure,
     ctrl_c_ends_a_shell_loop: Cluster(1),
 }
-
-/// The time after which a wait counts as a hang.
-const HANG: Duration = Duration::from_secs(60);
 
 /// Returns a plan whose faults last until the run is stopped.
 fn endless() -> String {
@@ -49,7 +47,7 @@ fn run_with_a_fault_installed(results: &Results) -> Child {
             status.is_none(),
             "the run exited before the first fault: {status:?}"
         );
-        assert!(start.elapsed() < HANG, "no fault was installed");
+        assert!(start.elapsed() < DEADLINE, "no fault was installed");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -86,7 +84,7 @@ fn sigkill_leaves_nothing_behind() {
         signal(victim, Signal::SIGKILL);
         let status = child.wait().unwrap();
         assert!(!status.success(), "a killed run must not exit with 0");
-        before.assert_clean(results.path(), &processes, HANG);
+        before.assert_clean(results.path(), &processes, DEADLINE);
         assert!(results.latest("plan.toml").exists() && results.latest("history.jsonl").exists());
     }
 }
@@ -101,7 +99,7 @@ fn sigterm_stops_gracefully_and_leaves_nothing_behind() {
         &child.wait_with_output().unwrap(),
         Signal::SIGTERM,
     );
-    before.assert_clean(results.path(), &processes, HANG);
+    before.assert_clean(results.path(), &processes, DEADLINE);
 }
 
 /// Returns the behavior of a cluster whose harness receives SIGINT after `seconds`.
@@ -192,7 +190,7 @@ fn ctrl_c_ends_a_shell_loop() {
     let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
     while !log().contains("asleep") {
         let elapsed = start.elapsed();
-        assert!(elapsed < HANG, "no node was started");
+        assert!(elapsed < DEADLINE, "no node was started");
         std::thread::sleep(Duration::from_millis(20));
     }
     let processes = processes_of(results.path());
@@ -214,5 +212,5 @@ fn ctrl_c_ends_a_shell_loop() {
         .filter_map(|line| Some(&line[line.find("ordeal: interrupted")?..]));
     let last_lines = Vec::from_iter(reports).join("\n");
     insta::assert_snapshot!(last_lines);
-    before.assert_clean(results.path(), &processes, HANG);
+    before.assert_clean(results.path(), &processes, DEADLINE);
 }

@@ -126,10 +126,8 @@ fn threads_wait_in_simulated_time() {
     let woken = simulate(move || {
         let (start, woken) = (Instant::now(), Mutex::new(Vec::new()));
         let wake = |name| {
-            woken
-                .lock()
-                .unwrap()
-                .push((name, start.elapsed().as_secs() / 60))
+            let minute = start.elapsed().as_secs() / 60;
+            woken.lock().unwrap().push((name, minute));
         };
         let (_sender, receiver) = channel::<()>();
         std::thread::scope(|scope| {

@@ -1,6 +1,7 @@
 //! Whole runs, from the command line to the verdict.
 
 use crate::leaks::Machine;
+use crate::pace::DEADLINE;
 use crate::script::{LIGHT, assert_exit, script};
 use crate::simulation::{Behavior, STALE_READS, simulated_ordeal};
 use crate::{Results, finding, ordeal, stderr, stdout, transcript};
@@ -30,7 +31,7 @@ fn bundled_cluster_survives_mixed_faults_and_leaks_nothing() {
     results.assert_no_violation(&output);
     let trace = &results.verdict()["trace"];
     assert_eq!(trace["validity"], "valid", "{}", transcript(&output));
-    before.assert_clean(results.path(), &BTreeSet::new(), Duration::from_secs(60));
+    before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 
 /// Isolates the leader while it still answers clients, until its successor has served.

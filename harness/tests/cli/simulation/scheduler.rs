@@ -137,14 +137,12 @@ impl Member {
 
     /// Lets other threads run until `event` or the time `deadline`. Returns false at the deadline.
     pub(super) fn wait(&self, event: Event, deadline: Option<Duration>) -> bool {
-        let turn = self.turn.clone();
-        self.pass_turn(|schedule| {
-            schedule.waiters.push(Waiter {
-                turn,
-                event,
-                deadline,
-            })
-        });
+        let waiter = Waiter {
+            turn: self.turn.clone(),
+            event,
+            deadline,
+        };
+        self.pass_turn(|schedule| schedule.waiters.push(waiter));
         !self.turn.take()
     }
 
@@ -209,8 +207,8 @@ impl Member {
     }
 }
 
-/// Runs `work` and all threads that it starts in simulated time. As at the exit of a process, threads
-/// that still wait when it returns never run again.
+/// Runs `work` and all threads that it starts in simulated time. As at the exit of a process,
+/// threads that still wait when it returns never run again.
 ///
 /// # Panics
 /// If `work` panics, deadlocks or does not end.

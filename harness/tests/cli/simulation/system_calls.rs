@@ -25,7 +25,8 @@ macro_rules! real {
                 let name = concat!(stringify!($name), "\0").as_ptr().cast();
                 FUNCTION.store(libc::dlsym(libc::RTLD_NEXT, name), Relaxed);
             }
-            like($name as unsafe extern "C" fn($(real!(@hole $argument)),*) -> _, &FUNCTION)($($argument),*)
+            let model = $name as unsafe extern "C" fn($(real!(@hole $argument)),*) -> _;
+            like(model, &FUNCTION)($($argument),*)
         }
     }};
     (@hole $argument:expr) => { _ };
