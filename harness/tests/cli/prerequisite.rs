@@ -1,7 +1,7 @@
 //! What tests need from the machine. Each function here ends the current test, which is then
 //! reported as ignored, if its prerequisite is missing.
 
-use crate::{stderr, stdout};
+use crate::stderr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
@@ -71,20 +71,16 @@ pub(crate) fn python() {
 }
 
 /// Returns the `PATH` for programs under test. If `python3` is a version manager's shim, which
-/// takes ten times as long to start, the directory of the interpreter comes first.
+/// takes ten times as long to start as the system's Python, the system's directory comes first.
 pub(crate) fn path() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| {
         let path = std::env::var("PATH").unwrap_or_default();
-        let mut python = Command::new("python3");
-        let printed = python
-            .args(["-c", "import sys; print(sys.executable)"])
-            .output();
-        let printed = printed.as_ref().map(stdout).unwrap_or_default();
-        match printed.rsplit_once('/') {
-            Some((directory, _)) if !path.split(':').any(|it| it == directory) => {
-                format!("{directory}:{path}")
-            }
-            _ => path,
+        let has_python = |directory: &&str| Path::new(directory).join("python3").is_file();
+        let first = path.split(':').find(has_python);
+        if first.is_some_and(|directory| directory.ends_with("/shims")) {
+            format!("/usr/bin:{path}")
+        } else {
+            path
         }
     });
     &PATH
