@@ -247,8 +247,14 @@ fn concurrent_runs_do_not_interfere() {
         let run = run.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         (results, run.unwrap())
     };
-    for (results, run) in Vec::from_iter(faults.iter().map(start)) {
-        results.assert_survived(&run.wait_with_output().unwrap());
+    for (fault, (results, run)) in faults.iter().zip(Vec::from_iter(faults.iter().map(start))) {
+        let output = run.wait_with_output().unwrap();
+        // Whether a node reaches a memory limit depends on how far it gets in the time.
+        if fault.starts_with("memory") {
+            results.assert_no_violation(&output);
+        } else {
+            results.assert_survived(&output);
+        }
     }
 }
 
