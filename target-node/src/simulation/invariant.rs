@@ -10,7 +10,7 @@
 //!
 //! The table maps Raft's invariants (Raft paper, figure 3, plus common implementation checks) to
 //! their names here and in [`trace::audit`](crate::trace::audit), which checks the traces of real
-//! processes. `invariant/tests.rs` violates each invariant directly, and `tests/simulation.rs`
+//! processes. `invariant/tests.rs` violates each invariant directly, and `tests/node`
 //! violates some with seeded defects.
 //!
 //! | property | simulation | trace audit |
