@@ -36,9 +36,11 @@ pub(crate) fn check_run(
     budget: &Budget,
 ) -> Result<CheckedRun, Failure> {
     let (start, probe) = (Instant::now(), workload.probes(0));
-    if let Some(error) = workload.error() {
-        return Err(CustomError::Program(error).into());
-    }
+    let generator_status = || {
+        let error = workload.error().map(CustomError::Program);
+        error.map_or(Ok(()), Err)
+    };
+    generator_status()?;
     let history: History<'_> = &|| {
         // Return the memory of the previous pass to the OS, which matters for long histories.
         release_free_memory();
@@ -58,6 +60,8 @@ pub(crate) fn check_run(
         messages: message_counts(evidence).unwrap_or_default(),
     };
     let mut verdict = checks::verdict(run, &input)?;
+    // The coverage checks sample the generator.
+    generator_status()?;
     verdict.timing.checking_ms = millis(start.elapsed());
     Ok(CheckedRun {
         verdict,

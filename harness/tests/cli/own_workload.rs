@@ -12,7 +12,7 @@ use std::process::{Command, Output, Stdio};
 
 tests! {
     documented_example_finds_its_violations: Cluster(8),
-    documented_commands_give_their_output: Slow("needs a machine that is not overloaded"),
+    documented_commands_give_their_output: SlowAlone("needs a machine that is not overloaded"),
     checker_finding_is_reported_replayed_and_needs_approval: Cluster(8),
     failing_generator_ends_a_run_without_a_verdict: Cluster(3),
     broken_programs_exit_70_and_leave_no_process,
@@ -33,7 +33,7 @@ const GENERATOR: &str = r#"echo ready
 while read -r line; do case $line in
     *probe*) echo '[{"f":"write","key":1,"value":1},{"f":"read","key":1}]';;
     *final*) echo '[{"f":"read","key":1}]';;
-    *) echo '{"f":"write","key":1,"value":2}';;
+    *) [ ! -e "$1/exhausted" ] || exit 7; echo '{"f":"write","key":1,"value":2}';;
 esac; done"#;
 
 /// A checker that blames the last event, unless the file `$1/broken` exists.
@@ -146,6 +146,11 @@ fn checker_finding_is_reported_replayed_and_needs_approval() {
     exits(&place, "check runs/latest", 1);
     exits(&place, "check runs/latest --level sequential", 64);
     exits(&place, "replay runs/latest --times 1", 1);
+
+    // Coverage cannot be judged without the generator.
+    fs::write(place.path().join("exhausted"), "").unwrap();
+    exits(&place, "check runs/latest", 70);
+    fs::remove_file(place.path().join("exhausted")).unwrap();
 
     // Exit code 70 shows that the checker was executed.
     fs::write(place.path().join("broken"), "").unwrap();
