@@ -10,10 +10,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 tests! {
     full_disk_aborts_the_run_and_keeps_evidence: Cluster(5),
+    full_disk_aborts_the_run_quickly: Benchmark(),
     full_disk_error_names_the_largest_file: Cluster(1),
     huge_log_line_is_truncated_in_the_report: Slow("takes 15 s"),
 }
@@ -108,6 +109,14 @@ fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
 }
 
 fn full_disk_aborts_the_run_and_keeps_evidence() {
+    assert_full_disk_aborts_the_run(DEADLINE);
+}
+
+fn full_disk_aborts_the_run_quickly() {
+    assert_full_disk_aborts_the_run(Duration::from_secs(20));
+}
+
+fn assert_full_disk_aborts_the_run(within: Duration) {
     let (disk, before) = (SmallDisk::new("160m"), Machine::snapshot());
     let place = Results::new();
     let keys = "nodes = 3\nrate = 100\nseed = 4\nwarm_up = '0s'";
@@ -129,7 +138,7 @@ fn full_disk_aborts_the_run_and_keeps_evidence() {
     let output = child.wait_with_output().unwrap();
     let took = full.elapsed();
     let printed = assert_ended_by_a_full_disk(&output, &disk);
-    assert!(took < DEADLINE, "the run was not aborted: {printed}");
+    assert!(took < within, "the run was not aborted: {printed}");
     before.assert_clean(disk.mount_point.path(), &processes, DEADLINE);
     // With space available again, the history can be checked up to its last complete line.
     fs::remove_file(disk.outside_path("filler")).unwrap();

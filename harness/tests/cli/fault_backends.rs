@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 tests! {
     iptables_partitions_and_drops_packets: Cluster(4),
+    partition_that_iptables_cannot_heal_leaks_nothing: Cluster(4),
     switch_partitions_holds_and_waits_for_packets: Cluster(4),
     plan_needing_an_unavailable_backend_is_rejected,
     mixed_nemesis_excludes_unavailable_classes: Slow("takes 15 s"),
@@ -23,6 +24,13 @@ tests! {
     same_seed_generates_the_same_plan,
     concurrent_runs_do_not_interfere: Cluster(4),
     long_partition_raises_the_tcp_backoff_bound: Cluster(1),
+}
+
+/// Ignores the test if its plan was rejected because the backend `network` is unavailable.
+fn require_backend(network: &str, output: &Output) {
+    if output.status.code() == Some(64) && stderr(output).contains(network) {
+        prerequisite::missing(network, &stderr(output));
+    }
 }
 
 /// Runs a partition, packet loss and the steps `more` on the backend `network`. Returns the kinds
@@ -41,10 +49,7 @@ fn run_on(network: &str, more: &str) -> Vec<Value> {
         wait = 'serves $all'";
     let settings = format!("{LIGHT}\nnodes = 3\nnetwork = '{network}'");
     let output = results.run(&[&results.plan(&script(&settings, &format!("{steps}{more}")))]);
-    // A plan that needs an unavailable backend is rejected, and the error names the backend.
-    if output.status.code() == Some(64) && stderr(&output).contains(network) {
-        prerequisite::missing(network, &stderr(&output));
-    }
+    require_backend(network, &output);
     results.assert_survived(&output);
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(
@@ -57,6 +62,37 @@ fn run_on(network: &str, more: &str) -> Vec<Value> {
 
 fn iptables_partitions_and_drops_packets() {
     assert_eq!(run_on("iptables", ""), ["cut", "shaped"]);
+}
+
+/// Stands in for `iptables-restore`, and fails once a fault of the run is confirmed.
+const FAILING_RESTORE: &str = r#"#!/bin/sh
+! grep -qs '"installed"' RESULTS/runs/latest/faults.jsonl || exit 1
+exec PROGRAM "$@"
+"#;
+
+fn partition_that_iptables_cannot_heal_leaks_nothing() {
+    let program = prerequisite::program("iptables-restore");
+    let (results, before) = (Results::new(), Machine::snapshot());
+    let directory = results.path().to_str().unwrap();
+    let text = FAILING_RESTORE.replace("RESULTS", directory);
+    let wrapper = results.path().join("iptables-restore");
+    fs::write(&wrapper, text.replace("PROGRAM", program.to_str().unwrap())).unwrap();
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
+    let settings = "nodes = 3\nworkload = 'set'\nrate = 60\nconcurrency = 3\nnetwork = 'iptables'\n\
+                    warm_up = '0s'\nrecovery_bound = '2s'";
+    let steps = "let = 'old', is = '$leader'\ninject = 'isolate $old'\nwait = 'leader is not $old'\n\
+                 wait = 'ok 20'";
+    let mut run = results.command(&[&results.plan(&script(settings, steps))]);
+    let output = run
+        .env("PATH", format!("{directory}:{}", prerequisite::path()))
+        .output()
+        .unwrap();
+    require_backend("iptables", &output);
+    let (verdict, printed) = (results.verdict(), transcript(&output));
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    let anomaly = &finding(&verdict, "faults")["anomalies"][0];
+    assert_eq!(anomaly["kind"], "fault_not_healed", "{printed}");
+    before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 
 fn switch_partitions_holds_and_waits_for_packets() {

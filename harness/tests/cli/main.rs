@@ -31,6 +31,7 @@ mod foreign;
 mod image;
 mod leaks;
 mod level;
+mod lifecycle;
 mod maelstrom;
 mod manual;
 mod mode;
@@ -91,6 +92,7 @@ const MODULES: &[&[runner::Test]] = &[
     image::TESTS,
     image::sources::TESTS,
     level::TESTS,
+    lifecycle::TESTS,
     maelstrom::TESTS,
     manual::TESTS,
     mode::TESTS,

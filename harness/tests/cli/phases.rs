@@ -12,24 +12,21 @@ use std::time::Duration;
 
 tests! {
     phases_follow_each_other_on_every_node,
+    every_node_is_probed_before_and_after_the_faults,
     cluster_that_never_serves_gets_no_verdict,
     exit_during_startup_gets_no_verdict,
     unplanned_defect_gets_no_verdict,
-    roles_start_in_order_after_their_bootstrap,
-    failing_bootstrap_gets_no_verdict,
-    group_restarts_after_its_recovery_step,
-    failing_custom_fault_is_an_error_of_the_description,
-    log_pattern_stops_the_run,
     data_of_the_warm_up_is_durable,
     outage_beyond_the_bound_violates_progress,
     overload_extends_the_recovery_probe,
-    silent_group_violates_progress,
     node_that_cannot_restart_violates_progress,
     exit_after_a_disk_error_is_excused,
+    node_that_exits_after_the_heal_is_restarted,
     run_ends_when_its_cluster_is_dead,
     crash_stops_a_run_that_stops_on_violations,
     every_replica_leads_before_the_final_reads,
     final_restart_shows_that_nothing_was_stored,
+    failed_final_reads_are_repeated,
     final_reads_wait_for_convergence,
     held_workload_sends_nothing,
 }
@@ -55,11 +52,11 @@ fn run(behavior: Behavior, more: &str) -> (Results, Output) {
 }
 
 /// Returns the key of a plan that has only `fault`.
-fn only(fault: &str) -> String {
+pub(crate) fn only(fault: &str) -> String {
     format!("fault = [{{ id = 1, at_ms = 100, for_ms = 500, fault = '{fault}' }}]\n")
 }
 
-fn crashes(second: u64, nodes: &[u16]) -> Behavior {
+pub(crate) fn crashes(second: u64, nodes: &[u16]) -> Behavior {
     let crash = |node: &u16| (seconds(second), Incident::Crash(Node(*node)));
     let incidents = nodes.iter().map(crash).collect();
     Behavior {
@@ -88,6 +85,32 @@ fn phases_follow_each_other_on_every_node() {
     assert!((2000..2010).contains(&main_ms), "{main_ms}");
     assert_eq!(results.journal(&["started"]).len(), 4);
     assert_eq!(results.journal(&["stopped"]).len(), 3);
+}
+
+/// The register that probes use.
+const PROBE_KEY: u64 = 1_000_000_000_000;
+
+/// Returns the node and the key of each operation `f` that succeeded in `phase`.
+fn served(results: &Results, phase: &str, f: &str) -> BTreeSet<(String, u64)> {
+    let mut history = results.json_lines("history.jsonl");
+    history.retain(|event| event["type"] == "ok" && event["phase"] == phase && event["f"] == f);
+    let place = |it: &Value| Some((it["node"].as_str()?.to_owned(), it["key"].as_u64()?));
+    history.iter().filter_map(place).collect()
+}
+
+fn every_node_is_probed_before_and_after_the_faults() {
+    let (results, output) = run(Behavior::default(), &only("kill n2"));
+    assert_exit(&output, 0);
+    let probes = BTreeSet::from(["n1", "n2", "n3"].map(|node| (node.to_owned(), PROBE_KEY)));
+    assert!(served(&results, "warm-up", "write").is_superset(&probes));
+    assert_eq!(served(&results, "recovery", "write"), probes);
+    assert_eq!(served(&results, "recovery", "read"), probes);
+    // The recovery bound counts from the heal, and not from the end of the main phase.
+    let record = results.json("course.json");
+    assert_eq!(
+        record["phases"]["last_heal"],
+        record["faults"][0]["window_ns"][1]
+    );
 }
 
 fn cluster_that_never_serves_gets_no_verdict() {
@@ -138,97 +161,6 @@ fn unplanned_defect_gets_no_verdict() {
         stderr(&output).contains("reports the seeded defects"),
         "{}",
         stderr(&output)
-    );
-}
-
-/// A proxy that starts after a store of two nodes.
-const LAYERED: &str = "
-    name = 'layered'\nworkloads = ['register']\nport = 1\nbootstrap = [['true']]
-    [roles.proxy]\ncount = 1\ncommand = ['true']\nafter = ['store']
-    [roles.store]\ncount = 2\ncommand = ['true']\nserves_clients = false\nready = ['true']
-    bootstrap = [['true']]\nrecover = ['true']\navailable = 'any'
-    [faults.freeze]\nrole = 'store'\ninject = ['true']\nconfirm = ['true']\nheal = ['true']
-    [logs]\nfail = ['^wrote entry 40$']
-    [client]\nprotocol = 2\ncommand = ['true']\nhas_status = true";
-
-/// Simulates the plan `text` on [`LAYERED`], with too few writes for its log pattern.
-fn run_layered(behavior: Behavior, text: &str) -> (Results, Output) {
-    let results = Results::new();
-    let settings = "rate = 20\nconcurrency = 2\nwarm_up = '0s'\nrecovery_bound = '2s'";
-    let (plan, target) = (
-        results.plan(&format!("{settings}\n{text}")),
-        results.description(LAYERED),
-    );
-    let output = results.simulate_with(behavior, &[&plan, "--target", &target]);
-    (results, output)
-}
-
-const IDLE: &str = "nemesis = 'none'\ntime = '2s'";
-
-fn failing(key: &'static str, failures: usize) -> Behavior {
-    let failing = vec![(key, failures)];
-    Behavior {
-        failing,
-        ..Behavior::default()
-    }
-}
-
-fn roles_start_in_order_after_their_bootstrap() {
-    let (results, output) = run_layered(failing("roles.store.bootstrap", 1), IDLE);
-    assert_exit(&output, 0);
-    let mut steps = results.journal(&["started", "ran"]);
-    steps
-        .iter_mut()
-        .for_each(|step| step.truncate(step.find(" as pid").unwrap_or(step.len())));
-    insta::assert_snapshot!(steps.join("\n"));
-}
-
-fn failing_bootstrap_gets_no_verdict() {
-    let (results, output) = run_layered(failing("roles.store.bootstrap", usize::MAX), IDLE);
-    assert_exit(&output, 70);
-    assert!(
-        stderr(&output).contains("roles.store.bootstrap"),
-        "{}",
-        stderr(&output)
-    );
-    assert_eq!(results.journal(&["started"]).len(), 2);
-}
-
-fn group_restarts_after_its_recovery_step() {
-    let (results, output) = run_layered(
-        Behavior::default(),
-        &format!("time = '2s'\n{}", only("kill all of store")),
-    );
-    results.assert_no_violation(&output);
-    let steps = results.journal(&["started", "recover"]);
-    let is_recovery = Vec::from_iter(steps[3..].iter().map(|step| step.contains("recover")));
-    assert_eq!(is_recovery, [true, true, false, false], "{steps:?}");
-}
-
-fn failing_custom_fault_is_an_error_of_the_description() {
-    let plan = format!("time = '2s'\n{}", only("freeze n2"));
-    let (results, output) = run_layered(Behavior::default(), &plan);
-    results.assert_no_violation(&output);
-    let steps = ["inject", "confirm", "heal"].map(|step| format!("n2 ran faults.freeze.{step}"));
-    assert_eq!(results.journal(&["freeze"])[..3], steps);
-    let (_, output) = run_layered(failing("faults.freeze.heal", usize::MAX), &plan);
-    assert_exit(&output, 70);
-    assert!(
-        stderr(&output).contains("faults.freeze.heal"),
-        "{}",
-        stderr(&output)
-    );
-}
-
-fn log_pattern_stops_the_run() {
-    let plan = "nemesis = 'none'\ntime = '10m'\nstop_on_violation = true";
-    let (results, output) = run_layered(Behavior::default(), plan);
-    assert_exit(&output, 1);
-    let verdict = results.verdict();
-    assert_eq!(verdict["assertions"]["validity"], "invalid", "{verdict:#}");
-    assert!(
-        verdict["timing"]["main_ms"].as_u64() < Some(10_000),
-        "{verdict:#}"
     );
 }
 
@@ -286,17 +218,6 @@ fn overload_extends_the_recovery_probe() {
     }
 }
 
-fn silent_group_violates_progress() {
-    let (results, output) = run_layered(crashes(1, &[3]), IDLE);
-    assert_exit(&output, 3);
-    let verdict = results.verdict();
-    assert_eq!(
-        finding(&verdict, "groups")["anomalies"][0]["nodes"],
-        json!(["n3"]),
-        "{verdict:#}"
-    );
-}
-
 fn node_that_cannot_restart_violates_progress() {
     let (results, output) = run(Behavior::with(NO_RESTART), &only("kill n3"));
     assert_exit(&output, 3);
@@ -317,6 +238,17 @@ fn exit_after_a_disk_error_is_excused() {
         results.journal(&["cannot write"]),
         ["n3 cannot write the log"]
     );
+    assert_eq!(results.journal(&["n3 started"]).len(), 2);
+}
+
+fn node_that_exits_after_the_heal_is_restarted() {
+    let exit_delay = Duration::from_millis(1200);
+    let behavior = Behavior {
+        exit_delay,
+        ..Behavior::default()
+    };
+    let (results, output) = run(behavior, &only("disk n3: fsync-error"));
+    assert_exit(&output, 0);
     assert_eq!(results.journal(&["n3 started"]).len(), 2);
 }
 
@@ -354,6 +286,10 @@ fn every_replica_leads_before_the_final_reads() {
     );
     assert_eq!(results.journal(&["leads"]).len(), 3);
     assert_eq!(results.json("course.json")["faults"], json!([]));
+    let final_reads = served(&results, "final", "read");
+    assert!(
+        final_reads.len() > 3 && served(&results, "recovery", "read").is_superset(&final_reads)
+    );
 }
 
 fn final_restart_shows_that_nothing_was_stored() {
@@ -370,8 +306,33 @@ fn final_restart_shows_that_nothing_was_stored() {
             transcript(&output)
         );
     }
-    let (_, output) = run(Behavior::with(NO_RESTART), "final_restart = true");
+    let (results, output) = run(Behavior::with(NO_RESTART), "final_restart = true");
     assert_exit(&output, 3);
+    assert_eq!(
+        finding(&results.verdict(), "recovery")["validity"],
+        "invalid"
+    );
+}
+
+fn failed_final_reads_are_repeated() {
+    let (calm, _) = run(Behavior::default(), "");
+    let recovered = calm.json("course.json")["phases"]["recovered"].as_u64();
+    let recovered = Duration::from_nanos(recovered.unwrap());
+    let stall = recovered..recovered + seconds(2);
+    let (results, output) = run(
+        Behavior {
+            stall,
+            ..Behavior::default()
+        },
+        "",
+    );
+    assert_exit(&output, 0);
+    let failures = |it: &Results| it.verdict()["operations"]["fail"].as_u64();
+    assert!(failures(&results) > failures(&calm));
+    assert_eq!(
+        served(&results, "final", "read"),
+        served(&calm, "final", "read")
+    );
 }
 
 fn final_reads_wait_for_convergence() {

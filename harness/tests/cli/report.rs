@@ -127,6 +127,8 @@ fn large_report_opens_and_zooms_quickly() {
     page.reset(1280, 900);
     let took = page.visit(&run.report());
     assert!(took < OPEN_MAX, "open after {took:?}");
+    let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
+    assert!(shown.as_u64() > Some(100_000), "{shown}");
     let before = page.cpu_time();
     page.run(&format!("({ZOOM})({FRAMES})"));
     let frame = (page.cpu_time() - before) / FRAMES;

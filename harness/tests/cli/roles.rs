@@ -108,6 +108,17 @@ fn custom_fault_is_a_nemesis_and_is_stored() {
     fs::write(&plan, planned.stdout).unwrap();
     let again = ordeal(&["run", "--dry-run"]).arg(plan).output().unwrap();
     assert!(stdout(&again).contains(fault), "{}", transcript(&again));
+    let target = copy(&results, "tests/layered", &[]);
+    let flags = [
+        "--target",
+        &target,
+        "--nemesis=read-o",
+        "--time=6s",
+        "--rate",
+        "20",
+    ];
+    results.assert_exit(&results.simulate(&flags), 0);
+    assert!(results.has_proof("command"));
 }
 
 fn log_pattern_and_digests_fail_a_run() {

@@ -97,7 +97,7 @@ impl Test {
         let (kind, body) = (self.kind, self.body);
         let thread = std::thread::Builder::new().name(self.name().to_owned());
         let thread = thread.spawn(move || {
-            if !matches!(kind, Kind::Plain | Kind::Waiting(_) | Kind::Benchmark()) {
+            if !matches!(kind, Kind::Plain | Kind::Waiting(_)) {
                 prerequisite::namespaces();
             }
             body();

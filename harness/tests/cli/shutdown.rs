@@ -20,6 +20,8 @@ tests! {
     interrupt_heals_the_faults_and_gives_a_verdict,
     interrupt_during_startup_is_not_a_harness_failure,
     ctrl_c_ends_a_shell_loop: Cluster(1),
+    sigkill_cleans_up_within_a_second: Benchmark(),
+    sigterm_ends_a_run_quickly: Benchmark(),
 }
 
 /// Returns a plan whose faults last until the run is stopped.
@@ -66,6 +68,14 @@ fn children(pid: u32) -> Vec<u32> {
 }
 
 fn sigkill_leaves_nothing_behind() {
+    assert_sigkill_cleans_up(DEADLINE);
+}
+
+fn sigkill_cleans_up_within_a_second() {
+    assert_sigkill_cleans_up(Duration::from_secs(1));
+}
+
+fn assert_sigkill_cleans_up(within: Duration) {
     // Kill, in turn, the process that the user started, the sandbox's init, and the harness.
     for generation in 0..3 {
         let (results, before) = (Results::new(), Machine::snapshot());
@@ -82,23 +92,31 @@ fn sigkill_leaves_nothing_behind() {
                 .expect("the outer process is the parent of init, and init of the harness");
         }
         signal(victim, Signal::SIGKILL);
+        let killed = Instant::now();
         let status = child.wait().unwrap();
         assert!(!status.success(), "a killed run must not exit with 0");
-        before.assert_clean(results.path(), &processes, DEADLINE);
+        let left = within.saturating_sub(killed.elapsed());
+        before.assert_clean(results.path(), &processes, left);
         assert!(results.latest("plan.toml").exists() && results.latest("history.jsonl").exists());
     }
 }
 
 fn sigterm_stops_gracefully_and_leaves_nothing_behind() {
+    assert_sigterm_stops_gracefully(DEADLINE);
+}
+
+fn sigterm_ends_a_run_quickly() {
+    assert_sigterm_stops_gracefully(Duration::from_secs(25));
+}
+
+fn assert_sigterm_stops_gracefully(within: Duration) {
     let (results, before) = (Results::new(), Machine::snapshot());
     let child = run_with_a_fault_installed(&results);
     let processes = processes_of(results.path());
     signal(child.id(), Signal::SIGTERM);
-    assert_interrupted(
-        &results,
-        &child.wait_with_output().unwrap(),
-        Signal::SIGTERM,
-    );
+    let (start, output) = (Instant::now(), child.wait_with_output().unwrap());
+    assert!(start.elapsed() < within, "{:?}", start.elapsed());
+    assert_interrupted(&results, &output, Signal::SIGTERM);
     before.assert_clean(results.path(), &processes, DEADLINE);
 }
 

@@ -33,7 +33,8 @@ tests! {
     postgres_keeps_flushed_writes_on_power_loss: Slow("takes 30 s"),
     current_postgres_is_serializable: Slow("takes a minute"),
     zookeeper_cannot_restart_without_its_first_snapshot: Slow("takes 40 s"),
-    zookeeper_leader_loses_writes_after_a_failed_fsync: Slow("takes 15 s, and depends on timing"),
+    zookeeper_leader_loses_writes_after_a_failed_fsync:
+        SlowAlone("takes 15 s, and depends on timing"),
     etcd_keeps_acknowledged_writes_after_a_failed_fsync:
         Slow("takes 30 s, and the panic depends on page boundaries"),
     redis_restarts_after_a_torn_power_loss: Slow("takes 30 s"),

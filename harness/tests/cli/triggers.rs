@@ -26,8 +26,9 @@ fn simulate(results: &Results, text: &str) -> String {
 
 /// Runs before the starter's server, and prints which thirds of a file have changed.
 const INSPECT: &str = r#"
-pad = os.path.join(data, "pad")
+pad = os.path.join(data, "pads", "1")
 if not os.path.exists(pad):
+    os.mkdir(os.path.dirname(pad))
     with open(pad, "wb") as new:
         new.write(b"a" * 9000)
 content = open(pad, "rb").read()
@@ -56,7 +57,7 @@ fn power_loss_follows_a_reply_and_damage_stays_in_its_region() {
         inject = 'power-loss n1 after reply with unsynced log'
         wait = 'ok 10'
         heal = 'all'
-        inject = 'damage n1: bit-flip 20 in pad tail'
+        inject = 'damage n1: bit-flip 20 in pads/* tail'
         heal = 'all'";
     let plan = results.plan(&script(
         &format!("{LIGHT}\nnodes = 1\nunsurvivable = true"),
@@ -71,7 +72,7 @@ fn power_loss_follows_a_reply_and_damage_stays_in_its_region() {
     assert!(log.contains("thirds {2}"), "{log}{printed}");
     let files = proofs[1]["effect"]["nodes"][0]["damaged"]["files"].as_array();
     let files = BTreeSet::from_iter(files.unwrap().iter().map(|file| file.as_str()));
-    assert_eq!(files, [Some("pad")].into(), "{printed}");
+    assert_eq!(files, [Some("pads/1")].into(), "{printed}");
 }
 
 fn log_line_fires_a_fault_only_if_it_matches() {

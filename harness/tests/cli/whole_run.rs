@@ -29,8 +29,13 @@ fn bundled_cluster_survives_mixed_faults_and_leaks_nothing() {
     let plan = results.plan(&format!("{LIGHT}\nnodes = 3\ntime = '6s'\nseed = 7"));
     let output = results.run(&[&plan]);
     results.assert_no_violation(&output);
-    let trace = &results.verdict()["trace"];
-    assert_eq!(trace["validity"], "valid", "{}", transcript(&output));
+    let (verdict, printed) = (results.verdict(), transcript(&output));
+    assert_eq!(verdict["trace"]["validity"], "valid", "{printed}");
+    assert!(!results.proofs().is_empty(), "{printed}");
+    assert!(
+        finding(&verdict, "faults")["details"]["unhealed"].is_null(),
+        "{printed}"
+    );
     before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 

@@ -1,7 +1,7 @@
 //! Finds import cycles between directories, and in the harness also between files.
 //!
 //! ```text
-//!   run/check.rs ──▶ evidence.rs ──▶ run.rs      a cycle between `run` and `evidence`
+//!   run/audit.rs ──▶ evidence.rs ──▶ run.rs      a cycle between `run` and `evidence`
 //!   run/a.rs ◀──▶ run/b.rs                       allowed only outside the harness
 //! ```
 //!

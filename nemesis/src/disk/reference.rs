@@ -1,5 +1,5 @@
-//! Tests the volume with random operations and power losses. `tests/disk/differential.rs` compares
-//! it with ext4.
+//! Tests the volume with random operations and power losses. `tests/sandboxed/disk` compares it
+//! with ext4.
 
 use std::{collections::BTreeMap, ffi::OsStr, time::Duration};
 

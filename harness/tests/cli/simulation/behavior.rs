@@ -55,6 +55,8 @@ pub(crate) struct Behavior {
     pub(crate) latency: Duration,
     /// The additional time that a node takes to start.
     pub(crate) start_time: Duration,
+    /// The time for which a node keeps running after a disk error.
+    pub(crate) exit_delay: Duration,
     /// Whether a node leads only if it is promoted, except for the first leader.
     pub(crate) needs_promotion: bool,
     /// Whether threads appear to wait for a CPU most of the time.

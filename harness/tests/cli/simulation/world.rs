@@ -200,7 +200,11 @@ impl World {
             match fault {
                 SlowFsync(delay) => time += delay,
                 LyingFsync | LyingWrite => is_durable = false,
-                _ => self.crash(node, "cannot write the log"),
+                _ if self.behavior.exit_delay.is_zero() => self.crash(node, "cannot write the log"),
+                _ => {
+                    let time = self.now + self.behavior.exit_delay;
+                    self.behavior.incidents.push((time, Incident::Crash(node)));
+                }
             }
         }
         self.pid(node)?;

@@ -1,0 +1,119 @@
+//! The commands, roles and log patterns of a description, on the simulated cluster.
+
+use crate::phases::{crashes, only};
+use crate::script::assert_exit;
+use crate::simulation::Behavior;
+use crate::{Results, finding, stderr};
+use serde_json::json;
+use std::process::Output;
+
+tests! {
+    roles_start_in_order_after_their_bootstrap,
+    failing_bootstrap_gets_no_verdict,
+    group_restarts_after_its_recovery_step,
+    failing_custom_fault_is_an_error_of_the_description,
+    log_pattern_stops_the_run,
+    silent_group_violates_progress,
+}
+
+/// A proxy that starts after a store of two nodes.
+const LAYERED: &str = "
+    name = 'layered'\nworkloads = ['register']\nport = 1\nbootstrap = [['true']]
+    [roles.proxy]\ncount = 1\ncommand = ['true']\nafter = ['store']
+    [roles.store]\ncount = 2\ncommand = ['true']\nserves_clients = false\nready = ['true']
+    bootstrap = [['true']]\nrecover = ['true']\navailable = 'any'
+    [faults.freeze]\nrole = 'store'\ninject = ['true']\nconfirm = ['true']\nheal = ['true']
+    [logs]\nfail = ['^wrote entry 40$']
+    [client]\nprotocol = 2\ncommand = ['true']\nhas_status = true";
+
+/// Simulates the plan `text` on [`LAYERED`], with too few writes for its log pattern.
+fn run_layered(behavior: Behavior, text: &str) -> (Results, Output) {
+    let results = Results::new();
+    let settings = "rate = 20\nconcurrency = 2\nwarm_up = '0s'\nrecovery_bound = '2s'";
+    let (plan, target) = (
+        results.plan(&format!("{settings}\n{text}")),
+        results.description(LAYERED),
+    );
+    let output = results.simulate_with(behavior, &[&plan, "--target", &target]);
+    (results, output)
+}
+
+const IDLE: &str = "nemesis = 'none'\ntime = '2s'";
+
+fn failing(key: &'static str, failures: usize) -> Behavior {
+    let failing = vec![(key, failures)];
+    Behavior {
+        failing,
+        ..Behavior::default()
+    }
+}
+
+fn roles_start_in_order_after_their_bootstrap() {
+    let (results, output) = run_layered(failing("roles.store.bootstrap", 1), IDLE);
+    assert_exit(&output, 0);
+    let mut steps = results.journal(&["started", "ran"]);
+    steps
+        .iter_mut()
+        .for_each(|step| step.truncate(step.find(" as pid").unwrap_or(step.len())));
+    insta::assert_snapshot!(steps.join("\n"));
+}
+
+fn failing_bootstrap_gets_no_verdict() {
+    let (results, output) = run_layered(failing("roles.store.bootstrap", usize::MAX), IDLE);
+    assert_exit(&output, 70);
+    assert!(
+        stderr(&output).contains("roles.store.bootstrap"),
+        "{}",
+        stderr(&output)
+    );
+    assert_eq!(results.journal(&["started"]).len(), 2);
+}
+
+fn group_restarts_after_its_recovery_step() {
+    let (results, output) = run_layered(
+        Behavior::default(),
+        &format!("time = '2s'\n{}", only("kill all of store")),
+    );
+    results.assert_no_violation(&output);
+    let steps = results.journal(&["started", "recover"]);
+    let is_recovery = Vec::from_iter(steps[3..].iter().map(|step| step.contains("recover")));
+    assert_eq!(is_recovery, [true, true, false, false], "{steps:?}");
+}
+
+fn failing_custom_fault_is_an_error_of_the_description() {
+    let plan = format!("time = '2s'\n{}", only("freeze n2"));
+    let (results, output) = run_layered(Behavior::default(), &plan);
+    results.assert_no_violation(&output);
+    let steps = ["inject", "confirm", "heal"].map(|step| format!("n2 ran faults.freeze.{step}"));
+    assert_eq!(results.journal(&["freeze"])[..3], steps);
+    let (_, output) = run_layered(failing("faults.freeze.heal", usize::MAX), &plan);
+    assert_exit(&output, 70);
+    assert!(
+        stderr(&output).contains("faults.freeze.heal"),
+        "{}",
+        stderr(&output)
+    );
+}
+
+fn log_pattern_stops_the_run() {
+    let plan = "nemesis = 'none'\ntime = '10m'\nstop_on_violation = true";
+    let (results, output) = run_layered(Behavior::default(), plan);
+    assert_exit(&output, 1);
+    let verdict = results.verdict();
+    assert_eq!(verdict["assertions"]["validity"], "invalid", "{verdict:#}");
+    assert!(
+        verdict["timing"]["main_ms"].as_u64() < Some(10_000),
+        "{verdict:#}"
+    );
+}
+
+fn silent_group_violates_progress() {
+    let (results, output) = run_layered(crashes(1, &[3]), IDLE);
+    assert_exit(&output, 3);
+    let verdict = results.verdict();
+    assert_eq!(
+        finding(&verdict, "groups")["anomalies"][0]["nodes"],
+        json!(["n3"]),
+        "{verdict:#}"
+    );
+}
