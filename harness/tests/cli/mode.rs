@@ -76,22 +76,20 @@ fn each_mode_provides_its_expected_guarantees() {
         known.unwrap_or("–").to_owned()
     };
     let workloads = served_workloads();
-    let table: Vec<Vec<String>> = std::thread::scope(|scope| {
-        let cells = &cells;
-        let row = |workload: &String| {
-            let workload = workload.clone();
-            let modes = MODES.into_iter().enumerate();
-            let row = modes.map(|(column, mode)| {
-                let workload = workload.clone();
-                scope.spawn(move || cells(&workload, column, mode))
-            });
-            row.collect::<Vec<_>>()
-        };
-        let rows: Vec<_> = workloads.iter().map(row).collect();
-        let rows = rows.into_iter();
-        rows.map(|row| row.into_iter().map(|cell| cell.join().unwrap()).collect())
-            .collect()
-    });
+    let row = |workload: &String| {
+        std::thread::scope(|scope| {
+            let (cells, modes) = (&cells, MODES.into_iter().enumerate());
+            let start = |(column, mode)| scope.spawn(move || cells(workload, column, mode));
+            let row = modes.map(start);
+            let join = |cell: std::thread::ScopedJoinHandle<'_, String>| cell.join().unwrap();
+            if selection == "1" {
+                Vec::from_iter(Vec::from_iter(row).into_iter().map(join))
+            } else {
+                row.map(join).collect()
+            }
+        })
+    };
+    let table: Vec<Vec<String>> = workloads.iter().map(row).collect();
     let head = format!(
         "| workload | `{}` |\n|---{}|\n",
         MODES.join("` | `"),
