@@ -323,7 +323,7 @@ fn etcd_survives_one_fault_of_each_class(user: &User) {
         (11000, 3000, "kill n3 after fsync var_lib_etcd/member/wal/*"),
         (15000, 500, "stop n2"),
     ];
-    let keys = "nodes = 3\ntime = '18s'\nrate = 40\nconcurrency = 6\nawait_recovery = true";
+    let keys = "nodes = 3\ntime = '30s'\nrate = 40\nconcurrency = 6\nawait_recovery = true";
     user.write_plan(keys, &faults);
     user.expect(0, "run plan.toml --results . --target .");
     let verdict = user.results().verdict();
