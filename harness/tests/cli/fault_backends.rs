@@ -80,8 +80,8 @@ fn partition_that_iptables_cannot_heal_leaks_nothing() {
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
     let settings = "nodes = 3\nworkload = 'set'\nrate = 60\nconcurrency = 3\nnetwork = 'iptables'\n\
                     warm_up = '0s'\nrecovery_bound = '2s'";
-    let steps = "let = 'old', is = '$leader'\ninject = 'isolate $old'\nwait = 'leader is not $old'\n\
-                 wait = 'ok 20'";
+    let steps = "let = 'old', is = '$leader'\ninject = 'isolate $old'\n\
+                 wait = 'leader is not $old'\nwait = 'ok 20'";
     let mut run = results.command(&[&results.plan(&script(settings, steps))]);
     let output = run
         .env("PATH", format!("{directory}:{}", prerequisite::path()))
