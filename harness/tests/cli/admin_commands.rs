@@ -11,6 +11,7 @@ tests! {
 }
 
 const STEPS: &str = "
+    wait = 'ok 30'
     admin = 'transfer $follower'
     admin = 'grow n4'
     heal = 'all'

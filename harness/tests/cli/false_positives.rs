@@ -61,7 +61,7 @@ const FORCED_CAMPAIGN: &str = "
 fn lease_reads_stay_linearizable_during_forced_campaign() {
     let results = Results::new();
     let settings = "nodes = 3\nrate = 300\nconcurrency = 30\nwarm_up = '0s'\nseed = 6\n\
-                    recovery_bound = '60s'\n\
+                    recovery_bound = '60s'\nworkload = 'register'\n\
                     node_flags = ['--read-mode=lease', '--profile=etcd-default']";
     let output = results.run(&[&results.plan(&script(settings, FORCED_CAMPAIGN))]);
     results.assert_survived(&output);

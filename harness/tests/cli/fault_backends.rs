@@ -38,6 +38,7 @@ fn require_backend(network: &str, output: &Output) {
 fn run_on(network: &str, more: &str) -> Vec<Value> {
     let (results, before) = (Results::new(), Machine::snapshot());
     let steps = "
+        wait = 'ok 5'
         let = 'old', is = '$leader'
         inject = 'isolate $old'
         wait = 'leader is not $old'
@@ -47,7 +48,7 @@ fn run_on(network: &str, more: &str) -> Vec<Value> {
         wait = 'ok 10'
         heal = 'all'
         wait = 'serves $all'";
-    let settings = format!("{LIGHT}\nnodes = 3\nnetwork = '{network}'");
+    let settings = format!("{LIGHT}\nnodes = 3\nworkload = 'set'\nnetwork = '{network}'");
     let output = results.run(&[&results.plan(&script(&settings, &format!("{steps}{more}")))]);
     require_backend(network, &output);
     results.assert_survived(&output);
@@ -275,7 +276,7 @@ fn concurrent_runs_do_not_interfere() {
     faults.extend(cfg!(target_arch = "x86_64").then_some("clock n1: +5s"));
     let start = |fault: &&str| {
         let results = Results::new();
-        let steps = format!("inject = '{fault}'\nheal = 'all'\nwait = 'ok 3'");
+        let steps = format!("inject = '{fault}'\nheal = 'all'\nwait = 'ok 30'");
         let mut run = results.command(&[&results.plan(&script(
             &format!("{LIGHT}\nnodes = 1\nworkload = 'register'"),
             &steps,

@@ -147,6 +147,7 @@ exit 101
 
 /// The memory limit is far above a node's usage, so that it cannot explain the crash.
 const SIGNALS: &str = "
+    wait = 'ok 10'
     inject = 'kill n1'
     heal = 'all'
     inject = 'pause n3'
@@ -166,7 +167,10 @@ fn wrapped_node_gets_its_signals_and_its_panic_is_reported() {
     )
     .unwrap();
     fs::set_permissions(&node, fs::Permissions::from_mode(0o755)).unwrap();
-    let plan = results.plan(&script(&format!("{LIGHT}\nnodes = 3"), SIGNALS));
+    let plan = results.plan(&script(
+        &format!("{LIGHT}\nnodes = 3\nworkload = 'set'"),
+        SIGNALS,
+    ));
     let output = results.run(&[&plan, "--node-binary", node.to_str().unwrap()]);
     assert_exit(&output, 3);
     let (verdict, printed) = (results.verdict(), stderr(&output));

@@ -28,9 +28,12 @@ fn bundled_cluster_survives_mixed_faults_and_leaks_nothing() {
     let (results, before) = (Results::new(), Machine::snapshot());
     let plan = results.plan(&format!("{LIGHT}\nnodes = 3\ntime = '6s'\nseed = 7"));
     let output = results.run(&[&plan]);
-    results.assert_no_violation(&output);
+    // A dequeue that times out can leave the durability of the queue undecided.
     let (verdict, printed) = (results.verdict(), transcript(&output));
-    assert_eq!(verdict["trace"]["validity"], "valid", "{printed}");
+    assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
+    for axis in ["consistency", "progress", "trace"] {
+        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
+    }
     assert!(!results.proofs().is_empty(), "{printed}");
     assert!(
         finding(&verdict, "faults")["details"]["unhealed"].is_null(),
