@@ -8,6 +8,7 @@
 use crate::prerequisite::{self, Missing};
 use clap::Parser;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use nix::sys::signal::{SigHandler, Signal, signal};
 use parking_lot::{Condvar, Mutex};
 use std::any::Any;
 use std::cmp::Reverse;
@@ -131,6 +132,22 @@ fn capture_panics() {
     }));
 }
 
+/// A shell's background job ignores SIGINT, and its children would inherit that. With a handler
+/// that does nothing, this process still ignores it, but its children do not.
+#[allow(unsafe_code, reason = "there is no safe way to set a handler")]
+fn let_children_be_interrupted() {
+    extern "C" fn nothing(_: i32) {}
+    // SAFETY: none of these handlers executes any code.
+    unsafe {
+        if matches!(
+            signal(Signal::SIGINT, SigHandler::SigDfl),
+            Ok(SigHandler::SigIgn)
+        ) {
+            signal(Signal::SIGINT, SigHandler::Handler(nothing)).unwrap();
+        }
+    }
+}
+
 /// A queue of tests that share a number of slots, and start in the order of their tickets.
 struct Lane {
     /// The next ticket to start, and the number of free slots.
@@ -235,5 +252,6 @@ pub(crate) fn run(modules: &[&'static [Test]]) -> ExitCode {
     // Every test waits for its lane in a thread of its own, unless `--test-threads` allows fewer.
     arguments.test_threads.get_or_insert(trials.len());
     capture_panics();
+    let_children_be_interrupted();
     libtest_mimic::run(&arguments, trials).exit_code()
 }

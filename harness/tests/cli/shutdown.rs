@@ -184,8 +184,7 @@ fn interrupt_during_startup_is_not_a_harness_failure() {
 fn ctrl_c_ends_a_shell_loop() {
     let (results, before) = (Results::new(), Machine::snapshot());
     let program = sleeper(&results);
-    // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it. A shell cannot
-    // undo it if SIGINT is ignored, as it is when the tests run in the background.
+    // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
     let line = format!(
         "for seed in 1 2 3; do {} run --nodes 3 --node-binary {} --results {} --seed $seed; \
          echo \"seed $seed ended with $?\"; done; echo the loop went on",
@@ -195,7 +194,7 @@ fn ctrl_c_ends_a_shell_loop() {
     );
     let script = Command::new("script")
         .args(["--quiet", "--return", "--command"])
-        .arg(format!("env --default-signal=INT bash -c '{line}'"))
+        .arg(format!("bash -c '{line}'"))
         .arg("/dev/null")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
