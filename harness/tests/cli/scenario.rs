@@ -1,7 +1,7 @@
 //! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
 use crate::simulation::Behavior;
-use crate::{Results, finding, ordeal, stderr, stdout, transcript};
+use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
@@ -260,6 +260,7 @@ fn invalid_scenarios_are_rejected() {
 }
 
 fn detects_page_cache_reuse_after_failed_fsync() {
+    prerequisite::fuse();
     let results = Results::new();
     let output = results.run(&["--defect", "page_cache_trusted", "--seed", "1"]);
     assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
