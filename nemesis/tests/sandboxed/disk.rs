@@ -243,9 +243,14 @@ fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
     // Allocate the buffers first, because the kernel may split a write whose source pages are not
     // resident.
     let [old, z, y] = [b'.', b'Z', b'Y'].map(|byte| vec![byte; 4096]);
+    drop(fixture.synced("log", b""));
     // Returns one letter per sector: the byte with which the sector is filled.
     let tear = |seed, keep| {
-        let file = fixture.synced("log", &[&old[..], &old].concat());
+        // Closing a truncated file submits its data, and the kernel reports a close asynchronously.
+        // Overwriting leaves nothing that could race with the power loss.
+        let file = File::options().write(true).open(fixture.at("log")).unwrap();
+        file.write_all_at(&[&old[..], &old].concat(), 0).unwrap();
+        file.sync_all().unwrap();
         file.write_all_at(&z, 0).unwrap();
         file.write_all_at(&y, 4096).unwrap();
         drop(file);
