@@ -85,8 +85,12 @@ pub(crate) enum Command {
     Serve(ServeArgs),
     /// Convert a history to Jepsen's EDN format
     Export(ExportArgs),
-    /// List the targets, workloads, nemeses, scenarios, defects, models and formats
-    List,
+    /// List the targets, workloads, nemeses, themes, scenarios, defects, models and formats
+    List {
+        /// Print the file of this built-in theme instead, to read or copy it
+        #[arg(value_parser = NameParser("theme", crate::plan::THEMES))]
+        theme: Option<&'static str>,
+    },
     /// Create a target for your own system, or test its client
     #[command(subcommand)]
     Target(TargetCommand),
@@ -123,9 +127,12 @@ pub(crate) struct LaunchArgs {
 /// Flags of `ordeal run`. All are optional, and the run prints the values that it uses.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("shard", |flag| flag.requires("runs")))]
-#[command(mut_arg("jobs", |flag| flag.requires("runs")))]
-#[command(mut_arg("budget", |flag| flag.requires("runs")))]
-#[command(mut_arg("stop_at_first", |flag| flag.requires("runs")))]
+#[command(group = clap::ArgGroup::new("many").args(["runs", "budget"]).multiple(true))]
+#[command(mut_arg("jobs", |flag| flag.requires("many")))]
+#[command(mut_arg("stop_at_first", |flag| flag.requires("many")))]
+#[command(mut_arg("budget", |flag| flag.help(
+    "Start no more runs after this time. Without --runs, search with new seeds until then"
+)))]
 pub(crate) struct RunArgs {
     /// Plan file, or the directory of an earlier run; flags override its settings
     #[arg(value_name = "PLAN")]
@@ -144,7 +151,7 @@ pub(crate) struct RunArgs {
     /// Run the plan with N consecutive seeds, and summarize the runs as a campaign
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub(crate) runs: Option<u64>,
-    /// Campaign options, which require `--runs`.
+    /// Campaign options, which require `--runs` or `--budget`.
     #[command(flatten)]
     pub(crate) campaign: CampaignOptions,
     /// Exit when the parent process PID exits
@@ -159,6 +166,9 @@ pub(crate) struct RunArgs {
     /// Keep the nodes' data directories even if the run is valid; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
+    /// Print each fault of an episode, with its evidence
+    #[arg(long)]
+    pub(crate) verbose: bool,
     /// Execute the commands that the plan embeds without asking
     #[arg(long)]
     pub(crate) yes: bool,

@@ -14,6 +14,7 @@ mod child;
 mod journal;
 mod matrix;
 mod outcome;
+mod pairs;
 mod parallelism;
 mod pool;
 mod rate;
@@ -26,6 +27,7 @@ pub(crate) use child::{ChildRun, claim, earlier_violation, no_verdict, not_start
 pub(crate) use journal::{Journal, lines, to_lines};
 pub(crate) use matrix::{Campaign, Case, CaseEntry, absolute};
 pub(crate) use outcome::{CaseOutcome, Signature, violated_at};
+pub(crate) use pairs::SettingCoverage;
 pub(crate) use parallelism::Parallelism;
 pub(crate) use pool::{JobResult, RunPool};
 pub(crate) use rate::Rate;

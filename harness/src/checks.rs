@@ -11,6 +11,7 @@
 mod assertions;
 mod corrupt_reads;
 mod coverage;
+mod episodes;
 mod exercised;
 mod history;
 mod list;
@@ -95,6 +96,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
             ok_during_faults: survey.coverage.service.ok_during_faults(),
             ..survey.outcomes.all
         },
+        episode: None,
         interrupted: record.interrupted.clone(),
         signal: record.signal,
         lost_files: Vec::new(),
@@ -109,6 +111,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         not_exercised: Some(survey.not_exercised.clone()),
     };
     attach_witnesses(&mut verdict, input)?;
+    verdict.episode = episodes::culprit(&verdict, input.evidence);
     Ok(verdict)
 }
 

@@ -75,10 +75,10 @@ fn report_clap_error(error: &clap::Error, args: &[OsString]) -> Exit {
 
 fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provider>>) -> ExitCode {
     let exit = match command {
-        Command::Run(args) => match args.runs {
-            None => Ok(run::run(&args, targets, provider)),
-            Some(runs) => campaign::many(&args, runs, targets),
-        },
+        Command::Run(args) if args.runs.is_some() || args.campaign.budget.is_some() => {
+            campaign::many(&args, targets)
+        }
+        Command::Run(args) => Ok(run::run(&args, targets, provider)),
         Command::Campaign(args) => campaign::campaign(&args, targets),
         Command::Replay(args) => replay::replay(&args),
         Command::Shrink(args) => replay::shrink(&args, targets),
@@ -92,7 +92,7 @@ fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provid
         Command::Serve(args) => serve::serve(&args),
         Command::Export(args) => export::export(&args),
         Command::Clean(args) => Ok(clean::clean(&args)),
-        Command::List => Ok(list::list(targets)),
+        Command::List { theme } => Ok(list::list(theme, targets)),
         Command::Completions(args) => Ok(manual::completions(&args, targets)),
         Command::Man(args) => manual::man(&args),
         Command::Heal(args) => return heal::heal(&args, targets),

@@ -5,6 +5,7 @@
 
 mod assertions;
 mod coverage;
+mod episodes;
 mod events;
 mod progress;
 mod trace;
@@ -14,9 +15,10 @@ pub(crate) use assertions::{
 };
 pub(crate) use coverage::{
     ClassCount, Closing, ClusterActivity, CrashPointCoverage, FailoverRemedy, FaultCoverage,
-    FaultOutcome, MissedRate, NoFailover, Period, RateCause, ScenarioOutcome, ScenarioProgress,
-    Service, ServiceOutcome, ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
+    FaultOutcome, NoFailover, Period, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome,
+    ShortTime, Shortfall, TestedPoint, UnconfirmedFault,
 };
+pub(crate) use episodes::{EpisodeCount, EpisodeCoverage, EpisodeOutage, EpisodeRef, Outages};
 pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };

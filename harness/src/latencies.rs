@@ -28,11 +28,6 @@ impl Latencies {
         };
         self.counts.iter().find(reaches).map(|(ns, _)| *ns)
     }
-
-    /// Returns each latency in nanoseconds with its number of samples, in ascending order.
-    pub(crate) fn counts(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.counts.iter().map(|(ns, count)| (*ns, *count))
-    }
 }
 
 #[cfg(test)]
@@ -48,11 +43,7 @@ mod tests {
         }
         let actual = [0, 50, 99, 100].map(|percent| latencies.percentile(percent));
         assert_eq!(actual, [0, 500_000, 990_000, 1_000_000].map(Some));
-        assert!(latencies.counts().count() < 30_000);
-        assert_eq!(
-            latencies.counts().map(|(_, count)| count).sum::<u64>(),
-            1_000_001
-        );
+        assert!(latencies.counts.len() < 30_000);
         latencies.add(u64::MAX);
         assert_eq!(latencies.percentile(100), Some(18_440_000_000_000_000_000));
     }

@@ -17,6 +17,7 @@ mod capabilities;
 mod closing;
 mod disk;
 mod draft;
+mod episodes;
 mod error;
 mod external;
 mod generation;
@@ -29,7 +30,9 @@ mod recipe;
 mod resolved;
 mod scenario;
 mod schedule;
+mod size;
 mod stored;
+mod themes;
 mod timing;
 mod validation;
 mod worker;
@@ -48,9 +51,11 @@ pub(crate) use library::{is_built_in, scenario, summaries};
 pub(crate) use nemeses::Nemeses;
 pub(crate) use resolved::{BackendChoices, ResolvedPlan};
 pub(crate) use scenario::Scenario;
+pub(crate) use themes::{THEMES, built_in_themes};
 pub(crate) use worker::Worker;
 pub(crate) use workload::read_workload;
 
+use self::episodes::Episodes;
 use self::schedule::ExcludedFaults;
 use self::timing::FaultTiming;
 use crate::capacity::Capacity;
@@ -107,7 +112,8 @@ pub(crate) struct Plan {
     /// Whether faults begin while the installation is still new, and has not been flushed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) crash_first_start: bool,
-    /// The duration of the main phase, during which faults are injected and healed.
+    /// The duration of the main phase, during which faults are injected and healed. Episodes and
+    /// scenarios may finish sooner.
     pub(crate) time: Span,
     /// The durations of the faults and the gaps between them.
     #[serde(flatten)]
@@ -167,8 +173,7 @@ pub(crate) struct Plan {
     #[serde(rename = "left_out", alias = "excluded_faults")]
     #[serde(default, skip_serializing_if = "ExcludedFaults::is_empty")]
     pub(crate) excluded_faults: ExcludedFaults,
-    /// Whether admin commands were generated between the faults. They need not be confirmed for
-    /// the run to be valid.
+    /// Whether the release that generated the schedule added admin commands between its faults.
     #[serde(rename = "orders_between", alias = "admin_commands")]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) admin_commands: bool,
@@ -177,6 +182,9 @@ pub(crate) struct Plan {
     pub(crate) schedule: FaultPlan,
     /// A script that replaces the schedule.
     pub(crate) scenario: Option<Scenario>,
+    /// The episodes that replace the schedule.
+    #[serde(flatten)]
+    pub(crate) episodes: Episodes,
     /// The workloads and weights of the `mixed` workload, or `None` for the default mix.
     pub(crate) mix: Option<Mix>,
     /// The user's own workload, if `workload` is `custom`.
@@ -295,13 +303,23 @@ impl Plan {
         self.nodes + self.faults().spares(self.nodes)
     }
 
-    /// Returns the planned faults. For a scenario, returns the faults that it may inject, with
+    /// Returns the planned faults. For a scenario or episodes, returns the possible faults, with
     /// example nodes for the variables that are bound only at run time.
     pub(crate) fn faults(&self) -> Cow<'_, FaultPlan> {
         match &self.scenario {
             Some(scenario) => Cow::Owned(scenario.possible(&self.model())),
-            None => Cow::Borrowed(&self.schedule),
+            None if self.episodes.is_empty() => Cow::Borrowed(&self.schedule),
+            None => Cow::Borrowed(&self.episodes.possible),
         }
+    }
+
+    /// Returns the plan with only the fault `planned`.
+    pub(crate) fn with_only_fault(&self, planned: ScheduledFault) -> Plan {
+        let mut plan = self.clone();
+        (plan.scenario, plan.episodes) = (None, Episodes::default());
+        plan.schedule.faults = vec![planned];
+        (plan.timing.await_elections, plan.timing.await_recovery) = (true, false);
+        plan
     }
 
     /// Returns true if any planned fault changes a node's clock.

@@ -5,6 +5,7 @@
 
 mod assertions;
 mod coverage;
+mod episodes;
 mod progress;
 #[cfg(test)]
 mod tests;

@@ -40,9 +40,12 @@ mod tasks;
 mod composer;
 mod gate;
 mod inspection;
+mod traffic;
 mod worker;
 
 // Faults.
+mod episodes;
+mod fault_states;
 mod injection;
 mod injection_context;
 mod scenario;

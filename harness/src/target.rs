@@ -26,6 +26,7 @@ pub use ordeal_workloads::{Key, Kind, Request, WorkloadName};
 
 use crate::compat;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind, NodeStatus};
+use ordeal_nemesis::internal::Demand;
 use ordeal_nemesis::internal::FaultDriver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -143,6 +144,18 @@ pub trait Target: Send + Sync {
     /// combination.
     fn variations(&self) -> Vec<Vec<String>> {
         Vec::new()
+    }
+
+    /// Returns the range of cluster sizes among which the seed of a default run chooses, or `None`
+    /// for a fixed size.
+    fn sizes(&self) -> Option<std::ops::RangeInclusive<u32>> {
+        None
+    }
+
+    /// Returns the partitions under which nodes that are started with `flags` promise to serve, if
+    /// they promise any. An outage under those is then a violation.
+    fn demand(&self, _flags: &[String]) -> Option<Demand> {
+        None
     }
 
     /// Returns the kinds of admin commands that nodes support if they are started with `flags`.

@@ -3,6 +3,7 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets that give evidence from inside their nodes, assertions and trace.
 
+use crate::facts::EpisodeRef;
 use crate::facts::{Convergence, LostFiles};
 use crate::guarantees::Guarantees;
 use ordeal_checker::finding::Finding;
@@ -55,6 +56,9 @@ pub(crate) struct Verdict {
     pub(crate) assertions: Option<AxisVerdict>,
     /// The number of operations with each outcome.
     pub(crate) operations: OperationCounts,
+    /// The episode in which the violation happened, if the run has both.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) episode: Option<EpisodeRef>,
     /// The reason why the run stopped early, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) interrupted: Option<String>,
@@ -92,6 +96,9 @@ pub(crate) const RECOVERY: &str = "recovery";
 
 /// The name of the check that counts log events and reached assertions.
 pub(crate) const EVENTS: &str = "events";
+
+/// The name of the check that counts the rounds of episodes.
+pub(crate) const EPISODES: &str = "episodes";
 
 /// The name of the check that lists the crash points.
 pub(crate) const CRASH_POINTS: &str = "crash_points";
@@ -385,6 +392,7 @@ mod tests {
             trace: None,
             assertions: None,
             operations: OperationCounts::default(),
+            episode: None,
             interrupted: None,
             signal,
             timing: Timing::default(),

@@ -11,6 +11,7 @@
 //! code names one only in a field of another released type, such as `PlanSpec::without`.
 #![allow(deprecated, reason = "this module defines the deprecated items")]
 
+mod additions;
 mod aliases;
 mod fault;
 mod functions;
@@ -22,7 +23,8 @@ mod schedule;
 use std::collections::BTreeSet;
 
 pub use self::{
-    aliases::*, fault::*, functions::*, injector::*, planner::*, proof::*, schedule::*,
+    additions::*, aliases::*, fault::*, functions::*, injector::*, planner::*, proof::*,
+    schedule::*,
 };
 use crate::{fault::DiskFaultKind, node::Node};
 

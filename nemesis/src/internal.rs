@@ -8,6 +8,11 @@ pub use crate::{
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
     disk::crash_points::CrashPoints,
     doctor::{choose_network, seccomp::choose_disks},
+    episode::{
+        Budget, Cluster, Demand, Episode, EpisodeRecord, FaultStatus, Halt, Limits, Now, Outage,
+        Packed, Round, RoundRecord, RoundStep, Subject, Theme, Traffic, estimate, pack, play,
+        possible_faults, unsurvivable,
+    },
     fault::{
         FaultAction, FaultKind,
         admin::injection::NOTHING_TO_SNAPSHOT,

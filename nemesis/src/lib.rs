@@ -30,6 +30,7 @@
 //! | [`fault`], [`schedule`] | faults and schedules as serializable data |
 //! | [`planner`] | a pure function from nemesis, cluster size, duration and seed to a schedule |
 //! | [`scenario`] | a pure interpreter for scripted steps: inject, wait, expect, heal |
+//! | `episode` | themes, the packer that turns them into rounds of steps, and their player |
 //! | [`injector`] | execution of a schedule |
 //! | [`doctor`] | probes of which faults this machine supports |
 //!
@@ -44,6 +45,7 @@ mod compat;
 mod crash_point;
 pub mod disk;
 pub mod doctor;
+mod episode;
 pub mod fault;
 pub mod grudge;
 pub mod injector;

@@ -31,17 +31,11 @@
 //! - Every fault heals before the main phase ends.
 
 pub mod atlas;
-mod background;
-mod commands;
-mod compound;
 mod declared;
-mod exposure;
 mod groups;
 #[doc(hidden)]
 pub mod internal;
-mod nearby;
 mod nemesis;
-mod opening;
 mod pace;
 mod queue;
 mod random;

@@ -25,7 +25,8 @@
 //! scenario. A failed `expect` is a finding about the target, and the scenario continues.
 
 mod condition;
-mod duration;
+pub(crate) mod duration;
+mod line;
 mod names;
 mod observation;
 pub(crate) mod play;
@@ -40,5 +41,9 @@ pub use self::play::{Action, End, Interpreter, StepEvent, StepStatus, Turn};
 pub use self::script::{Script, ScriptError, StepPair};
 pub use self::step::{Heal, Step, StepDraft, StepError, Workload};
 pub use self::template::{Template, TemplateError};
+pub(crate) use self::{
+    names::BoundNames,
+    template::{Bindings, Unbound, is_name},
+};
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{Act, Close, Play, Seen, Sight, StepWhat};

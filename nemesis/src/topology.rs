@@ -168,6 +168,16 @@ impl Topology {
         self.primary.is_none() && leading.any(|role| role.group == group && survives(role))
     }
 
+    /// Returns true if `group` is still available without any one of its nodes.
+    pub fn tolerates_a_failure(&self, group: &str) -> bool {
+        let survives = |role: &Role| {
+            let (nodes, needed) = self.quorum(role);
+            nodes.len() > needed.max(1)
+        };
+        let mut roles = self.roles.iter().filter(|role| role.group == group);
+        self.can_fail_over(group) || self.primary.is_none() && roles.all(survives)
+    }
+
     /// Returns the nodes that count toward the availability of `role`, and how many it needs.
     fn quorum(&self, role: &Role) -> (Vec<Node>, usize) {
         let own = || self.members(Some(&role.name));

@@ -73,6 +73,10 @@ const ADDITIONS_MAX: u32 = 128;
 struct Counter(Keys);
 
 impl Workload for Counter {
+    fn renew_keys(&self) {
+        self.0.renew();
+    }
+
     /// Generates two additions for each read, on average.
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut window = self.0.begin(seed, "counter", worker);

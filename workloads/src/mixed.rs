@@ -227,6 +227,8 @@ impl MixedWorkload {
             phases: phases.collect(),
             rng: seed::derive(seed, name, u64::from(worker)),
             streams,
+            parts: self.parts.clone(),
+            focus: None,
             done: 0,
             last: 0,
         }
@@ -248,6 +250,10 @@ impl MixedWorkload {
 }
 
 impl Workload for MixedWorkload {
+    fn renew_keys(&self) {
+        self.workloads.iter().for_each(|it| it.renew_keys());
+    }
+
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let workloads = self.workloads.iter();
         let streams = workloads.map(|workload| Some(workload.generator(seed, worker)));
@@ -330,6 +336,9 @@ impl Workload for MixedWorkload {
 struct MixedGenerator {
     rng: ChaCha8Rng,
     streams: Vec<Option<Box<dyn Generator>>>,
+    parts: Arc<[MixPart]>,
+    /// The weight of each stream, if only some are in use.
+    focus: Option<Vec<u32>>,
     /// The length of each phase in requests, and the weight of each stream in it.
     phases: Vec<(u64, Vec<u32>)>,
     done: u64,
@@ -349,6 +358,7 @@ impl MixedGenerator {
             is_match
         });
         let shares = &now.expect("the position is less than the cycle length").1;
+        let shares = self.focus.as_ref().unwrap_or(shares);
         let mut roll = self.rng.random_range(0..shares.iter().sum());
         let found = shares.iter().position(|share| {
             let is_match = roll < *share;
@@ -366,6 +376,12 @@ impl MixedGenerator {
 }
 
 impl Generator for MixedGenerator {
+    fn focus(&mut self, parts: &[WorkloadName]) {
+        let all = self.parts.iter().zip(&self.streams);
+        let is_used = all.map(|(part, stream)| stream.is_some() && parts.contains(&part.name));
+        self.focus = Some(is_used.map(u32::from).collect()).filter(|it: &Vec<u32>| it.contains(&1));
+    }
+
     fn next_request(&mut self) -> Request {
         self.choose_stream().next_request()
     }
@@ -542,15 +558,10 @@ mod tests {
     fn key_of_another_component_is_rejected() {
         let mixed = (SPEC.build)(crate::window::Windows::for_workers(2));
         let watched = |key| {
-            let events = history(&[
-                (1, Request::of("write", Key(key), 5), Some(Value::Null), ""),
-                (
-                    2,
-                    Request::of("watch", Key(key), Value::Null),
-                    Some(json!([5])),
-                    "final",
-                ),
-            ]);
+            let write = Request::of("write", Key(key), 5);
+            let watch = Request::of("watch", Key(key), Value::Null);
+            let watch = (2, watch, Some(json!([5])), "final");
+            let events = history(&[(1, write, Some(Value::Null), ""), watch]);
             let result = mixed.checks().into_iter();
             result
                 .map(|check| check.run(&events, &DEFAULT_BUDGET))

@@ -116,6 +116,10 @@ impl RegisterWorkload {
 }
 
 impl Workload for RegisterWorkload {
+    fn renew_keys(&self) {
+        self.0.renew();
+    }
+
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         Box::new(RegisterGenerator {
             next_step: steps_in(self.0.begin(seed, SPEC.name, worker), worker),

@@ -48,6 +48,10 @@ impl TransactionWorkload {
 }
 
 impl Workload for TransactionWorkload {
+    fn renew_keys(&self) {
+        self.keys.renew();
+    }
+
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let (write, mut values) = (self.write, unique_values(worker));
         let mut window = self.keys.begin(seed, write, worker);

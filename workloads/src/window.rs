@@ -111,6 +111,13 @@ impl Keys {
         }
     }
 
+    /// Replaces all keys that workers currently share.
+    pub(crate) fn renew(&self) {
+        for pool in locked(&self.pools).values().filter_map(Weak::upgrade) {
+            locked(&pool).renew();
+        }
+    }
+
     fn pool(&self, seed: u64) -> Arc<Mutex<KeyPool>> {
         let mut pools = locked(&self.pools);
         pools.retain(|_, pool| pool.strong_count() > 0);

@@ -87,6 +87,10 @@ pub trait Workload: Send + Sync {
     /// Returns the checks to run on the complete history.
     fn checks(&self) -> Vec<HistoryCheck>;
 
+    /// Moves all workers to keys that have not been used, if they share their keys.
+    #[doc(hidden)]
+    fn renew_keys(&self) {}
+
     /// Returns the checks after passing each through `replace`. A mix passes those of its
     /// components, before it restricts them to their events.
     #[doc(hidden)]
@@ -114,6 +118,10 @@ pub trait Generator: Send {
     fn final_requests(&mut self) -> Vec<Request> {
         Vec::new()
     }
+
+    /// Limits the next requests of a mix to those of its components `parts`, if it has any of them.
+    #[doc(hidden)]
+    fn focus(&mut self, _parts: &[crate::WorkloadName]) {}
 
     /// Advances the stream and describes the next request, for a dry run in which no outcomes are
     /// known.

@@ -35,9 +35,9 @@ pub(crate) struct MutantsArgs {
     /// The first seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) first_seed: u64,
-    /// Length of each run's fault phase
-    #[arg(long, value_name = "DURATION", default_value = "30s")]
-    pub(crate) time: Span,
+    /// Length of each run's fault phase [default: until its episodes have finished]
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) time: Option<Span>,
     /// Number of concurrent runs
     #[arg(
         long,

@@ -10,6 +10,7 @@ use ordeal_workloads::seed;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ pub(crate) struct Campaign {
     /// Workload names, or paths of workload files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) workloads: Vec<String>,
-    /// Nemesis names.
+    /// Names of nemeses or themes, or paths of theme files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) nemeses: Vec<String>,
     /// Seeded defects, one per run. `none` selects a run without a defect.
@@ -91,6 +92,12 @@ pub(crate) struct CaseEntry {
     pub(crate) workload: String,
     /// The name of the nemesis.
     pub(crate) nemesis: String,
+    /// The themes of the run's episodes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) themes: BTreeSet<String>,
+    /// For a run with episodes: each setting that seeds vary, and whether the run has it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) settings: BTreeMap<String, bool>,
 }
 
 impl CaseEntry {
@@ -130,7 +137,12 @@ impl Campaign {
         let targets = campaign.targets.iter_mut().chain(&mut campaign.run.target);
         let workloads = campaign.workloads.iter_mut();
         let workloads = workloads.chain(&mut campaign.run.workload);
-        for name in targets.chain(workloads).filter(|name| names::is_path(name)) {
+        let nemeses = campaign.nemeses.iter_mut().chain(&mut campaign.run.nemesis);
+        for name in targets
+            .chain(workloads)
+            .chain(nemeses)
+            .filter(|name| names::is_path(name))
+        {
             let path = absolute(&directory.join(&*name));
             *name = path.to_string_lossy().into_owned();
         }
@@ -139,7 +151,12 @@ impl Campaign {
 
     /// Returns true if the campaign's plans depend on other files: a plan, a target or a mix.
     pub(crate) fn refers_to_files(&self) -> bool {
-        let lists = self.targets.iter().chain(&self.workloads);
+        let lists = self
+            .targets
+            .iter()
+            .chain(&self.workloads)
+            .chain(&self.nemeses)
+            .chain(&self.run.nemesis);
         let mut names = lists.chain(&self.run.target).chain(&self.run.workload);
         self.plan.is_some() || names.any(|name| names::is_path(name))
     }
@@ -168,7 +185,7 @@ impl Campaign {
                 let made =
                     flags.and_then(|flags| plan::over(flags, file.clone(), targets, || seed));
                 let (plan, is_generated) = made.map_err(|error| invalid_run(&name, error))?;
-                cases.push(Case::new(plan, is_generated, &choice));
+                cases.push(Case::new(plan, is_generated, &choice, targets));
             }
         }
         deduplicate(cases)
@@ -272,7 +289,7 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 }
 
 impl Case {
-    fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>) -> Self {
+    fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>, targets: &Targets) -> Self {
         // A mix is named after its file.
         let is_built_in = plan.capabilities().has_built_in_operations;
         let mix = choice[1].filter(|name| names::is_path(name) && is_built_in);
@@ -287,7 +304,10 @@ impl Case {
         // Include `none` too, to distinguish the runs with and without a defect.
         parts.extend(choice[3].cloned());
         parts.push(plan.seed.to_string());
-        let text = plan.identity();
+        let (text, episodes) = (plan.identity(), plan.episodes.list());
+        let settings = episodes
+            .first()
+            .map(|_| plan.settings(&*plan.resolve_target(targets).target));
         Case {
             entry: CaseEntry {
                 case: parts.join("-"),
@@ -295,6 +315,8 @@ impl Case {
                 target,
                 workload,
                 nemesis,
+                themes: episodes.iter().map(|it| it.theme.clone()).collect(),
+                settings: settings.unwrap_or_default(),
             },
             plan,
             is_generated,

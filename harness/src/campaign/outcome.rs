@@ -3,7 +3,9 @@
 use super::matrix::CaseEntry;
 use crate::checks::unplanned_deaths;
 use crate::evidence::{Evidence, NodeDeath, StoredRun};
+use crate::facts::EpisodeCoverage;
 use crate::store::HistoryError;
+use crate::verdict::EPISODES;
 use crate::verdict::{AxisVerdict, EVENTS, Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Time;
@@ -12,6 +14,7 @@ use ordeal_nemesis::internal::FaultReport;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// The name of the check that reports nodes that exited unexpectedly.
@@ -43,6 +46,9 @@ pub(crate) struct CaseOutcome {
     /// Whether the run reached each of the target's log events and coverage assertions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) events: BTreeMap<String, bool>,
+    /// The themes of which a round counted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) themes: BTreeSet<String>,
 }
 
 /// A description of a run's problem without run-specific details. Runs are grouped by it.
@@ -79,6 +85,7 @@ impl CaseOutcome {
             took_ms: verdict.timing.main_ms,
             kept: None,
             events: reached_events(verdict),
+            themes: counted_themes(verdict),
         })
     }
 
@@ -98,6 +105,7 @@ impl CaseOutcome {
             took_ms: 0,
             kept: None,
             events: BTreeMap::new(),
+            themes: BTreeSet::new(),
         }
     }
 
@@ -140,6 +148,19 @@ impl CaseOutcome {
     pub(crate) fn run(&self) -> (&str, &str) {
         (&self.case, &self.plan)
     }
+}
+
+fn counted_themes(verdict: &Verdict) -> BTreeSet<String> {
+    let findings = verdict
+        .coverage
+        .findings
+        .iter()
+        .filter(|it| it.check == EPISODES);
+    let episodes = findings.filter_map(|it| it.details.get::<EpisodeCoverage>());
+    let counted = episodes
+        .flat_map(|it| it.episodes)
+        .filter(|it| it.counted > 0);
+    counted.map(|it| it.theme).collect()
 }
 
 fn reached_events(verdict: &Verdict) -> BTreeMap<String, bool> {

@@ -18,7 +18,7 @@ pub(crate) struct Parallelism {
     /// The lower bound.
     least: u16,
     /// The upper bound.
-    pub(super) most: u16,
+    pub(crate) most: u16,
 }
 
 impl Parallelism {

@@ -30,7 +30,7 @@ pub(crate) enum Reduction {
     Stop,
     /// Keep only the faults with these ids.
     Only(Vec<u32>),
-    /// Remove a range of faults, given as (count, first index).
+    /// Remove a range of faults or rounds, given as (count, first index).
     Without(usize, usize),
     /// Shorten the gaps between faults, and end the run soon after the last one.
     Earlier,
@@ -50,8 +50,8 @@ impl fmt::Display for Reduction {
             Reduction::Stop => f.write_str("stop at the first violation"),
             Reduction::Only(ids) if ids.len() == 1 => f.write_str("keep only the last fault"),
             Reduction::Only(ids) => write!(f, "keep only the last {} faults", ids.len()),
-            Reduction::Without(1, _) => f.write_str("remove 1 fault"),
-            Reduction::Without(count, _) => write!(f, "remove {count} faults"),
+            Reduction::Without(1, _) => f.write_str("remove 1 fault or round"),
+            Reduction::Without(count, _) => write!(f, "remove {count} faults or rounds"),
             Reduction::Earlier => f.write_str("shorten the gaps between faults"),
             Reduction::Shorter => f.write_str("halve the fault durations"),
             Reduction::NoExtraWorkers => f.write_str("remove the extra clients"),
@@ -74,7 +74,7 @@ impl Shrink {
     /// order.
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
-        let count = plan.schedule.faults.len();
+        let count = parts(&plan);
         let open = VecDeque::from([
             Reduction::Stop,
             Reduction::Only(last(1)),
@@ -156,7 +156,7 @@ impl Shrink {
     /// Enqueues the reduction to try after `one`. `is_held` is true if the plan that `one` produced
     /// still reproduced the violation.
     fn enqueue_next(&mut self, one: &Reduction, is_held: bool) {
-        let count = self.best().schedule.faults.len();
+        let count = parts(self.best());
         let next = match (one, is_held) {
             (Reduction::Only(_), true) => {
                 self.open.retain(|one| !matches!(one, Reduction::Only(_)));
@@ -179,11 +179,21 @@ impl Shrink {
     }
 }
 
+/// Returns the number of faults or rounds that can be removed from `plan`.
+fn parts(plan: &Plan) -> usize {
+    plan.schedule.faults.len() + plan.episodes.rounds()
+}
+
 /// Applies the reduction `one`. Returns `None` if it does not apply to `plan`.
 fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
     let mut plan = plan.clone();
-    let faults = &mut plan.schedule.faults;
+    let (rounds, faults) = (plan.episodes.rounds(), &mut plan.schedule.faults);
     match one {
+        Reduction::Without(size, _) if (1..=*size).contains(&rounds) => return None,
+        Reduction::Without(size, at) if rounds > 0 => {
+            plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
+                .ok()?;
+        }
         Reduction::Stop => plan.stop_on_violation = true,
         Reduction::Only(ids) => {
             faults.retain(|fault| ids.contains(&fault.id));
@@ -197,8 +207,8 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
             let end = (at + size).min(faults.len());
             drop(faults.drain((*at).min(end)..end));
         }
-        // A scenario determines its own duration.
-        Reduction::Earlier if plan.scenario.is_some() => return None,
+        // Steps determine their own duration.
+        Reduction::Earlier if plan.scenario.is_some() || rounds > 0 => return None,
         Reduction::Earlier => {
             let end = closer(faults);
             let time = Span::from_millis(end.max(BEFORE_MS) + AFTER_MS);

@@ -3,6 +3,7 @@
 
 use super::matrix::CaseEntry;
 use super::outcome::{CaseOutcome, Signature};
+use super::pairs::{self, SettingCoverage};
 use crate::verdict::Exit;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,8 @@ pub(crate) struct Summary {
     pub(crate) groups: Vec<Group>,
     /// The results per combination, in campaign order.
     pub(crate) rows: Vec<Combination>,
+    /// The themes that were tested with each setting that seeds vary.
+    pub(crate) settings: Vec<SettingCoverage>,
     /// Every finished run, in campaign order.
     pub(crate) runs: Vec<CaseOutcome>,
 }
@@ -77,6 +80,7 @@ impl Summary {
             planned: cases.len(),
             missing: 0,
             groups: groups(&runs),
+            settings: pairs::coverage(cases, &runs),
             rows,
             runs,
         }
@@ -145,10 +149,18 @@ pub(crate) mod tests {
 
     /// Returns six cases and the outcomes of five of them.
     pub(crate) fn sample() -> (Vec<CaseEntry>, Vec<CaseOutcome>) {
-        let campaign: Campaign =
-            toml::from_str("seeds = 3\nworkloads = [\"register\", \"set\"]").unwrap();
+        // A fault duration keeps the cases independent of the built-in themes.
+        let campaign = "seeds = 3\nworkloads = ['register', 'set']\nrun.fault_duration = '1s'";
+        let campaign: Campaign = toml::from_str(campaign).unwrap();
         let cases = campaign.cases(&Targets::default()).unwrap();
-        let cases: Vec<CaseEntry> = cases.into_iter().map(|case| case.entry).collect();
+        let mut cases: Vec<CaseEntry> = cases.into_iter().map(|case| case.entry).collect();
+        for (case, chosen) in cases.iter_mut().zip(["--a", "--b"]) {
+            case.settings = ["--a", "--b", "--c"]
+                .map(|it| (it.into(), it == chosen))
+                .into();
+            case.themes.insert("blackout".into());
+        }
+        cases[1].themes.insert("leader-churn".into());
         let signature = |axis: &str, kind: &str| {
             Some(Signature {
                 axis: axis.into(),
@@ -173,6 +185,7 @@ pub(crate) mod tests {
                 operations: 100,
                 took_ms,
                 events: BTreeMap::new(),
+                themes: ["blackout".into()].into(),
                 kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
             };
         let outcomes = cases.iter().zip(ends).map(outcome).collect();

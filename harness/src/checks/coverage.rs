@@ -4,9 +4,10 @@
 mod activity;
 mod crash_points;
 mod majority;
-mod rate;
 mod request;
+mod rounds;
 mod service;
+mod tally;
 mod timing;
 
 use crate::custom::OperationKinds;
@@ -21,7 +22,6 @@ use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
-use rate::{RATE, RequestRate};
 use request::TimedRequest;
 use serde_json::json;
 use service::ServiceCoverage;
@@ -34,7 +34,6 @@ pub(super) struct Coverage<'a> {
     workload: &'a dyn Workload,
     kinds: OperationKinds,
     pub(super) service: ServiceCoverage<'a>,
-    request_rate: RequestRate,
     activity: Activity<'a>,
 }
 
@@ -44,8 +43,7 @@ impl<'a> Coverage<'a> {
             evidence,
             workload,
             kinds: evidence.plan.kinds(),
-            service: ServiceCoverage::new(evidence, &workload.kinds()),
-            request_rate: RequestRate::new(evidence),
+            service: ServiceCoverage::new(evidence, workload.kinds().into_iter().collect()),
             activity: Activity::new(evidence),
         }
     }
@@ -57,8 +55,6 @@ impl<'a> Coverage<'a> {
         let worker = operation.invocation.process.0 % plan.process_stride();
         if worker < u64::from(plan.workers()) {
             let request = TimedRequest::of(operation, end, &self.kinds);
-            let index = usize::try_from(worker).expect("the number of workers is limited");
-            self.request_rate.record(index, &request);
             self.activity.record(&operation.invocation);
             // A timeout of a short-timeout client does not show that the cluster is unavailable.
             if request.is_ok || !plan.has_short_timeout(worker) {
@@ -74,7 +70,6 @@ impl<'a> Coverage<'a> {
             &record.faults,
             record.interrupted.is_some(),
             record.unhealed(),
-            evidence.plan.admin_commands,
             &Unreached::of(evidence),
         )
     }
@@ -96,8 +91,8 @@ impl<'a> Coverage<'a> {
         Some(Finding::new("triggers", Validity::Unknown, &facts))
     }
 
-    pub(super) fn rate(&self) -> Option<Finding> {
-        self.request_rate.finding(self.evidence)
+    pub(super) fn episodes(&self) -> Finding {
+        rounds::finding(self.evidence, &self.service)
     }
 
     pub(super) fn activity(&self) -> Option<Finding> {
@@ -114,31 +109,23 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// Combines the coverage findings. The summary omits measurements, and mentions a missed rate even
-/// if another finding is worse.
+/// Combines the coverage findings. The summary omits measurements.
 pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
     let is_measurement = |it: &Finding| [MESSAGES, STABILITY].contains(&&*it.check);
     let (measurements, findings): (Vec<_>, _) = findings.into_iter().partition(is_measurement);
     let mut axis = AxisVerdict::of(findings);
-    let rate = axis.findings.iter().find(|it| it.check == RATE);
-    if let Some(rate) = rate.filter(|rate| rate.validity != axis.validity) {
-        axis.summary = format!("{}; {}", axis.summary, rate.details);
-    }
     axis.findings.extend(measurements);
     axis
 }
 
-/// Checks that every planned fault class has a confirmed fault, and that all faults were healed.
+/// Checks that every required fault class has a confirmed fault, and that all faults were healed.
 ///
 /// An `unhealed` fault invalidates coverage, because it overlapped every later fault and so the run
-/// did not follow its plan. If `has_admin_commands`, the planner added admin commands between the
-/// faults. Their classes need no confirmation as long as some other fault was confirmed, and
-/// neither do the optional classes of `unreached`.
+/// did not follow its plan.
 fn check_faults(
     records: &[FaultReport],
     interrupted: bool,
     unhealed: Option<Unhealed>,
-    has_admin_commands: bool,
     unreached: &Unreached,
 ) -> Finding {
     let mut classes: BTreeMap<FaultKind, ClassCount> = BTreeMap::new();
@@ -153,10 +140,7 @@ fn check_faults(
         }
     }
     let is_any_confirmed = classes.values().any(|count| count.confirmed > 0);
-    let is_optional = |class: FaultKind| {
-        let is_extra = has_admin_commands && class.uses_admin_commands();
-        is_any_confirmed && (is_extra || unreached.optional.contains(&class))
-    };
+    let is_optional = |class| is_any_confirmed && unreached.optional.contains(&class);
     let missing: Vec<FaultKind> = classes
         .iter()
         .filter(|(class, count)| count.confirmed == 0 && !is_optional(**class))
@@ -223,20 +207,8 @@ pub(super) mod tests {
     use std::path::Path;
 
     /// Checks the faults of a run that reached all of them.
-    fn check_faults(
-        records: &[FaultReport],
-        interrupted: bool,
-        unhealed: Option<Unhealed>,
-        has_admin_commands: bool,
-    ) -> Finding {
-        let unreached = Unreached::default();
-        super::check_faults(
-            records,
-            interrupted,
-            unhealed,
-            has_admin_commands,
-            &unreached,
-        )
+    fn check_faults(all: &[FaultReport], interrupted: bool, unhealed: Option<Unhealed>) -> Finding {
+        super::check_faults(all, interrupted, unhealed, &Unreached::default())
     }
 
     /// Returns the record of a confirmed fault in a cluster of at most five nodes.
@@ -277,24 +249,29 @@ pub(super) mod tests {
             ..confirmed.clone()
         };
         let kill = record("kill n1", (1, 9));
-        let finding = check_faults(&[ineffective.clone(), kill.clone()], false, None, false);
+        let finding = check_faults(&[ineffective.clone(), kill.clone()], false, None);
         assert_eq!(finding.validity, Validity::Invalid);
         assert_eq!(finding.details["missing"], json!(["partition"]));
         assert_eq!(finding.anomalies[0].kind, "fault_without_effect");
-        let interrupted = check_faults(&[ineffective], true, None, false);
+        let interrupted = check_faults(&[ineffective], true, None);
         assert_eq!(interrupted.validity, Validity::Unknown);
-        let complete = check_faults(&[kill, confirmed], false, None, false);
+        let complete = check_faults(&[kill, confirmed], false, None);
         assert_eq!(complete.validity, Validity::Valid);
     }
 
     #[test]
-    fn admin_commands_between_faults_need_no_confirmation() {
+    fn optional_class_needs_another_confirmed_fault() {
         let rejected = FaultReport {
             effect: FaultEffect::NoEffect("n2 rejected the command".into()),
             ..record("campaign n2", (1, 9))
         };
-        let both = [rejected.clone(), record("kill n1", (1, 9))];
-        let finding = check_faults(&both, false, None, true);
+        let both = [rejected, record("kill n1", (1, 9))];
+        let unreached = Unreached {
+            optional: [FaultKind::Admin].into(),
+            ..Unreached::default()
+        };
+        let check = |records| super::check_faults(records, false, None, &unreached);
+        let finding = check(&both[..]);
         assert_eq!(finding.validity, Validity::Valid);
         let classes = json!({
             "kill": { "planned": 1, "confirmed": 1 },
@@ -302,10 +279,7 @@ pub(super) mod tests {
         });
         assert_eq!(finding.details["classes"], classes);
         assert_eq!(finding.anomalies.len(), 1);
-        let validity =
-            |records: &[FaultReport], between| check_faults(records, false, None, between).validity;
-        assert_eq!(validity(&both, false), Validity::Invalid);
-        assert_eq!(validity(&[rejected], true), Validity::Invalid);
+        assert_eq!(check(&both[..1]).validity, Validity::Invalid);
     }
 
     #[test]
@@ -314,13 +288,13 @@ pub(super) mod tests {
             healed: false,
             ..record("kill n1", (1, 9))
         };
-        let finding = check_faults(&[stuck], false, None, false);
+        let finding = check_faults(&[stuck], false, None);
         assert_eq!(finding.validity, Validity::Invalid);
         let faults = json!([{ "id": 1, "fault": "kill n1" }]);
         assert_eq!(finding.details["unhealed"]["faults"], faults);
         assert_eq!(finding.anomalies[0].kind, "fault_not_healed");
         assert_eq!(finding.anomalies[0].faults, [1]);
-        let unidentified = check_faults(&[], false, Some(Unhealed::default()), false);
+        let unidentified = check_faults(&[], false, Some(Unhealed::default()));
         assert_eq!(unidentified.validity, Validity::Invalid);
     }
 

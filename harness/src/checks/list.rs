@@ -54,6 +54,7 @@ pub(super) const CHECKS: &[Check] = &[
     (Progress,    "groups",           always,            Maybe(progress::groups)),
     (Progress,    "unplanned_deaths", always,            Maybe(progress::deaths)),
     (Progress,    "failed_fsyncs",    always,            Maybe(progress::crash_cause)),
+    (Progress,    "outages",          has_episodes,      Maybe(super::episodes::outages)),
     (Progress,    "expectations",     has_scenario,      Maybe(steps::expectations)),
     (Progress,    "availability",     is_measured,       Maybe(availability)),
     (Progress,    "recovery",         needs_only_polls,  Maybe(test_commands::nodes_up)),
@@ -63,7 +64,7 @@ pub(super) const CHECKS: &[Check] = &[
     (Coverage,    "failover",         must_fail_over,    Maybe(|it| it.coverage.failover())),
     (Coverage,    "scenario",         has_scenario,      Maybe(steps::completion)),
     (Coverage,    "triggers",         has_scenario,      Maybe(|it| it.coverage.triggers())),
-    (Coverage,    "rate",             has_history,       Maybe(|it| it.coverage.rate())),
+    (Coverage,    "episodes",         has_episodes,      One(|it| it.coverage.episodes())),
     (Coverage,    "activity",         has_history,       Maybe(|it| it.coverage.activity())),
     (Coverage,    "events",           always,            Maybe(assertions::reached)),
     (Coverage,    "crash_points",     always,            Maybe(|it| it.coverage.crash_points())),
@@ -136,6 +137,10 @@ fn needs_only_polls(survey: &Survey<'_>) -> bool {
     !needs_probe(survey)
 }
 
+fn has_episodes(survey: &Survey<'_>) -> bool {
+    !survey.evidence.plan.episodes.is_empty()
+}
+
 fn has_scenario(survey: &Survey<'_>) -> bool {
     survey.evidence.plan.scenario.is_some()
 }
@@ -143,7 +148,10 @@ fn has_scenario(survey: &Survey<'_>) -> bool {
 /// Returns true if a schedule ran to its end on a cluster that can be seen to replace its leader.
 fn must_fail_over(survey: &Survey<'_>) -> bool {
     let (plan, record) = (&survey.evidence.plan, &survey.evidence.record);
-    !has_scenario(survey) && record.interrupted.is_none() && plan.has_visible_failover()
+    !has_scenario(survey)
+        && !has_episodes(survey)
+        && record.interrupted.is_none()
+        && plan.has_visible_failover()
 }
 
 fn is_measured(survey: &Survey<'_>) -> bool {

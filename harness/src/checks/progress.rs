@@ -9,6 +9,7 @@ use crate::facts::{Crashes, NodeCrash, Overload, StalledGroups};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::internal::Halt;
 use std::time::Duration;
 
 /// Checks that every node served the probe in time.
@@ -21,9 +22,16 @@ fn overload(evidence: &Evidence) -> Option<Overload> {
 }
 
 /// Returns the overload that can explain a missed recovery `bound`. It explains no outage that
-/// lasted until the nodes had had the bound's worth of CPU time.
+/// lasted until the nodes had had the bound's worth of CPU time, as the wait after an episode does.
 fn excusing_overload(record: &RunRecord, bound: Duration) -> Option<Overload> {
     let (load, at) = (&record.machine_load, &record.phases);
+    if record
+        .episodes
+        .last()
+        .is_some_and(|it| it.halt == Some(Halt::Unrecovered))
+    {
+        return None;
+    }
     let Some(start) = record.extended_probe_start else {
         return load.overload(at.last_heal, at.recovered);
     };

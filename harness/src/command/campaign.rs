@@ -1,5 +1,7 @@
 //! `ordeal campaign` and `ordeal run --runs`: executes many runs and summarizes them.
 
+mod search;
+
 use super::approval::{self, Commands, Origin};
 use super::report::regenerate;
 use super::run::fresh_seed;
@@ -84,8 +86,8 @@ fn admitted_cases(
     Ok(all)
 }
 
-/// If the last release started the campaign in `directory`, gives its runs the default workload and
-/// faults that they had then, so that finished runs are recognized.
+/// If the last release started the campaign in `directory`, gives its runs the default workload
+/// that they had then, so that finished runs are recognized.
 fn keep_released_plans(
     directory: &Path,
     campaign: &Campaign,
@@ -104,7 +106,9 @@ fn keep_released_plans(
     released.run.has_released_defaults = true;
     let released = released.cases(targets).unwrap_or_default();
     for ((case, released), stored) in cases.iter_mut().zip(released).zip(stored) {
-        if released.entry == stored {
+        if released.entry == stored
+            || stored.case != case.entry.case && stored.case == released.entry.case
+        {
             *case = released;
         }
     }
@@ -121,10 +125,13 @@ fn selected_shard(options: &CampaignOptions) -> Result<Shard, Failure> {
     }
 }
 
-/// Executes the run that `args` describes with `runs` consecutive seeds.
-pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit, Failure> {
-    let shard = selected_shard(&args.campaign)?;
-    let campaign = with_seeds(args, runs, shard)?;
+/// Executes the run that `args` describes with consecutive seeds: `--runs` of them, or else as many
+/// as fit into `--budget`.
+pub(crate) fn many(args: &RunArgs, targets: &Targets) -> Result<Exit, Failure> {
+    let shard = args
+        .runs
+        .map_or(Ok(Shard::ALL), |_| selected_shard(&args.campaign))?;
+    let campaign = with_seeds(args, args.runs.unwrap_or(1), shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
     let directory = args.results.join(name);
     let mut all = admitted_cases(
@@ -134,13 +141,16 @@ pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit,
         args.allow_faults,
         targets,
     )?;
+    if let (None, Some(budget)) = (args.runs, args.campaign.budget) {
+        return search::search(campaign, &directory, (&args.campaign, budget), targets);
+    }
     keep_released_plans(&directory, &campaign, targets, &mut all);
     run_campaign(&campaign, all, &directory, &args.campaign, shard)
 }
 
 fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Failure> {
     if args.dry_run {
-        let why = "--runs cannot be combined with --dry-run";
+        let why = "--runs and --budget cannot be combined with --dry-run";
         return Err(Failure::usage(why));
     }
     let file = args.plan.as_deref().map(plan::read).transpose();
@@ -174,7 +184,7 @@ struct CampaignRunner<'a> {
     directory: &'a Path,
     pool: RunPool,
     journal: Journal<CaseOutcome>,
-    /// The number of runs in this shard, and the number that have finished.
+    /// The number of runs in this shard (0 without a limit), and the number that have finished.
     count: Mutex<(usize, usize)>,
     stop_at_first: bool,
 }
@@ -190,17 +200,22 @@ fn run_campaign(
     let _held = campaign::claim(directory)?;
     let directory = &directory.canonicalize().map_err(writing(directory))?;
     keep_stored_identities(directory, campaign, &mut all);
-    write_manifest(directory, campaign, &all).map_err(writing(directory))?;
+    let listed = Vec::from_iter(all.iter().map(|case| case.entry.clone()));
+    write_manifest(directory, campaign, &listed).map_err(writing(directory))?;
     let needs_flag = all.iter().any(|case| case.plan.has_external_faults());
     let flag = if needs_flag { " --allow-faults" } else { "" };
     let places = all.into_iter().enumerate();
     let own = places.filter(|(index, _)| shard.has(*index));
     let own: Vec<Case> = own.map(|(_, case)| case).collect();
     let entries: Vec<CaseEntry> = own.iter().map(|case| case.entry.clone()).collect();
-    let journal = Journal::open(directory.join(JOURNAL)).map_err(writing(directory))?;
-    let open = open_cases(own, &journal.done());
     let budget = options.budget.or(campaign.budget);
     let until = budget.and_then(|budget| started.checked_add(budget.0));
+    let runner = CampaignRunner::new(
+        directory,
+        until,
+        options.stop_at_first || campaign.stop_at_first,
+    )?;
+    let open = open_cases(own, &runner.journal.done());
     let (planned, left) = (entries.len(), open.len());
     print_error_line(format_args!(
         "ordeal: {planned} runs in shard {shard}, {} already finished\nordeal: to resume after \
@@ -208,13 +223,7 @@ fn run_campaign(
         planned - left,
         resume_command(directory, options, shard)
     ));
-    let runner = CampaignRunner {
-        directory,
-        pool: RunPool::new(until),
-        journal,
-        count: Mutex::new((planned, planned - left)),
-        stop_at_first: options.stop_at_first || campaign.stop_at_first,
-    };
+    *runner.count.lock() = (planned, planned - left);
     let parallelism = Parallelism::new(options.jobs.or(campaign.jobs));
     let work = || runner.pool.work(open, parallelism, |one| runner.run(one));
     let worked = runner.pool.listening(work).map_err(writing(directory))?;
@@ -268,12 +277,14 @@ fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
 fn keep_stored_identities(directory: &Path, campaign: &Campaign, cases: &mut [Case]) {
     let is_unchanged = confined::inside(directory, FILE)
         .is_ok_and(|file| Campaign::read(&file).is_ok_and(|stored| stored == *campaign));
-    if !is_unchanged || campaign.refers_to_files() {
+    if !is_unchanged {
         return;
     }
     let stored: Vec<CaseEntry> = campaign::lines(&directory.join(CASES)).unwrap_or_default();
     for (case, stored) in cases.iter_mut().zip(stored) {
-        if case.entry.case == stored.case {
+        // The plan of a release without episodes cannot be generated again, to compare its hash.
+        let is_released = stored.themes.is_empty() && !case.entry.themes.is_empty();
+        if case.entry.case == stored.case && (is_released || !campaign.refers_to_files()) {
             case.entry = stored;
         }
     }
@@ -281,10 +292,9 @@ fn keep_stored_identities(directory: &Path, campaign: &Campaign, cases: &mut [Ca
 
 /// Writes the campaign file and the list of runs to `directory`. Removes the list of skipped runs,
 /// so that they count as missing if this process is killed.
-fn write_manifest(directory: &Path, campaign: &Campaign, all: &[Case]) -> io::Result<()> {
+fn write_manifest(directory: &Path, campaign: &Campaign, entries: &[CaseEntry]) -> io::Result<()> {
     confined::remove(&directory.join(SKIPPED))?;
     confined::replace(&directory.join(FILE), campaign.to_toml())?;
-    let entries = all.iter().map(|case| &case.entry);
     confined::replace(&directory.join(CASES), campaign::to_lines(entries))
 }
 
@@ -328,7 +338,22 @@ pub(super) fn publish(
     }
 }
 
-impl CampaignRunner<'_> {
+impl<'a> CampaignRunner<'a> {
+    /// Opens the journal in `directory`. No run starts after `until`.
+    fn new(
+        directory: &'a Path,
+        until: Option<Instant>,
+        stop_at_first: bool,
+    ) -> Result<Self, Failure> {
+        Ok(CampaignRunner {
+            directory,
+            pool: RunPool::new(until),
+            journal: Journal::open(directory.join(JOURNAL)).map_err(writing(directory))?,
+            count: Mutex::default(),
+            stop_at_first,
+        })
+    }
+
     /// Executes one run and records its outcome. The directory of a valid run is deleted.
     fn run(
         &self,
@@ -467,7 +492,7 @@ mod tests {
         let original = parse("seeds = 1\ntargets = ['etcd']");
         let mut stored = original.cases(&Targets::default()).unwrap();
         stored[0].entry.plan = "from an older version".into();
-        write_manifest(directory.path(), &original, &stored).unwrap();
+        write_manifest(directory.path(), &original, &[stored[0].entry.clone()]).unwrap();
         let is_kept = |campaign: &Campaign| {
             let mut cases = campaign.cases(&Targets::default()).unwrap();
             keep_stored_identities(directory.path(), campaign, &mut cases);

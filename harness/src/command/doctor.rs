@@ -47,7 +47,7 @@ pub(crate) fn doctor() -> Exit {
 /// # Errors
 /// The reason why a default run would be rejected.
 fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
-    let plan = Draft::default().validate(&Targets::default(), || 0);
+    let plan = Draft::default().validate(&Targets::default(), || 2);
     let mut plan = plan.map_err(|error| error.to_string())?;
     let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
@@ -62,7 +62,7 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
     {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
         let is_regenerated = plan
-            .exclude_unavailable(&missing)
+            .exclude_unavailable(&missing, &crate::target::Raft)
             .map_err(|error| error.to_string())?;
         if !is_regenerated || missing.is_empty() {
             return Err(format!("it needs {class} faults, which failed above"));
@@ -183,9 +183,8 @@ mod tests {
             default_run(&rows)
         };
         assert_eq!(here(&[]), Ok(Vec::new()));
-        // This plan has no clock fault, so only the memory limit is omitted.
-        let missing = [FaultClass::Clock, FaultClass::Memory];
-        assert_eq!(here(&missing), Ok(vec![FaultClass::Memory]));
+        let missing = [FaultClass::Memory, FaultClass::Clock];
+        assert_eq!(here(&missing), Ok(missing.into()));
         let disks = [FaultClass::PowerLoss, FaultClass::Disk, FaultClass::Damage];
         let omitted = here(&disks).unwrap();
         assert!(omitted.contains(&FaultClass::PowerLoss) && omitted.contains(&FaultClass::Disk));

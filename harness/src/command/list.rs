@@ -11,9 +11,10 @@ use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::WorkloadName;
 use std::fmt::Display;
 
-/// Prints every name that the other commands accept, with a summary of each.
-pub(crate) fn list(targets: &Targets) -> Exit {
-    exit_after_printing(print(&all(targets)), Exit::Valid)
+/// Prints the file of a `theme`, or else every name that the other commands accept, with a summary.
+pub(crate) fn list(theme: Option<&str>, targets: &Targets) -> Exit {
+    let text = theme.map_or_else(|| all(targets), str::to_owned);
+    exit_after_printing(print(&text), Exit::Valid)
 }
 
 fn all(targets: &Targets) -> String {
@@ -40,6 +41,10 @@ fn all(targets: &Targets) -> String {
         "nemeses",
         nemeses.into_iter().chain([("crash-points", sweep)]),
     );
+    let themes = plan::built_in_themes()
+        .into_iter()
+        .map(|it| (it.name, it.summary));
+    out += &section("themes (`ordeal list NAME` prints one)", themes);
     out += &section("scenarios", plan::summaries());
     for target in targets.iter() {
         let commands = target.orders(&[]).into_iter();

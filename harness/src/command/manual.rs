@@ -44,9 +44,12 @@ impl NameCompletions<'_> {
     fn shown(&self, command: &Command) -> Command {
         let args = command.get_arguments().filter(|arg| !arg.is_hide_set());
         let parts = command.get_subcommands().filter(|part| !part.is_hide_set());
+        // Visible flags require this group. The others may contain hidden flags.
+        let groups = command.get_groups().filter(|it| it.get_id() == "many");
         Command::new(command.get_name().to_owned())
             .about(command.get_about().cloned().unwrap_or_default())
             .args(args.map(|arg| self.named(command, arg)))
+            .groups(groups.cloned())
             .subcommands(parts.map(|part| self.shown(part)))
     }
 
@@ -54,7 +57,7 @@ impl NameCompletions<'_> {
         let is_scenario = command.get_name() == "scenario";
         let names: Vec<String> = match arg.get_id().as_str() {
             "workload" => owned(names::workloads()),
-            "nemesis" => owned(names::nemeses()),
+            "nemesis" => owned(names::nemeses().chain(plan::THEMES.iter().map(|it| it.0))),
             "defects" => {
                 let defects = self.targets.iter().flat_map(|target| target.defects());
                 owned(defects.map(|(name, _)| name))

@@ -18,6 +18,7 @@ use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
 use crate::plan::{self, Draft};
+use crate::span::Span;
 use crate::target::{DefectNotes, Raft, Target as _, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
@@ -37,7 +38,7 @@ struct MutantOutcome {
     /// Whether the nodes' trace was off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     black_box: bool,
-    /// The planned length of the main phase, in milliseconds.
+    /// The planned length of the main phase in milliseconds, or 0 if it was not set.
     time_ms: u64,
     /// The exit code of the run.
     exit: u8,
@@ -187,7 +188,7 @@ fn measure(
     let runner = MutantRunner {
         args,
         targets,
-        time_ms: args.time.as_millis(),
+        time_ms: args.time.map_or(0, Span::as_millis),
         directory,
         pool: RunPool::new(None),
         journal: Journal::open(path.clone()).map_err(Failure::writing(&path))?,
@@ -245,7 +246,7 @@ impl MutantRunner<'_> {
     fn plan(&self, run: &MutantRun) -> Result<(String, bool), Failure> {
         let draft = Draft {
             target: Some(self.args.target.clone()),
-            time: Some(self.args.time),
+            time: self.args.time,
             seed: Some(run.seed),
             stop_on_violation: Some(true),
             ..Draft::default()

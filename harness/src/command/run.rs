@@ -76,10 +76,10 @@ pub(crate) fn scenario(
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
 ) -> Exit {
-    if args.run.runs.is_some() {
+    if args.run.runs.is_some() || args.run.campaign.budget.is_some() {
         print_error_line(
-            "ordeal: `ordeal scenario` does not support --runs; pass the scenario file to \
-             `ordeal run`",
+            "ordeal: `ordeal scenario` does not support --runs or --budget; pass the scenario \
+             file to `ordeal run`",
         );
         return Exit::Usage;
     }
@@ -152,7 +152,7 @@ fn attempt(
         approval::approve_stored(setting.directory.path());
     }
     plan.plan.custom.iter().try_for_each(custom::try_programs)?;
-    setting.rerun = rerun(args, &plan.plan);
+    (setting.rerun, setting.is_verbose) = (rerun(args, &plan.plan), args.verbose);
     let path = setting.directory.path().display();
     print_error_line(format_args!(
         "ordeal {}\n{plan}  results   {path}\n",
@@ -232,12 +232,13 @@ fn make_scripted_plan(
     Ok((plan, is_generated, origin))
 }
 
-/// Returns a random seed of at most six digits, which is easy to read and retype.
+/// Returns a random seed of at most six digits, which is easy to read and retype. It is no
+/// multiple of 3, because those seeds select unusual cluster sizes.
 pub(super) fn fresh_seed() -> u64 {
     let seed = SysRng
         .try_next_u32()
         .expect("the kernel provides random numbers");
-    u64::from(seed % 1_000_000)
+    u64::from(seed % 333_333 * 3 + 1 + (seed >> 31))
 }
 
 /// Returns an error if the generator of a custom `workload` has failed.
@@ -250,7 +251,7 @@ fn workload_error(workload: &dyn Workload) -> Result<(), CustomError> {
 fn dry_run(plan: &Plan, is_generated: bool, workload: &dyn Workload, operations: u32) -> String {
     if is_generated && plan.nemesis.is_combined() && plan.capabilities().needs_sandbox {
         print_error_line(format_args!(
-            "ordeal: this schedule uses every fault class of {}; a real run generates a new one \
+            "ordeal: this plan uses every fault class of {}; a real run generates a new one \
              without any class that this machine does not support (see `ordeal doctor`)",
             plan.nemesis
         ));

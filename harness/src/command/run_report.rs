@@ -31,7 +31,14 @@ pub(crate) fn publish(
     with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
         dir.sparsify_node_data();
-        let stored = store(dir, view);
+        let alone = verdict
+            .episode
+            .as_ref()
+            .and_then(|it| evidence.plan.with_only_episode(it.number));
+        let alone = alone.map_or(Ok(()), |plan| {
+            dir.write("episode.toml", plan.to_toml().as_bytes())
+        });
+        let stored = store(dir, view).and(alone);
         if stored.is_ok() && verdict.exit() == Exit::Valid && !keep_data {
             dir.remove_node_data()?;
         }

@@ -10,6 +10,7 @@ use crate::run::{
     RunSetting, SandboxSite, Site,
 };
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
+use crate::target::Target;
 use crate::target::Targets;
 use ordeal_nemesis::doctor::Row;
 use ordeal_nemesis::internal::{choose_disks, choose_network};
@@ -56,7 +57,8 @@ pub(super) fn set_up(
         outer = ProcessIdentity::of(std::process::id());
         let sandbox = enter().map_err(Failure::harness)?;
         let (network, disks);
-        (network, disks, backends) = select_backends(&mut plan, is_generated, &sandbox)?;
+        (network, disks, backends) =
+            select_backends(&mut plan, is_generated.then_some(&*parts.target), &sandbox)?;
         Box::new(SandboxSite {
             sandbox,
             network,
@@ -84,6 +86,7 @@ pub(super) fn set_up(
         interrupt: Interrupt::default(),
         violation: FirstViolation::default(),
         rerun: Rerun::default(),
+        is_verbose: false,
     };
     Ok((resolved, setting))
 }
@@ -97,11 +100,11 @@ fn record_processes(directory: &RunDirectory, outer: ProcessIdentity) -> Result<
 }
 
 /// Probes the fault backends that `plan` needs, and returns the selected network and disk backends.
-/// If a generated schedule uses an unavailable fault class, generates a new schedule without
-/// that class.
+/// If the faults were `generated_for` a target and one of their classes is unavailable, generates
+/// new ones without that class.
 fn select_backends(
     plan: &mut Plan,
-    is_generated: bool,
+    generated_for: Option<&dyn Target>,
     sandbox: &Sandbox,
 ) -> Result<(Backend, Option<DiskKind>, BackendChoices), Failure> {
     loop {
@@ -130,7 +133,8 @@ fn select_backends(
             };
             return Ok((network.backend, kind, choices));
         }
-        if !is_generated || !plan.exclude_unavailable(&missing)? {
+        let excluded = generated_for.map(|target| plan.exclude_unavailable(&missing, target));
+        if excluded.transpose()? != Some(true) {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
             return Err(Failure::usage(format!(
                 "this machine does not support all faults in the plan (see `ordeal doctor`):\n{}",

@@ -109,6 +109,18 @@ impl MachineLoad {
         }
     }
 
+    /// Returns the share of their runnable time in which threads had a CPU in the latest sample. It
+    /// has a floor, so that a deadline that follows it still passes.
+    pub(crate) fn cpu_share(&self) -> f64 {
+        let latest = self.accounts.last().map(|sample| sample.cpu_time);
+        let CpuTime { ran, waited } = latest.unwrap_or_default();
+        if waited.is_zero() {
+            1.0
+        } else {
+            ran.div_duration_f64(ran + waited).max(0.1)
+        }
+    }
+
     /// Returns the load between `from` and `to`, scaled so that 1.0 is the threshold of overload.
     pub(crate) fn load_ratio(&self, from: Time, to: Time) -> f64 {
         let share = |part: Duration, limit: f64| {

@@ -7,6 +7,7 @@ use crate::facts::{
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::EpisodeRecord;
 use ordeal_nemesis::internal::{CrashPoint, FaultReport};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
@@ -33,6 +34,9 @@ pub(crate) struct RunRecord {
     pub(crate) phases: Milestones,
     /// The outcome of each planned fault.
     pub(crate) faults: Vec<FaultReport>,
+    /// The episodes that began, in order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) episodes: Vec<EpisodeRecord>,
     /// The ids of the faults for which no time was left after waiting for the system.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unstarted: Vec<u32>,

@@ -1,6 +1,6 @@
 //! The facts of the coverage checks, which establish that a run exercised the system as planned.
 
-use super::{FailedStep, FaultRef, Overload, Unhealed};
+use super::{FailedStep, FaultRef, Unhealed};
 use ordeal_nemesis::internal::{FaultEffect, FaultKind};
 use ordeal_workloads::Kind;
 use serde::{Deserialize, Serialize};
@@ -115,10 +115,6 @@ pub(crate) enum ServiceOutcome {
         shortfalls: Vec<Shortfall>,
         period: Period,
     },
-    /// Fewer than `required` operations succeeded during faults, or after an outage.
-    TooFewUnderFaults {
-        required: u64,
-    },
 }
 
 /// A kind of operation with too few successes.
@@ -145,30 +141,6 @@ pub(crate) enum Period {
     AfterOutage {
         faults: Vec<FaultRef>,
     },
-}
-
-/// The result of the `rate` check, which is reported only if clients fell short of the planned
-/// rate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct MissedRate {
-    pub(crate) planned_per_s: u32,
-    pub(crate) achieved_per_s: u64,
-    #[serde(flatten)]
-    pub(crate) cause: RateCause,
-}
-
-/// The reason that clients fell short of the planned request rate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(tag = "type", rename_all = "snake_case")]
-pub(crate) enum RateCause {
-    /// Clients waited for responses during faults, which is expected.
-    BlockedByFaults,
-    Overloaded {
-        overload: Overload,
-        suggested_per_s: u64,
-    },
-    /// Responses were too slow for the rate, even outside faults.
-    SlowResponses { median_latency_ms: u64 },
 }
 
 /// The result of the `activity` check: the leader changes and other events that a run caused.

@@ -22,8 +22,6 @@ pub(crate) struct Capabilities {
     pub(crate) has_cas: bool,
     /// Whether the target can delete a key.
     pub(crate) has_deletes: bool,
-    /// Whether the clients must reach the planned rate. Otherwise it is only an upper limit.
-    pub(crate) must_reach_rate: bool,
     /// Whether requests must be spread evenly, without bursts.
     pub(crate) needs_steady_rate: bool,
     /// Whether a read can be repeated without changing what later reads return.
@@ -47,8 +45,6 @@ pub(crate) struct Capabilities {
     pub(crate) declares_admin_commands: bool,
     /// Whether the harness must promote a node if the primary fails.
     pub(crate) needs_promotion: bool,
-    /// Whether the nodes elect and recover quickly enough for a schedule's planned times.
-    pub(crate) keeps_planned_times: bool,
 }
 
 impl Plan {
@@ -67,7 +63,6 @@ impl Plan {
             has_built_in_operations: self.custom.is_none(),
             has_cas: !system.is_some_and(lacks_cas),
             has_deletes: system.is_some_and(|it| it.client.deletes),
-            must_reach_rate: !is_maelstrom,
             needs_steady_rate: is_maelstrom,
             // Each read moves a Maelstrom node to a newer state of a service.
             can_repeat_reads: !is_maelstrom,
@@ -80,7 +75,6 @@ impl Plan {
             needs_polls_for_admin: is_described,
             declares_admin_commands: is_described,
             needs_promotion: has_bundled_api && self.node_flags.iter().any(is_other_mode),
-            keeps_planned_times: has_bundled_api && self.node_binary.is_none(),
         }
     }
 
@@ -130,7 +124,7 @@ mod tests {
     /// Lists the capabilities in which the stored form of `plan` differs from the bundled node.
     fn differences(plan: &Plan) -> String {
         let stored: Plan = toml::from_str(&plan.to_toml()).unwrap();
-        let [bundled, own] = [&self::plan("").unwrap(), &stored].map(Plan::capabilities);
+        let [bundled, own] = [&self::plan("fault = []").unwrap(), &stored].map(Plan::capabilities);
         let [bundled, own] = [bundled, own].map(|it| format!("{it:#?}"));
         let changed = own.lines().filter(|line| !bundled.contains(line));
         let changed = changed.map(|line| match line.trim().split_once(": ").unwrap() {
@@ -143,7 +137,7 @@ mod tests {
     #[test]
     fn capabilities_follow_from_the_stored_plan() {
         let of = |text| differences(&plan(text).unwrap());
-        assert_eq!(of("node_binary = '/bin/sh'"), "!keeps_planned_times");
+        assert_eq!(of("node_binary = '/bin/sh'"), "");
         assert_eq!(
             of("node_flags = ['--replication=async']"),
             "needs_promotion"
@@ -154,7 +148,7 @@ mod tests {
         assert_eq!(
             of(described),
             "!has_cas has_client_programs has_node_events !reports_leader needs_polls_for_admin \
-             declares_admin_commands !keeps_planned_times"
+             declares_admin_commands"
         );
     }
 }

@@ -38,8 +38,8 @@ impl Plan {
     /// a nemesis that is not limited to one kind, and if the target must survive them without loss.
     pub(super) fn set_closing_steps(&mut self, written: [Option<bool>; 2], is_generated: bool) {
         // The steps precede final reads, which need a history.
-        let is_broad =
-            (self.nemesis.is_combined() || self.is_sweep()) && self.capabilities().has_history;
+        let is_broad = (self.nemesis.is_combined() || self.is_sweep() || !self.episodes.is_empty())
+            && self.capabilities().has_history;
         let is_long = self.time.as_millis() >= TIME_MIN_MS;
         let is_wanted = is_generated && is_broad && is_long && !self.has_released_defaults;
         let (promised, topology) = (&self.guarantees, self.topology());
@@ -79,7 +79,8 @@ mod tests {
     #[test]
     fn steps_depend_on_the_nemesis_and_the_target() {
         for (text, expected) in [
-            ("", (true, true)),
+            ("nemesis = 'blackout'", (true, true)),
+            ("nemesis = 'damaged-log'", (true, false)),
             ("nodes = 1", (false, true)),
             ("nemesis = 'crash-points'", (true, true)),
             ("nemesis = 'file-damage'", (true, false)),
@@ -108,12 +109,9 @@ mod tests {
     fn default_runs_have_only_the_triggers_that_the_target_and_the_backends_permit() {
         let has = |text: &str, predicate: fn(&FaultSpec) -> bool| {
             let plans = (1..=3).map(|seed| plan(&format!("seed = {seed}; {text}")).unwrap());
-            let mut faults = plans.flat_map(|plan| plan.schedule.faults);
+            let mut faults = plans.flat_map(|plan| plan.faults().into_owned().faults);
             faults.any(|one| predicate(&one.fault))
         };
-        let is_chase = |fault: &FaultSpec| fault.to_string().starts_with("chase");
-        assert!(has("target = 'etcd'", is_chase));
-        assert!(!has("target = 'postgres'", is_chase));
         assert!(has("", FaultSpec::needs_switch));
         assert!(!has("network = 'iptables'", FaultSpec::needs_switch));
         assert!(has("", FaultSpec::watches_disk));

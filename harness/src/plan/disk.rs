@@ -82,6 +82,11 @@ impl Plan {
         let all = self.faults();
         let faults = all.faults.iter().filter(|it| self.disk.lacks(&it.fault));
         let faults = faults.map(|planned| format!("fault {} ({})", planned.id, planned.fault));
+        let faults = faults.take(if self.episodes.is_empty() {
+            usize::MAX
+        } else {
+            1
+        });
         faults.reduce(|all, one| format!("{all}, {one}"))
     }
 
@@ -107,6 +112,7 @@ impl Plan {
         self.disk = disk;
         let omitted = self.unsupported_disk_faults();
         self.schedule.faults.retain(|it| !disk.lacks(&it.fault));
+        self.retain_rounds(|_, round| !round.faults().any(|fault| disk.lacks(&fault)))?;
         Ok((self.check_disk()?, omitted))
     }
 }
@@ -125,17 +131,22 @@ mod tests {
         assert!(plan("disk = 'xfs'\nnemesis = 'wipe'").is_err());
         let generated = plan("disk = 'xfs'\nnemesis = 'flip-flop'\ntime = '10m'").unwrap();
         assert!(generated.to_toml().contains("disk = \"xfs\""));
-        let simulated = plan("").unwrap();
-        let count = simulated.schedule.faults.len();
-        let (moved, omitted) = simulated.move_to(generated.disk).unwrap();
-        assert_eq!(moved.schedule.faults.len(), count - 4);
+        let (moved, omitted) = plan("").unwrap().move_to(generated.disk).unwrap();
+        let faults = moved.faults().into_owned().faults;
+        assert!(omitted.is_some() && !faults.iter().any(|it| generated.disk.lacks(&it.fault)));
+        let listed = "fault = [{ id = 1, at_ms = 1, for_ms = 9, fault = 'damage n1: wipe' }, \
+                      { id = 2, at_ms = 9000, for_ms = 9, fault = 'kill n2' }]";
+        let (moved, omitted) = plan(listed).unwrap().move_to(generated.disk).unwrap();
+        assert_eq!(moved.schedule.faults.len(), 1);
         insta::assert_snapshot!(omitted.unwrap());
     }
 
     #[test]
     fn first_start_is_crashed_only_on_request() {
         for time in ["2s", "30s"] {
-            let plan = plan(&format!("crash_first_start = true\ntime = '{time}'")).unwrap();
+            let text = format!("crash_first_start = true\ntime = '{time}'");
+            assert_eq!(plan(&text).unwrap().episodes.names()[0], "first-start");
+            let plan = plan(&format!("{text}\nnemesis = 'swarm'")).unwrap();
             let first = &plan.schedule.faults[0];
             assert_eq!(first.fault, "power-loss all".parse().unwrap());
             assert_eq!((first.at_ms, plan.warm_up.as_millis()), (0, 0));

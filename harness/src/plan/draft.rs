@@ -16,6 +16,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
 use ordeal_nemesis::disk::Directories;
 use ordeal_nemesis::internal::ScheduledFault;
+use ordeal_nemesis::internal::{Demand, Episode, Theme};
 use ordeal_nemesis::network::TcpBackoff;
 use ordeal_workloads::Mix;
 use ordeal_workloads::mix::KeyLifetimes;
@@ -62,8 +63,8 @@ pub(crate) struct Draft {
     /// leader; 0s permits none [default: what the target declares; otherwise 0s]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) loss_window: Option<Span>,
-    /// Kinds of faults to inject: a nemesis from `ordeal list`, or several, such as kill,partition
-    /// [default: mixed]
+    /// Kinds of faults to inject: a nemesis or theme from `ordeal list`, several of them, such as
+    /// kill,partition, or the path of a theme file [default: mixed, an episode of each theme]
     #[arg(long, value_name = "NAME")]
     pub(crate) nemesis: Option<String>,
     /// Duration of each fault, such as 5s or 2s..8s. Faults then do not overlap [default: 1s..5s;
@@ -74,7 +75,8 @@ pub(crate) struct Draft {
     /// every 1s..5s, and wait for the cluster to recover unless they overlap]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) fault_interval: Option<SpanRange>,
-    /// Number of nodes [default: 5, or the total of the target's roles]
+    /// Number of nodes [default: 5, or the total of the target's roles; for episodes, the seed
+    /// selects a size if the target declares a range]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
     /// Network backend: auto, iptables (with tc) or switch [default: auto, which uses iptables if
@@ -94,15 +96,15 @@ pub(crate) struct Draft {
     /// during their first start instead
     #[arg(long, num_args = 0, default_missing_value = "true")]
     pub(crate) crash_first_start: Option<bool>,
-    /// Duration of the fault injection phase [default: 30s; longer for a target with several groups
-    /// or with its own faults]
+    /// Duration of the fault injection phase [default: until the episodes have finished, at most
+    /// 20m; for other nemeses 30s, plus 20s for each further group]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) time: Option<Span>,
     /// Time that clients run before the first fault [default: 1s]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) warm_up: Option<Span>,
-    /// Total request rate in operations per second [default: 20 per standard client, 4 per
-    /// long-timeout client, 10 per reader]
+    /// Limit on the total request rate, in operations per second [default: 20 per standard client,
+    /// 4 per long-timeout client, 10 per reader, and more in bursts]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) rate: Option<u32>,
     /// Number of standard clients. If set, long-timeout clients and readers default to 0 [default:
@@ -114,7 +116,7 @@ pub(crate) struct Draft {
     #[serde(rename(serialize = "patient"))]
     pub(crate) long_timeout_clients: Option<u32>,
     /// Number of additional clients that only read, with a quarter of the request timeout [default:
-    /// 1 per node, if the workload has reads]
+    /// 1 per node, or 3 for episodes, if the workload has reads]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) readers: Option<u32>,
     /// Request timeout [default: 1s]
@@ -200,6 +202,18 @@ pub(crate) struct Draft {
     #[serde(skip_serializing)]
     #[arg(skip)]
     pub(crate) scenario: Option<ScenarioDraft>,
+    /// Episodes that replace the schedule.
+    #[arg(skip)]
+    pub(crate) episode: Option<Vec<Episode>>,
+    /// Themes that `nemesis` may name, and that `mixed` includes.
+    #[arg(skip)]
+    pub(crate) theme: Option<Vec<Theme>>,
+    #[arg(skip)]
+    pub(crate) fills_time: Option<bool>,
+    #[arg(skip)]
+    pub(crate) availability: Option<Demand>,
+    #[arg(skip)]
+    pub(crate) omitted_themes: Option<BTreeMap<String, String>>,
     #[arg(skip)]
     pub(crate) mix: Option<Mix>,
     #[arg(skip)]
@@ -215,7 +229,7 @@ pub(crate) struct Draft {
     #[arg(skip)]
     #[serde(skip)]
     pub(crate) spellings: Spellings,
-    /// Whether the default workload and faults are those of the last release, so that a campaign
+    /// Whether the default workload is that of the last release, so that a campaign
     /// which it started can be resumed.
     #[arg(skip)]
     #[serde(skip)]

@@ -2,6 +2,7 @@
 
 use super::nemeses::Nemeses;
 use super::{DiskSetting, Plan, PlanError};
+use crate::clock::millis;
 use crate::span::Span;
 use crate::target::system::{Description, External};
 use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultKind, FaultSpec, Trigger};
@@ -19,20 +20,22 @@ const BACKOFF_MAX: Duration = Duration::from_secs(120);
 pub(super) fn limited_nemesis(
     system: &Description,
     named: Option<&str>,
-    model: &ClusterModel,
+    (model, themes): (&ClusterModel, &[&str]),
 ) -> Option<Result<Nemeses, PlanError>> {
     let external = system.external.as_ref();
     external.filter(|external| !external.has_commands())?;
     let custom = Vec::from_iter(system.faults.keys().map(String::as_str)).join(",");
-    Some(match Nemeses::parse(named.unwrap_or(&custom), model) {
-        _ if named.is_none() && custom.is_empty() => Ok(Nemesis::None.into()),
-        Ok(nemesis) if nemesis.is_combined() => Err(PlanError::Invalid(format!(
-            "nemesis {nemesis} needs fault commands, and target {} has none; add [external.ssh] or \
-             [external.containers], or omit the nemesis",
-            system.name
-        ))),
-        parsed => parsed,
-    })
+    Some(
+        match Nemeses::parse(named.unwrap_or(&custom), model, themes) {
+            _ if named.is_none() && custom.is_empty() => Ok(Nemesis::None.into()),
+            Ok(nemesis) if nemesis.is_combined() => Err(PlanError::Invalid(format!(
+                "nemesis {nemesis} needs fault commands, and target {} has none; add \
+                 [external.ssh] or [external.containers], or omit the nemesis",
+                system.name
+            ))),
+            parsed => parsed,
+        },
+    )
 }
 
 impl Plan {
@@ -137,6 +140,8 @@ impl Plan {
         let faults = self.schedule.faults.iter();
         let partitions = faults.filter(|it| it.fault.class() == FaultKind::Partition);
         let longest_ms = partitions.map(|it| it.for_ms).max().unwrap_or(0);
+        let rounds_ms = u64::from(!self.episodes.is_empty()) * millis(self.election_timeout());
+        let longest_ms = longest_ms.max(rounds_ms);
         if self.external().is_some() {
             let backoff = Duration::from_secs(longest_ms.div_ceil(1000)).min(BACKOFF_MAX);
             self.recovery_bound = Span(self.recovery_bound.0 + backoff).min(most);

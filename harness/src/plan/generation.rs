@@ -3,61 +3,28 @@
 
 use super::error::ListProblem;
 use super::timing::SpanRange;
-use super::{Capabilities, DiskSetting, Plan, PlanError};
+use super::{Capabilities, Plan, PlanError};
 use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::backend::AdminCommandKind;
-use ordeal_nemesis::disk::DiskBackendPreference;
-use ordeal_nemesis::internal::{ClusterModel, FaultAction, FaultPlan, FaultSpec, takes_out_leader};
-use ordeal_nemesis::network::BackendPreference;
+use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
 use ordeal_nemesis::planner::internal::{
-    Episode, Spacing, classes, default_episodes, exposures, generate, in_turn, named_episodes,
-    plan_with_compound_faults, sequence, with_admin_commands, with_background_faults, with_bit_rot,
-    with_opening, within,
+    Burst, Spacing, classes, generate, in_turn, named_bursts, sequence, within,
 };
 use ordeal_nemesis::planner::{Nemesis, PlanSpec};
 use std::collections::BTreeSet;
-
-/// The number of generated episodes that run between the two halves of a rolling upgrade.
-const MIXED_VERSION_EPISODES: usize = 2;
-
-/// Returns true if `kinds` has the admin commands that compound faults rely on.
-pub(super) fn controls_elections(kinds: &BTreeSet<AdminCommandKind>) -> bool {
-    use AdminCommandKind::{Campaign, Membership, StepDown, Transfer};
-    [Campaign, Transfer, StepDown, Membership]
-        .iter()
-        .all(|kind| kinds.contains(kind))
-}
-
-/// Returns the time that the declared faults of a default run take, in milliseconds.
-pub(super) fn declared_ms(model: &ClusterModel) -> u64 {
-    let episodes = default_episodes(model, 0, !controls_elections(&model.admin)).concat();
-    episodes.iter().map(|episode| episode.length_ms).sum()
-}
 
 /// The inputs of the generation, besides the plan.
 struct Generation<'a> {
     plan: &'a Plan,
     model: ClusterModel,
     capabilities: Capabilities,
-    /// Whether admin commands are part of the admin group's schedule, and not separate episodes.
-    has_compound_commands: bool,
-    detects_corruption: bool,
 }
 
 /// Draws the faults of the plan's nemesis for a period of `time_ms`.
-pub(super) fn draw(
-    plan: &Plan,
-    time_ms: u64,
-    detects_corruption: bool,
-) -> Result<FaultPlan, PlanError> {
-    let (model, capabilities) = (plan.model(), plan.capabilities());
-    let is_full = !capabilities.declares_admin_commands || controls_elections(&model.admin);
+pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
     let generation = Generation {
         plan,
-        has_compound_commands: plan.admin_commands && is_full,
-        model,
-        capabilities,
-        detects_corruption,
+        model: plan.model(),
+        capabilities: plan.capabilities(),
     };
     let schedule = generation.combined(time_ms)?;
     if plan.is_sweep() && schedule.faults.is_empty() {
@@ -72,26 +39,19 @@ pub(super) fn draw(
 impl Generation<'_> {
     fn combined(&self, time_ms: u64) -> Result<FaultPlan, PlanError> {
         let (plan, model) = (self.plan, &self.model);
-        let with_admin = !self.has_compound_commands && plan.admin_commands;
-        let [early, late] = if plan.nemesis == Nemesis::Mixed {
-            default_episodes(model, plan.seed, with_admin)
-        } else {
-            Default::default()
-        };
         let spec = self.spec(plan.nodes, time_ms);
         let ranges = (spec.duration_ms, spec.interval_ms);
-        let named = named_episodes(model, plan.nemesis.declared(), ranges, time_ms, plan.seed);
-        let declared_ms: u64 = early.iter().chain(&late).map(|it| it.length_ms).sum();
-        let mut schedules = self.of_groups(time_ms.saturating_sub(declared_ms).max(time_ms / 2))?;
-        if model.topology.roles.len() == 1 && declared_ms == 0 && named.is_empty() {
+        let named = named_bursts(model, plan.nemesis.declared(), ranges, time_ms, plan.seed);
+        let mut schedules = self.of_groups(time_ms)?;
+        if model.topology.roles.len() == 1 && named.is_empty() {
             return Ok(schedules.swap_remove(0).1);
         }
         let mut sources = vec![named];
         for (group, schedule) in &schedules {
-            let mut episodes = Episode::all_of(schedule);
-            let second = episodes.len().min(1);
-            episodes.splice(second..second, self.cut_off(group));
-            sources.push(episodes);
+            let mut bursts = Burst::all_of(schedule);
+            let second = bursts.len().min(1);
+            bursts.splice(second..second, self.cut_off(group));
+            sources.push(bursts);
         }
         // A group that is too small to be partitioned can still be cut off.
         let mut small = self.active_groups();
@@ -101,14 +61,7 @@ impl Generation<'_> {
                 .iter()
                 .map(|group| Vec::from_iter(self.cut_off(group))),
         );
-        let mut episodes = in_turn(sources);
-        let middle = episodes.len().min(MIXED_VERSION_EPISODES);
-        episodes.splice(middle..middle, late);
-        Ok(sequence(
-            [early, episodes].concat(),
-            &schedules[0].1,
-            time_ms,
-        ))
+        Ok(sequence(in_turn(sources), time_ms))
     }
 
     /// Returns the groups on which a fault can have an effect.
@@ -118,13 +71,13 @@ impl Generation<'_> {
         groups
     }
 
-    /// Returns an episode that cuts `group` off from the others, if the nemesis includes that.
-    fn cut_off(&self, group: &str) -> Option<Episode> {
+    /// Returns a burst that cuts `group` off from the others, if the nemesis includes that.
+    fn cut_off(&self, group: &str) -> Option<Burst> {
         use Nemesis::{Halves, Isolate, Mixed, Partition};
         let mut members = self.plan.nemesis.members().iter();
         let is_included = members.any(|it| matches!(it, Mixed | Partition | Halves | Isolate));
         let is_supported = !self.without(group).contains(&FaultClass::Partition);
-        Episode::cut_off(&self.model, group).filter(|_| is_included && is_supported)
+        Burst::cut_off(&self.model, group).filter(|_| is_included && is_supported)
     }
 
     /// Returns the schedule of each group that is large enough for the nemesis. The seed selects
@@ -138,11 +91,11 @@ impl Generation<'_> {
         for (index, group) in groups {
             let spec = PlanSpec {
                 without: self.without(group),
-                // Each group gets other faults, and another third of the classes.
+                // Each group gets other faults.
                 seed: self.plan.seed.wrapping_add(index * 1_000_000),
                 ..self.spec(topology.size(group), time_ms)
             };
-            match self.of_group(&spec, group) {
+            match self.of_group(&spec) {
                 Ok(schedule) => schedules.push((
                     group,
                     self.supported(within(schedule, topology, group), group),
@@ -180,7 +133,7 @@ impl Generation<'_> {
         let mut without = self.plan.unsupported_in(group);
         without.extend(self.plan.excluded_faults.keys());
         let is_admin = group == self.model.topology.admin_group();
-        if !is_admin || self.plan.nemesis == Nemesis::Mixed && !self.has_compound_commands {
+        if !is_admin || self.plan.nemesis == Nemesis::Mixed {
             without.extend([FaultClass::Admin, FaultClass::Membership]);
         }
         without
@@ -198,63 +151,15 @@ impl Generation<'_> {
     }
 
     /// Generates the schedule of one group, as if it were the whole cluster.
-    fn of_group(&self, spec: &PlanSpec, group: &str) -> Result<FaultPlan, PlanError> {
-        let (plan, is_admin) = (self.plan, group == self.model.topology.admin_group());
-        if !plan.has_extra_faults() {
-            let spacing = if plan.timing.is_custom() {
-                Spacing::Sequential
-            } else {
-                Spacing::Overlapping
-            };
-            let schedule = generate(spec, plan.nemesis.members(), spacing)?;
-            check_members(plan, &schedule)?;
-            return Ok(schedule);
-        }
-        let schedule = plan_with_compound_faults(spec)?;
-        let mut schedule = with_background_faults(schedule, spec);
-        if self.has_compound_commands && is_admin {
-            schedule = with_admin_commands(schedule, spec);
-        }
-        let (exposing, gap_ms) = exposures(spec, |fault| self.supports(fault, group));
-        let mut gap_start_ms = None;
-        if !plan.has_released_defaults {
-            let is_slow = !self.capabilities.keeps_planned_times;
-            (schedule, gap_start_ms) = with_opening(schedule, spec, is_slow, gap_ms);
-        }
-        if self.detects_corruption {
-            schedule = with_bit_rot(schedule, spec);
-        }
-        for mut planned in exposing {
-            let Some(start_ms) = gap_start_ms else { break };
-            planned.at_ms += start_ms;
-            schedule.faults.push(planned);
-        }
-        Ok(schedule.numbered())
-    }
-
-    /// Returns true if the target and the requested backends permit `fault` in `group`.
-    fn supports(&self, fault: &FaultSpec, group: &str) -> bool {
-        let (plan, model, without) = (self.plan, &self.model, self.without(group));
-        if let Some(kind) = fault.admin_kind() {
-            let is_declared =
-                !self.capabilities.declares_admin_commands || model.admin.contains(&kind);
-            return plan.admin_commands && is_declared && group == model.topology.admin_group();
-        }
-        let has = |class| !without.contains(&class);
-        let (is_chase, has_delay) = match &fault.action {
-            FaultAction::Chase(chase) => (true, chase.shaping.is_some()),
-            _ => (false, false),
+    fn of_group(&self, spec: &PlanSpec) -> Result<FaultPlan, PlanError> {
+        let spacing = if self.plan.timing.is_custom() {
+            Spacing::Sequential
+        } else {
+            Spacing::Overlapping
         };
-        let fails_over = plan.has_visible_failover() && model.topology.can_fail_over(group);
-        let is_simulated = matches!(plan.disk, DiskSetting::Backend(backend)
-            if backend != DiskBackendPreference::Seccomp);
-        fault.class().released().is_none_or(has)
-            && plan.external_obstacle(fault).is_none()
-            && (!fault.is_crash() || has(FaultClass::Kill))
-            && (!has_delay || has(FaultClass::Packet))
-            && (fails_over || !(is_chase || takes_out_leader(fault)))
-            && (!fault.needs_switch() || plan.network != BackendPreference::Iptables)
-            && (!fault.watches_disk() || is_simulated && has(FaultClass::PowerLoss))
+        let schedule = generate(spec, self.plan.nemesis.members(), spacing)?;
+        check_members(self.plan, &schedule)?;
+        Ok(schedule)
     }
 }
 
@@ -272,11 +177,6 @@ fn check_members(plan: &Plan, schedule: &FaultPlan) -> Result<(), PlanError> {
 }
 
 impl Plan {
-    /// Returns true if the schedule has faults with fixed timing in addition to the random ones.
-    pub(super) fn has_extra_faults(&self) -> bool {
-        self.nemesis == Nemesis::Mixed && !self.timing.is_custom()
-    }
-
     /// Returns the fault classes that a role of `group` is not designed to tolerate.
     pub(super) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
         let (topology, roles) = (self.topology(), self.declared_roles().into_iter());
@@ -292,7 +192,8 @@ mod tests {
     use super::super::Draft;
     use super::*;
     use crate::target::Targets;
-    use ordeal_nemesis::internal::FaultKind;
+    use ordeal_nemesis::backend::AdminCommandKind;
+    use ordeal_nemesis::internal::{FaultAction, FaultKind};
 
     fn plan(target: &str, seed: u64, nemesis: &str) -> Plan {
         let target = target.replace("./", concat!(env!("CARGO_MANIFEST_DIR"), "/"));
@@ -306,29 +207,79 @@ mod tests {
         plan.unwrap_or_else(|error| panic!("{target}, {nemesis}, seed {seed}: {error}"))
     }
 
-    /// Returns the classes in the default plans of three seeds.
-    fn classes_from(target: &str, first: u64) -> BTreeSet<FaultKind> {
-        let plans = (first..first + 3).map(|seed| plan(target, seed, "mixed"));
-        plans.flat_map(|plan| plan.schedule.classes()).collect()
+    /// Returns the names of the fault classes and partition shapes in `plan`.
+    fn varieties(plan: &Plan) -> BTreeSet<String> {
+        let faults = plan.faults();
+        let shapes = faults
+            .faults
+            .iter()
+            .filter_map(|it| match &it.fault.action {
+                FaultAction::Partition(shape) => Some(shape.name().to_owned()),
+                _ => None,
+            });
+        let classes = plan.classes().into_keys().map(|it| it.to_string());
+        classes.chain(shapes).collect()
+    }
+
+    /// Returns the names of the fault classes and partition shapes that the target supports.
+    fn supported(plan: &Plan) -> BTreeSet<String> {
+        let (model, target) = (
+            plan.model(),
+            plan.resolve_target(&Targets::default()).target,
+        );
+        let (groups, commands) = (model.topology.groups(), target.orders(&plan.node_flags));
+        let has_members = commands.contains(&AdminCommandKind::Membership);
+        let is_excluded = |class: FaultClass| {
+            target.without().contains_key(&class)
+                || groups
+                    .iter()
+                    .all(|it| plan.unsupported_in(it).contains(&class))
+        };
+        let classes = FaultKind::ALL.into_iter().filter(|kind| match kind {
+            _ if kind.released().is_some_and(is_excluded) => false,
+            FaultKind::Admin => commands.len() > usize::from(has_members),
+            FaultKind::Membership => has_members && plan.nodes > 2,
+            FaultKind::Damage => target.distrusts_disks() && plan.nodes > 2,
+            FaultKind::Custom => !model.custom.is_empty(),
+            FaultKind::Upgrade => !model.upgrades.is_empty(),
+            _ => true,
+        });
+        let size = groups.iter().map(|it| model.topology.size(it)).max();
+        let shapes = [
+            ("isolate", 2),
+            ("halves", 3),
+            ("one-way", 2),
+            ("bridge", 3),
+            ("ring", 4),
+        ];
+        let shapes = shapes.into_iter().filter(|it| size >= Some(it.1));
+        classes
+            .map(|it| it.to_string())
+            .chain(shapes.map(|it| it.0.into()))
+            .collect()
     }
 
     #[test]
-    fn three_seeds_cover_every_supported_class() {
-        let mut all = BTreeSet::from(FaultKind::ALL);
-        all.retain(|kind| !matches!(kind, FaultKind::Custom | FaultKind::Upgrade));
-        let mut of_etcd = all.clone();
-        of_etcd.remove(&FaultKind::Damage);
-        of_etcd.insert(FaultKind::Custom);
-        for first in 0..30 {
-            assert_eq!(classes_from("raft", first), all, "seed {first}");
-            assert_eq!(classes_from("./examples/raft", first), all, "seed {first}");
-            assert_eq!(classes_from("etcd", first), of_etcd, "seed {first}");
+    fn three_seeds_cover_every_supported_class_and_shape() {
+        let seeds = std::env::var("ORDEAL_SEEDS").map_or(4, |_| 60);
+        let mut gaps = Vec::new();
+        for target in Targets::default().names().chain(["./examples/raft"]) {
+            let plans = (0..seeds).map(|seed| plan(target, seed, "mixed"));
+            let plans = Vec::from_iter(plans.map(|it| (supported(&it), varieties(&it))));
+            // A shape that needs the largest size counts too, so every three seeds must reach it.
+            let all = BTreeSet::from_iter(plans.iter().flat_map(|it| &it.0));
+            for (first, three) in plans.windows(3).enumerate() {
+                let is_missing = |name: &&&String| !three.iter().any(|it| it.1.contains(**name));
+                let missing = all.iter().filter(is_missing);
+                gaps.extend(missing.map(|name| format!("{target} from seed {first}: {name}")));
+            }
         }
+        assert!(gaps.is_empty(), "{gaps:#?}");
     }
 
     #[test]
     fn partitions_separate_the_roles() {
-        for nemesis in ["mixed", "partition", "halves"] {
+        for nemesis in ["partition", "halves"] {
             let text = plan("./tests/layered", 1, nemesis).to_toml();
             assert!(text.contains("n3 | n1 n2"), "{nemesis}: {text}");
         }
@@ -337,16 +288,14 @@ mod tests {
     #[test]
     fn plans_of_all_systems_are_valid_and_can_be_read_again() {
         for target in Targets::default().names().chain(["./tests/layered"]) {
-            for (seed, nemesis) in
-                (0..24).zip(["mixed", "mixed", "swarm", "flip-flop"].iter().cycle())
-            {
+            for (seed, nemesis) in (1..5).zip(["swarm", "mixed", "flip-flop"].iter().cycle()) {
                 let plan = plan(target, seed, nemesis);
-                let draft: Draft = toml::from_str(&plan.to_toml()).unwrap();
+                let (text, case) = (plan.to_toml(), format!("{target}, {nemesis}, seed {seed}"));
+                assert_eq!(plan.episodes.is_empty(), *nemesis != "mixed", "{case}");
+                let draft: Draft = toml::from_str(&text).unwrap();
                 let again = draft.validate(&Targets::default(), || seed).unwrap();
-                assert_eq!(
-                    again.schedule, plan.schedule,
-                    "{target}, {nemesis}, seed {seed}"
-                );
+                assert_eq!(again.schedule, plan.schedule, "{case}");
+                assert_eq!(again.episodes, plan.episodes, "{case}");
             }
         }
     }

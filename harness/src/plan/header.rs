@@ -33,8 +33,10 @@ impl Plan {
         let network = backends.network.clone();
         let network = network.or_else(|| Some(self.network.to_string()));
         let phases = format!(
-            "{} warm-up, {} of faults, recovery within {}",
-            self.warm_up, self.time, self.recovery_bound
+            "{} warm-up, {}, recovery within {}",
+            self.warm_up,
+            self.describe_time(),
+            self.recovery_bound
         );
         vec![
             ("target", Some(self.describe_cluster())),
@@ -49,7 +51,7 @@ impl Plan {
             ("clients", of_clients(self.describe_workers())),
             (
                 "rate",
-                of_clients(format!("{} operations/s", grouped(self.rate))),
+                of_clients(format!("up to {} operations/s", grouped(self.rate))),
             ),
             (
                 "timeout",
@@ -74,6 +76,19 @@ impl Plan {
             ("disks", backends.disk.clone()),
             ("seed", Some(self.seed.to_string())),
         ]
+    }
+
+    fn describe_time(&self) -> String {
+        if self.episodes.is_empty() || self.episodes.fills_time() {
+            return format!("{} of faults", self.time);
+        }
+        let seconds = self.estimate().as_secs().max(2);
+        format!(
+            "about {} to {} s of faults (at most {})",
+            seconds / 2,
+            seconds * 3 / 2,
+            self.time
+        )
     }
 
     fn describe_cluster(&self) -> String {
@@ -138,6 +153,11 @@ impl Plan {
     }
 
     fn describe_faults(&self) -> String {
+        if !self.episodes.is_empty() {
+            let rounds = counted(self.episodes.rounds(), "round");
+            let episodes = counted(self.episodes.list().len(), "episode");
+            return format!("{}: {rounds} in {episodes}", self.nemesis);
+        }
         let classes = self.classes();
         let faults = counted(classes.values().sum::<usize>(), "fault");
         let faults = match classes.len() {
@@ -155,7 +175,9 @@ impl Plan {
     pub(super) fn needs_substitute_leader(&self, reports_leader: bool) -> bool {
         let faults = self.faults();
         let mut faults = faults.faults.iter();
-        !reports_leader && faults.any(|planned| planned.fault.needs_leader())
+        !reports_leader
+            && self.episodes.is_empty()
+            && faults.any(|planned| planned.fault.needs_leader())
     }
 
     /// Describes which node substitutes for the leader, if the plan needs a substitute.
@@ -195,7 +217,8 @@ mod tests {
                       command = ['kv']\noptions.reads.values = ['local', 'primary']\n\
                       client = { command = ['c'], unsupported = ['cas'] }";
         let plans = [
-            "workload = 'register'",
+            "workload = 'register'\nnemesis = 'swarm'",
+            "[[episode]]\ntheme = 'a'\nround = [{ steps = ['inject kill n1', 'wait 30s'] }]",
             "defects = ['ack_on_append']\nconcurrency = 3\npromote_after = '2s'",
             "workload = 'register'\nstop_on_violation = true\n[scenario]\nname = 'x'\n\
              summary = 'clients run without faults'\nstep = [{ wait = '1s' }]",

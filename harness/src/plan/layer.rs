@@ -15,20 +15,27 @@ use serde_json::Value;
 /// # Errors
 /// The first invalid setting. If a flag conflicts with the file's faults, the error names the flag.
 pub(crate) fn over(
-    flags: Draft,
+    mut flags: Draft,
     mut file: Draft,
     targets: &Targets,
     fresh_seed: impl FnOnce() -> u64,
 ) -> Result<(Plan, bool), PlanError> {
+    if flags.time.is_some() && (file.episode.is_some() || file.fills_time.is_some()) {
+        flags.fills_time = Some(true);
+    }
+    if flags.node_binary.is_some() || flags.node_flags.is_some() {
+        // The promise was made by other nodes.
+        file.availability = None;
+    }
     let Some(file_faults) = FileFaults::of(&file) else {
         if flags.nemesis.is_some() {
             // `--nemesis` does not conflict with an empty schedule, and replaces it.
-            file.fault = None;
+            (file.fault, file.episode) = (None, None);
         }
         let draft = flags.or(file);
-        let needs_schedule = draft.fault.is_none();
+        let needs_faults = !draft.lists_faults();
         let plan = draft.validate(targets, fresh_seed)?;
-        let is_generated = needs_schedule && plan.scenario.is_none();
+        let is_generated = needs_faults && plan.scenario.is_none();
         return Ok((plan, is_generated));
     };
     file_faults.check_nemesis(&flags, &file)?;
@@ -42,9 +49,10 @@ pub(crate) fn over(
     }
 }
 
-/// The explicit faults of a plan file: a schedule of the given length, or a scenario.
+/// The explicit faults of a plan file: a schedule or episodes, with their number, or a scenario.
 enum FileFaults {
     Faults(usize),
+    Episodes(usize),
     Steps,
 }
 
@@ -53,7 +61,11 @@ impl FileFaults {
         let faults = file.fault.as_ref().map_or(0, Vec::len);
         match (&file.scenario, faults) {
             (Some(_), _) => Some(FileFaults::Steps),
-            (None, 0) => None,
+            (None, 0) => file
+                .episode
+                .as_ref()
+                .filter(|it| !it.is_empty())
+                .map(|it| FileFaults::Episodes(it.len())),
             (None, count) => Some(FileFaults::Faults(count)),
         }
     }
@@ -61,6 +73,7 @@ impl FileFaults {
     fn conflict(&self, flag: String, reason: String) -> PlanError {
         let remedy = match self {
             FileFaults::Faults(_) => "remove the plan's [[fault]] tables to generate new faults",
+            FileFaults::Episodes(_) => "remove the plan's [[episode]] tables to generate new ones",
             FileFaults::Steps => "change the plan's steps",
         };
         PlanError::FlagConflict {
@@ -73,6 +86,9 @@ impl FileFaults {
     fn reason(&self) -> String {
         match self {
             FileFaults::Faults(count) => format!("it already lists {}", counted(count, "fault")),
+            FileFaults::Episodes(count) => {
+                format!("it already lists {}", counted(count, "episode"))
+            }
             FileFaults::Steps => "it has a scenario".to_owned(),
         }
     }
@@ -256,7 +272,7 @@ mod tests {
 
     #[test]
     fn faults_are_generated_if_the_file_has_none() {
-        let has_faults = |flags, file| !apply(flags, file).unwrap().schedule.faults.is_empty();
+        let has_faults = |flags, file| !apply(flags, file).unwrap().classes().is_empty();
         assert!(has_faults("nemesis = 'kill'", "seed = 1"));
         assert!(has_faults("nemesis = 'kill'", "seed = 1\nfault = []"));
         assert!(has_faults("time = '20s'", "seed = 1"));

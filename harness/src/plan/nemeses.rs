@@ -3,6 +3,7 @@
 use super::PlanError;
 use super::draft::{Draft, read};
 use super::error::ListProblem;
+use super::themes::THEMES;
 use crate::names::{self, UnknownName};
 use crate::target::system::{Description, built_in};
 use ordeal_nemesis::internal::{ClusterModel, Topology};
@@ -19,7 +20,7 @@ use std::path::Path;
 pub(crate) struct Nemeses {
     /// The built-in nemeses. If there are only declared ones, this is `none`.
     members: Vec<Nemesis>,
-    /// The names of the target's own faults, and `upgrade`.
+    /// The names of the target's own faults, of the sweeps and of themes, and `upgrade`.
     declared: BTreeSet<String>,
 }
 
@@ -54,16 +55,26 @@ impl PartialEq<Nemesis> for Nemeses {
 }
 
 impl Nemeses {
-    /// Returns the names of the built-in nemeses, and of the faults that `model` declares.
+    /// Returns the names of the built-in nemeses and themes, and of what `model` declares.
     pub(crate) fn names(model: &ClusterModel) -> Vec<&str> {
         let mut names: Vec<&str> = names::nemeses().collect();
         names.extend(declared_names(model));
+        names.extend(THEMES.iter().map(|(name, _)| *name));
         names
     }
 
-    /// Parses a list of nemeses, in which the faults that `model` declares may occur.
-    pub(super) fn parse(text: &str, model: &ClusterModel) -> Result<Self, PlanError> {
-        let known = Nemeses::names(model);
+    /// Parses a list of nemeses, in which the faults that `model` declares and `themes` may occur.
+    pub(super) fn parse(
+        text: &str,
+        model: &ClusterModel,
+        themes: &[&str],
+    ) -> Result<Self, PlanError> {
+        let mut known = Nemeses::names(model);
+        known.extend(
+            themes
+                .iter()
+                .filter(|name| THEMES.iter().all(|it| it.0 != **name)),
+        );
         for name in text
             .split(',')
             .map(str::trim)
@@ -109,7 +120,7 @@ impl Draft {
     /// Expands the prefixes in the `--nemesis` flag. The target, or else the one in `plan`,
     /// may declare further names. If one of these cannot be read, validation will say so.
     pub(crate) fn complete_nemesis(&mut self, plan: Option<&Path>) -> Result<(), UnknownName> {
-        let Some(list) = &mut self.nemesis else {
+        let Some(list) = self.nemesis.as_mut().filter(|it| !names::is_path(it)) else {
             return Ok(());
         };
         let named = |name: &str| {
@@ -137,9 +148,12 @@ impl Draft {
         let model = described.map(|system| system.model(nodes(system)));
         let model = model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(5)));
         let known = Nemeses::names(&model);
+        let file = || plan.filter(|it| it.is_file()).and_then(|it| read(it).ok());
+        let has_themes = || file().is_some_and(|file| file.theme.is_some());
         match names::expand_nemeses(list, &known) {
             Ok(expanded) => *list = expanded,
-            Err(unknown) if system.is_some() => return Err(unknown),
+            // A plan file may define themes.
+            Err(unknown) if system.is_some() && !has_themes() => return Err(unknown),
             Err(_) => {}
         }
         Ok(())

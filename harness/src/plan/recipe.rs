@@ -71,7 +71,7 @@ pub(super) fn apply(mut draft: Draft, defects: &[String]) -> Result<Draft, PlanE
     if draft.custom.is_some() && draft.workload.is_none() {
         draft.workload = Some(WorkloadName::CUSTOM.to_string());
     }
-    let has_faults = draft.nemesis.is_some() || draft.fault.is_some() || draft.scenario.is_some();
+    let has_faults = draft.nemesis.is_some() || draft.lists_faults();
     match recipe(defect) {
         Some(Recipe::Random(workload, nemesis, flags)) => Ok(draft.or(Draft {
             workload: Some(workload.to_string()),

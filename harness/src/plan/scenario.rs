@@ -7,7 +7,7 @@ use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::atlas::{self, CATCH_UP_MS};
 use ordeal_nemesis::scenario::{Condition, Script, Step, StepDraft};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de};
 use std::fmt;
 use std::time::Duration;
 use toml::Spanned;
@@ -47,10 +47,36 @@ pub(crate) struct ScenarioDraft {
     #[serde(default)]
     pub(super) exit: u8,
     #[serde(default)]
-    step: Vec<Spanned<StepDraft>>,
+    step: Vec<Spanned<WrittenStep>>,
     /// The name of the source file and the line number of each step, for error messages.
     #[serde(skip)]
     origin: (String, Vec<usize>),
+}
+
+/// A step that is written as a table, or on one line as in a theme.
+#[derive(Clone, Debug, PartialEq)]
+struct WrittenStep(StepDraft);
+
+impl<'de> Deserialize<'de> for WrittenStep {
+    fn deserialize<D: de::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        struct Forms;
+        impl<'de> de::Visitor<'de> for Forms {
+            type Value = StepDraft;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a step, as a table or a line")
+            }
+
+            fn visit_str<E: de::Error>(self, line: &str) -> Result<StepDraft, E> {
+                StepDraft::from_line(line).map_err(E::custom)
+            }
+
+            fn visit_map<M: de::MapAccess<'de>>(self, map: M) -> Result<StepDraft, M::Error> {
+                StepDraft::deserialize(de::value::MapAccessDeserializer::new(map))
+            }
+        }
+        from.deserialize_any(Forms).map(WrittenStep)
+    }
 }
 
 /// The maximum number of steps in a scenario.
@@ -88,7 +114,7 @@ impl ScenarioDraft {
         }
         let steps = (1..).zip(self.step).map(|(number, step)| {
             let problem = |message| error(number, format!("step {number}: {message}"));
-            step.into_inner().expand(STEPS_MAX).map_err(problem)
+            step.into_inner().0.expand(STEPS_MAX).map_err(problem)
         });
         let steps = steps.collect::<Result<Vec<_>, _>>()?;
         // From here on, steps are numbered as they run, and a repeated one has its block's line.
@@ -217,7 +243,7 @@ impl ScenarioDraft {
         let steps = self
             .step
             .iter()
-            .filter_map(|step| step.get_ref().clone().expand(STEPS_MAX).ok());
+            .filter_map(|step| step.get_ref().0.clone().expand(STEPS_MAX).ok());
         let steps = steps.flatten().collect();
         Script { steps }.longest() + SLACK
     }

@@ -4,7 +4,7 @@
 //! the machine or the target does not support, and the plan records each with the reason. An
 //! unsupported class that the user requested by name is an error.
 
-use super::generation::{controls_elections, draw};
+use super::generation::draw;
 use super::{DiskSetting, Plan, PlanError};
 use crate::target::Target;
 use ordeal_nemesis::FaultClass;
@@ -43,7 +43,7 @@ pub(super) fn assign(
         let faults = faults.collect::<Result<_, _>>()?;
         plan.schedule = validate(plan, FaultPlan { faults })?;
         plan.excluded_faults = excluded_faults.unwrap_or_default();
-        return Ok(());
+        return plan.set_episodes(plan.episodes.list().to_vec());
     }
     if plan.nemesis == Nemesis::FlipFlop
         && let Some(interval) = plan.timing.fault_interval
@@ -61,9 +61,7 @@ pub(super) fn assign(
     if plan.nemesis.is_combined() {
         plan.excluded_faults.extend(unsupported.clone());
     }
-    plan.admin_commands = has_admin_commands(plan, target);
-    // Inject corruption only into the target's own node: a custom binary may not detect it.
-    plan.schedule = generate(plan, target.distrusts_disks() && plan.node_binary.is_none())?;
+    generate(plan, target)?;
     let faults = plan.schedule.faults.iter();
     let mut classes = faults.map(|planned| planned.fault.class());
     match classes.find_map(|class| unsupported.get(&class.released()?)) {
@@ -104,23 +102,22 @@ pub(super) fn default_directories(target: &dyn Target, is_random: bool) -> Direc
     }
 }
 
-/// Returns true if admin commands are generated between the faults. This requires the `mixed`
-/// nemesis with its default timing. A target that does not declare its commands one by one must
-/// support all of those for elections and membership changes.
-fn has_admin_commands(plan: &Plan, target: &dyn Target) -> bool {
-    let supported = target.orders(&plan.node_flags);
-    let is_declared = plan.capabilities().declares_admin_commands && !supported.is_empty();
-    plan.has_extra_faults() && (is_declared || controls_elections(&supported))
+/// Gives `plan` new episodes or a new schedule, as its nemesis requires.
+fn generate(plan: &mut Plan, target: &dyn Target) -> Result<(), PlanError> {
+    match plan.selected_themes()?.as_slice() {
+        [] => plan.schedule = generate_schedule(plan)?,
+        themes => plan.pack(themes, target)?,
+    }
+    Ok(())
 }
 
-fn generate(plan: &Plan, detects_corruption: bool) -> Result<FaultPlan, PlanError> {
-    let detects_corruption = detects_corruption && !matches!(plan.disk, DiskSetting::Real(_));
+fn generate_schedule(plan: &Plan) -> Result<FaultPlan, PlanError> {
     let time_ms = plan.time.as_millis();
     let mut faults = first_crashes(plan);
     let first = u32::try_from(faults.len()).expect("there are few first crashes");
     let offset_ms = u64::from(plan.crash_first_start) * (FIRST_CRASH_MS + atlas::CATCH_UP_MS);
     if faults.is_empty() || time_ms >= 2 * offset_ms {
-        for mut planned in draw(plan, time_ms - offset_ms, detects_corruption)?.faults {
+        for mut planned in draw(plan, time_ms - offset_ms)?.faults {
             planned.id += first;
             planned.at_ms += offset_ms;
             faults.push(planned);
@@ -228,12 +225,16 @@ fn unsupported_admin_classes(plan: &Plan, target: &dyn Target) -> ExcludedFaults
 }
 
 impl Plan {
-    /// Regenerates the schedule without the fault classes that `missing` reports as unavailable on
+    /// Regenerates the faults without the fault classes that `missing` reports as unavailable on
     /// this machine. Returns false, and changes nothing, if the user requested one of them.
     ///
     /// # Errors
     /// If no valid schedule can be generated.
-    pub(crate) fn exclude_unavailable(&mut self, missing: &[&Row]) -> Result<bool, PlanError> {
+    pub(crate) fn exclude_unavailable(
+        &mut self,
+        missing: &[&Row],
+        target: &dyn Target,
+    ) -> Result<bool, PlanError> {
         let is_required = |row: &&&Row| match row.fault {
             // These classes define the nemesis, so they cannot be excluded.
             FaultClass::Kill | FaultClass::Pause | FaultClass::Partition => true,
@@ -241,7 +242,8 @@ impl Plan {
                 class.needs_disk() && self.disk == DiskSetting::Backend(DiskBackendPreference::Fuse)
             }
         };
-        if !self.nemesis.is_combined() || missing.iter().any(|row| is_required(&row)) {
+        let is_flexible = self.nemesis.is_combined() || !self.episodes.is_empty();
+        if !is_flexible || missing.iter().any(|row| is_required(&row)) {
             return Ok(false);
         }
         // Exclude the classes that need a simulated disk first. Without them, another disk backend
@@ -258,7 +260,7 @@ impl Plan {
             let reason = row.reason().unwrap_or_default();
             self.excluded_faults.insert(row.fault, reason.to_owned());
         }
-        self.schedule = generate(self, self.schedule.classes().contains(&FaultKind::Damage))?;
+        generate(self, target)?;
         Ok(true)
     }
 }

@@ -36,6 +36,9 @@ impl Plan {
     /// Serializes the plan in its stored form.
     pub(crate) fn to_toml(&self) -> String {
         let text = toml::to_string(self).expect("a plan serializes to TOML");
+        if !self.episodes.is_empty() {
+            return text.replacen("\nfault = []\n", "\n", 1);
+        }
         if self.uses_protocol_2()
             || !self.needs_substitute_leader(self.capabilities().reports_leader)
         {
@@ -100,13 +103,20 @@ impl Plan {
         if let Err(error) = check_custom(workload, plan.custom.as_ref()) {
             return invalid(error);
         }
-        if let Err(error) = Nemeses::parse(&plan.nemesis.to_string(), &plan.model()) {
+        if let Err(error) = Nemeses::parse(
+            &plan.nemesis.to_string(),
+            &plan.model(),
+            &plan.episodes.names(),
+        ) {
             return invalid(error.to_string());
         }
         if let Some(scenario) = &plan.scenario
             && let Err(error) = scenario.script.check_in(&plan.model())
         {
             return invalid(format!("step {}: {error}", error.step));
+        }
+        if let Err(error) = plan.set_episodes(plan.episodes.list().to_vec()) {
+            return invalid(error.to_string());
         }
         if plan.full_read_timeout == unset() {
             plan.full_read_timeout = plan.op_timeout.max(FULL_READ_TIMEOUT);
@@ -193,8 +203,9 @@ mod tests {
     #[test]
     fn invalid_stored_plans_are_rejected() {
         let plan = Draft::default().validate(&Targets::default(), || 7);
-        let text = plan.unwrap().to_toml();
-        let no_nodes = read(&text.replace("nodes = 5", "nodes = 0"));
+        let plan = plan.unwrap();
+        let text = plan.to_toml();
+        let no_nodes = read(&text.replace(&format!("nodes = {}", plan.nodes), "nodes = 0"));
         let Err(PlanError::Malformed { source, .. }) = no_nodes else {
             panic!("{no_nodes:?}");
         };

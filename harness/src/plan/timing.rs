@@ -44,16 +44,9 @@ impl Draft {
 
 impl Plan {
     /// Makes a generated schedule follow `target`, unless the user chose otherwise. `written` holds
-    /// the draft's `await_elections` and `await_recovery`. The bundled node is fast enough for the
-    /// planned times, unless triggers make them uncertain.
+    /// the draft's `await_elections` and `await_recovery`.
     pub(super) fn follow_target(&mut self, target: &dyn Target, written: [Option<bool>; 2]) {
-        let has_triggers = self
-            .schedule
-            .faults
-            .iter()
-            .any(|it| it.fault.trigger.is_some());
-        let is_paced = !self.capabilities().keeps_planned_times || self.is_sweep() || has_triggers;
-        let default = is_paced && !self.schedule.faults.is_empty();
+        let default = !self.schedule.faults.is_empty();
         let [elections, recovery] = written.map(|key| key.unwrap_or(default));
         let elects = self.has_visible_failover() && target.tells_leader();
         let timing = &mut self.timing;
@@ -160,7 +153,7 @@ pub(super) mod tests {
     fn only_generated_schedules_wait_by_default() {
         for (text, expected) in [
             ("", (true, true)),
-            ("time = '10s'", (false, false)),
+            ("time = '10s'", (true, true)),
             ("node_binary = '/bin/sh'", (true, true)),
             (
                 "node_binary = '/bin/sh'; node_flags = ['--replication=async']",
@@ -175,7 +168,7 @@ pub(super) mod tests {
             (&format!("target = 'etcd'; {LISTED}"), (false, false)),
             (&format!("await_elections = true; {LISTED}"), (true, false)),
         ] {
-            let plan = plan(text).unwrap();
+            let plan = plan(&format!("nemesis = 'swarm'; {text}")).unwrap();
             let timing = plan.timing;
             assert_eq!(
                 (timing.await_elections, timing.await_recovery),
@@ -190,8 +183,8 @@ pub(super) mod tests {
 
     #[test]
     fn waiting_does_not_change_a_plans_identity() {
-        let waiting = plan("target = 'etcd'").unwrap();
-        let fixed = plan("target = 'etcd'; await_elections = false; await_recovery = false");
+        let waiting = plan("nemesis = 'kill'").unwrap();
+        let fixed = plan("nemesis = 'kill'; await_elections = false; await_recovery = false");
         assert_eq!(waiting.identity(), fixed.unwrap().to_toml());
     }
 

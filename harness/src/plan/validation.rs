@@ -4,12 +4,13 @@
 mod tests;
 
 use super::draft::{Draft, FULL_READ};
+use super::episodes::{Episodes, TIME_MAX};
 use super::error::{PlanError, within};
 use super::external::limited_nemesis;
-use super::generation::declared_ms;
 use super::nemeses::Nemeses;
 use super::scenario::ScenarioDraft;
 use super::schedule::{self, ExcludedFaults};
+use super::size::size;
 use super::worker::default_rate;
 use super::{ClosingSteps, FORMAT, Plan, recipe};
 use crate::names;
@@ -53,7 +54,7 @@ impl Draft {
         let mut draft = recipe::apply(self, &defects)?;
         draft.target = Some(target.name().to_owned());
         let has_random_flags = draft.node_flags.is_none();
-        let is_generated = draft.fault.is_none() && draft.scenario.is_none();
+        let is_generated = !draft.lists_faults();
         let waits = [draft.await_elections, draft.await_recovery];
         let (closing, has_bound) = (draft.closing_keys(), draft.recovery_bound.is_some());
         let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
@@ -79,17 +80,16 @@ impl Draft {
         let seed = self.seed.unwrap_or_else(fresh_seed);
         let key_lifetimes = self.key_lifetimes();
         let (workload, load) = self.select_workload(target)?;
-        let network = self.network.as_deref().map(BackendPreference::from_str);
-        let (node_binary, nodes) = (self.binary()?, self.node_count()?);
+        let (node_binary, nodes) = (self.binary()?, self.node_count(target, seed)?);
         let model = self.model(nodes);
-        let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
-        let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
-        let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
-        let workers = self.workers(workload, &*load, model.topology.serving_count().into())?;
+        let has_episodes = self.has_episodes(&model);
+        // Hand-written faults or steps, and a custom node binary, get no random variation.
+        let is_random = !self.lists_faults() && node_binary.is_none();
+        let (episodes, (op_timeout, full_read)) = (self.take_episodes()?, self.timeouts()?);
+        let workers = self.workers(workload, &*load, &model.topology, has_episodes)?;
+        let time = self.default_time(&model, has_episodes);
         let [concurrency, long_timeout_clients, readers] = workers;
         let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
-        // Hand-written faults or steps, and a custom node binary, get no random variation.
-        let is_random = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
         let random_flags = schedule::random_flags(target, seed, is_random);
         let directories = || schedule::default_directories(target, is_random);
         let plan = Plan {
@@ -99,13 +99,13 @@ impl Draft {
             guarantees: self.resolve_guarantees(workload)?,
             level: self.level.clone(),
             loss_window: self.loss_window,
-            nemesis: self.nemesis(&model)?,
+            nemesis: self.nemesis(&model, &episodes)?,
             nodes,
-            network: network.transpose()?.unwrap_or_default(),
+            network: self.network()?,
             disk: self.disk_setting()?,
             disk_capacity: self.disk_capacity,
             crash_first_start: self.crash_first_start.unwrap_or(false),
-            time: within("time", self.time.unwrap_or(self.default_time(&model)), TIME)?,
+            time: within("time", self.time.unwrap_or(time), TIME)?,
             timing: self.timing(),
             closing: ClosingSteps::default(),
             warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
@@ -130,6 +130,7 @@ impl Draft {
             admin_commands: self.admin_commands.unwrap_or(false),
             schedule: FaultPlan::default(),
             scenario: None,
+            episodes,
             mix: self.mix,
             custom: self.custom,
             maelstrom: self.maelstrom,
@@ -137,8 +138,21 @@ impl Draft {
             system: self.system,
             has_released_defaults: self.has_released_defaults,
         };
-        let given = self.fault.map(|faults| (faults, self.excluded_faults));
+        let given = (self.fault, self.excluded_faults);
         with_faults(plan, target, self.scenario, given)
+    }
+
+    fn network(&self) -> Result<BackendPreference, PlanError> {
+        let network = self.network.as_deref().map(BackendPreference::from_str);
+        Ok(network.transpose()?.unwrap_or_default())
+    }
+
+    /// Returns the timeouts of a standard request and of a full read.
+    fn timeouts(&self) -> Result<(Span, Span), PlanError> {
+        let op_timeout = within("op_timeout", self.op_timeout.unwrap_or(secs(1)), OP_TIMEOUT)?;
+        let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
+        let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
+        Ok((op_timeout, full_read))
     }
 
     /// Resolves the target: the draft's own description, one of `targets`, or a built-in system.
@@ -171,16 +185,13 @@ impl Draft {
         Ok(Arc::new(system))
     }
 
-    /// Returns the default length of the main phase. Each further group and each declared fault
-    /// adds to it.
-    fn default_time(&self, model: &ClusterModel) -> Span {
+    /// Returns the default length of the main phase. Each further group adds to it.
+    fn default_time(&self, model: &ClusterModel, has_episodes: bool) -> Span {
+        if has_episodes {
+            return TIME_MAX;
+        }
         let further_groups = model.topology.groups().len() as u64 - 1;
-        let is_mixed = self
-            .nemesis
-            .as_deref()
-            .is_none_or(|name| name == Nemesis::Mixed.name());
-        let declared_s = u64::from(is_mixed) * declared_ms(model).div_ceil(5000) * 5;
-        let generated = secs(30 + 20 * further_groups + declared_s);
+        let generated = secs(30 + 20 * further_groups);
         let longest = |scenario: &ScenarioDraft| Span(scenario.longest().min(TIME.end().0));
         self.scenario.as_ref().map_or(generated, longest)
     }
@@ -196,7 +207,7 @@ impl Draft {
         rate.unwrap_or(default_rate(workers))
     }
 
-    fn node_count(&self) -> Result<u16, PlanError> {
+    fn node_count(&self, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
         let (options, system) = (
             self.options.clone().unwrap_or_default(),
             self.system.as_ref(),
@@ -210,7 +221,15 @@ impl Draft {
                 "the external cluster has {listed} nodes, but `nodes` is {nodes}; remove it"
             )));
         }
-        let default = listed.unwrap_or(min.max(system.map_or(5, Description::default_nodes)));
+        // Flags or a binary of the user's own may be meant for the fixed default.
+        let is_free = self.node_flags.is_none() && self.node_binary.is_none();
+        let sizes = target
+            .sizes()
+            .filter(|_| is_free && self.has_default_faults());
+        let varied =
+            sizes.map(|sizes| size(&(min.max(*sizes.start())..=min.max(*sizes.end())), seed));
+        let fixed = min.max(system.map_or(5, Description::default_nodes));
+        let default = listed.or(varied).unwrap_or(fixed);
         let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
         Ok(u16::try_from(nodes).expect("the node count is within NODES"))
     }
@@ -228,14 +247,16 @@ impl Draft {
         }
     }
 
-    fn nemesis(&self, model: &ClusterModel) -> Result<Nemeses, PlanError> {
+    fn nemesis(&self, model: &ClusterModel, episodes: &Episodes) -> Result<Nemeses, PlanError> {
         let system = self.system.as_ref().filter(|_| self.scenario.is_none());
-        let named = self.nemesis.as_deref();
-        if let Some(limited) = system.and_then(|system| limited_nemesis(system, named, model)) {
+        let (named, themes) = (self.nemesis.as_deref(), episodes.names());
+        if let Some(limited) =
+            system.and_then(|system| limited_nemesis(system, named, (model, &themes)))
+        {
             return limited;
         }
         Ok(match &self.nemesis {
-            Some(name) => Nemeses::parse(name, model)?,
+            Some(name) => Nemeses::parse(name, model, &themes)?,
             None if self.scenario.is_some() => Nemesis::None.into(),
             None => Nemesis::Mixed.into(),
         })
@@ -249,18 +270,28 @@ impl Draft {
     }
 }
 
-/// Returns `plan` with its scenario, or else with the `given` or a generated schedule.
+/// Returns `plan` with its scenario, or else with the listed `faults` or generated ones.
 fn with_faults(
     mut plan: Plan,
     target: &dyn Target,
     scenario: Option<ScenarioDraft>,
-    given: Option<(Vec<ScheduledFault<String>>, Option<ExcludedFaults>)>,
+    (faults, excluded): (Option<Vec<ScheduledFault<String>>>, Option<ExcludedFaults>),
 ) -> Result<Plan, PlanError> {
+    let faults = faults.or((!plan.episodes.is_empty()).then(Vec::new));
+    let given = faults.map(|faults| (faults, excluded));
+    let listed = given.as_ref().map_or(0, |(faults, _)| faults.len());
+    if !plan.episodes.is_empty() && (listed > 0 || scenario.is_some()) {
+        let message = "a plan with [[episode]] tables cannot also have [[fault]] tables or a \
+                       [scenario]; remove one of them";
+        return Err(PlanError::Invalid(message.to_owned()));
+    }
     if let Some(scenario) = scenario {
-        let listed = given.map_or(0, |(faults, _)| faults.len());
         plan.scenario = Some(scenario.check(&plan, listed)?);
     } else {
         schedule::assign(&mut plan, target, given)?;
+    }
+    if plan.episodes.is_empty() {
+        plan.episodes = Episodes::default();
     }
     let plan = plan.check_external()?.check_disk()?;
     check_admin_commands(plan.check_network()?, target)

@@ -8,11 +8,13 @@
 //!
 //! If there are long-timeout workers, one in five standard workers pauses for seconds between
 //! bursts. If there are also no readers, another one in five has a reader's short timeout.
+//! In episodes, none pauses, and half have the short timeout.
 
 use super::draft::LONG_TIMEOUT_CLIENTS;
 use super::error::within;
 use super::{Draft, Plan, PlanError};
 use ordeal_checker::history::Outcome;
+use ordeal_nemesis::internal::Topology;
 use ordeal_workloads::set::WORKERS_MAX;
 use ordeal_workloads::workload::{Generator, Workload};
 use ordeal_workloads::{Request, WorkloadName};
@@ -99,6 +101,10 @@ impl Generator for RestrictedGenerator {
         }
     }
 
+    fn focus(&mut self, parts: &[WorkloadName]) {
+        self.requests.focus(parts);
+    }
+
     fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
         self.requests.learn(request, outcome);
     }
@@ -150,14 +156,12 @@ impl Worker {
     /// long-timeout workers do, and only at the default rate, so that an explicit rate is
     /// respected.
     pub(crate) fn starts_bursts_unpaced(&self, plan: &Plan) -> bool {
-        self.role == Role::LongTimeout
-            && plan.rate
-                == default_rate([plan.concurrency, plan.long_timeout_clients, plan.readers])
+        self.role == Role::LongTimeout && plan.has_default_rate()
     }
 
-    /// Returns true if the worker skips the requests that fell due while it was blocked, instead of
-    /// sending them late. Readers do, because they observe the current state.
-    pub(crate) fn drops_overdue_requests(&self) -> bool {
+    /// Returns true if the worker only reads. It skips the requests that fell due while it was
+    /// blocked, because it observes the current state.
+    pub(crate) fn is_reader(&self) -> bool {
         self.role == Role::Reader
     }
 }
@@ -187,6 +191,18 @@ impl Plan {
         u64::from(self.workers()) + u64::from(self.nodes)
     }
 
+    /// Returns true unless the user or the target set a rate, which bursts must then respect.
+    fn has_default_rate(&self) -> bool {
+        self.rate == default_rate([self.concurrency, self.long_timeout_clients, self.readers])
+    }
+
+    /// Returns true if episodes set the pace, which they do unless the user chose a rate.
+    pub(crate) fn is_paced_by_episodes(&self) -> bool {
+        let declared = self.system.as_ref().and_then(|system| system.rate);
+        let is_declared = declared.is_some_and(|rate| self.rate == u32::from(rate.get()));
+        !self.episodes.is_empty() && (is_declared || self.has_default_rate())
+    }
+
     /// Returns the sum of the relative request rates of all workers.
     fn shares(&self) -> u32 {
         shares([self.concurrency, self.long_timeout_clients, self.readers])
@@ -202,6 +218,10 @@ impl Plan {
 
     /// Returns how many standard workers pause between bursts, and how many have a short timeout.
     fn special_role_counts(&self) -> (u32, u32) {
+        // A round is over before a worker with the full timeout has given up on the old leader.
+        if !self.episodes.is_empty() && self.long_timeout_clients > 0 {
+            return (0, self.concurrency / 2);
+        }
         let count = match self.long_timeout_clients {
             0 => 0,
             _ => self.concurrency / WORKERS_PER_SPECIAL_ROLE,
@@ -266,7 +286,8 @@ impl Draft {
         &self,
         workload: WorkloadName,
         load: &dyn Workload,
-        nodes: u32,
+        topology: &Topology,
+        has_episodes: bool,
     ) -> Result<[u32; 3], PlanError> {
         let concurrency = within(
             "concurrency",
@@ -274,6 +295,7 @@ impl Draft {
             1..=WORKERS_MAX,
         )?;
         let is_explicit = self.concurrency.is_some() || self.scenario.is_some();
+        let nodes = u32::from(topology.serving_count());
         let default_nodes = if is_explicit { 0 } else { nodes };
         let reads = load.read_generator(0, 0).is_some();
         let allowed = 0..=WORKERS_MAX - concurrency;
@@ -285,7 +307,8 @@ impl Draft {
         )?;
         let allowed = 0..=WORKERS_MAX - concurrency - long_timeout;
         let default = if reads {
-            default_nodes.min(*allowed.end())
+            // A deposed leader serves stale reads for a short time only.
+            ((1 + 2 * u32::from(has_episodes)) * default_nodes).min(*allowed.end())
         } else {
             0
         };
@@ -306,18 +329,21 @@ mod tests {
     use crate::target::Targets;
 
     #[test]
-    fn every_workload_has_bursty_and_short_timeout_workers() {
-        let plan = |workload: &str, concurrency| {
+    fn every_workload_has_short_timeout_workers_and_schedules_bursty_ones() {
+        let plan = |workload: &str, nemesis: &str, concurrency| {
             let draft = Draft {
                 workload: Some(workload.to_owned()),
+                nemesis: Some(nemesis.to_owned()),
                 concurrency,
                 ..Draft::default()
             };
             draft.validate(&Targets::default(), || 7).unwrap()
         };
         // The bundled node does not serve `log`.
-        for workload in WorkloadName::all().filter(|name| name.as_str() != "log") {
-            let plan = plan(workload.as_str(), None);
+        let workloads = WorkloadName::all().filter(|name| name.as_str() != "log");
+        let cases = workloads.flat_map(|it| [(it, "swarm", 2), (it, "mixed", 0)]);
+        for (workload, nemesis, pausing) in cases {
+            let plan = plan(workload.as_str(), nemesis, None);
             let short = plan.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
             let short_timeout = plan.each_worker().filter(|worker| worker.deadline == short);
             let short_timeout: Vec<u64> =
@@ -327,9 +353,9 @@ mod tests {
                 (0..u64::from(plan.workers())).filter(|worker| plan.has_short_timeout(*worker));
             assert_eq!(reported.collect::<Vec<_>>(), short_timeout, "{workload}");
             let bursty = plan.each_worker().filter(Worker::pauses_between_bursts);
-            assert_eq!(bursty.count(), 2, "{workload}");
+            assert_eq!(bursty.count(), pausing, "{workload}");
         }
-        let explicit = plan("set", Some(10));
+        let explicit = plan("set", "mixed", Some(10));
         let is_standard = |worker: Worker| worker.role == Role::Standard;
         assert!(explicit.each_worker().all(is_standard));
     }

@@ -163,8 +163,8 @@ impl Draft {
         ))
     }
 
-    /// Loads the target description if `target` is a path, and the mix or the custom workload if
-    /// `workload` is a path.
+    /// Loads the target description if `target` is a path, the theme if `nemesis` is one, and the
+    /// mix or the custom workload if `workload` is one.
     ///
     /// # Errors
     /// If one of these files is unreadable or invalid.
@@ -173,6 +173,10 @@ impl Draft {
             let system = Description::read(path.as_ref()).map_err(PlanError::Target)?;
             self.target = Some(system.name.clone());
             self.system = Some(system);
+        }
+        if let Some(path) = self.nemesis.take_if(|name| names::is_path(name)) {
+            let theme = super::themes::read(path.as_ref())?;
+            (self.nemesis, self.theme) = (Some(theme.name.clone()), Some(vec![theme]));
         }
         let Some(path) = self.workload.take_if(|name| names::is_path(name)) else {
             return Ok(());

@@ -2,8 +2,8 @@
 
 use super::{duration, fault_list, list};
 use crate::facts::{
-    ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, MissedRate, NoFailover, Period,
-    RateCause, ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShortTime, Shortfall,
+    ClusterActivity, FailoverRemedy, FaultCoverage, FaultOutcome, NoFailover, Period,
+    ScenarioOutcome, ScenarioProgress, Service, ServiceOutcome, ShortTime, Shortfall,
     UnconfirmedFault,
 };
 use ordeal_checker::render::{counted, grouped};
@@ -116,9 +116,6 @@ impl Display for Service {
             ServiceOutcome::Starved { shortfalls, period } => {
                 write!(f, "{} {period}", list(shortfalls))
             }
-            ServiceOutcome::TooFewUnderFaults { required } => {
-                write!(f, "{successes}{share}; at least {required} are required")
-            }
         }
     }
 }
@@ -145,26 +142,6 @@ impl Display for Period {
                 write!(f, "during {faults}, which left a majority connected")
             }
             Period::AfterOutage { faults } => write!(f, "after {}", fault_list(faults)),
-        }
-    }
-}
-
-impl Display for MissedRate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (achieved, planned) = (grouped(self.achieved_per_s), grouped(self.planned_per_s));
-        write!(f, "clients sent {achieved} of {planned} operations/s: ")?;
-        match self.cause {
-            RateCause::BlockedByFaults => f.write_str("they were blocked by faults"),
-            RateCause::Overloaded {
-                overload,
-                suggested_per_s,
-            } => write!(f, "{overload}; try `--rate {suggested_per_s}`"),
-            RateCause::SlowResponses { median_latency_ms } => write!(
-                f,
-                "the median latency without faults was {}; lower `--rate` or raise \
-                 `--concurrency`",
-                duration(median_latency_ms)
-            ),
         }
     }
 }

@@ -122,37 +122,18 @@ fn operation_findings() {
     };
     let during = Period::DuringFaults { faults: faults(2) };
     let after = Period::AfterOutage { faults: faults(1) };
-    let few_under_faults = ServiceOutcome::TooFewUnderFaults { required: 10 };
     for (ok, ok_during_faults, ok_after_outage, outcome) in [
         (5651, Some(2970), None, ServiceOutcome::Sufficient),
         (7, None, None, too_few),
         (90, None, None, starved(None, 0, Period::MainPhase)),
         (90, Some(40), None, starved(Some("lock"), 60, during)),
         (90, None, Some(40), starved(None, 60, after)),
-        (90, None, Some(3), few_under_faults),
     ] {
         cases.add(&Service {
             ok,
             ok_during_faults,
             ok_after_outage,
             outcome,
-        });
-    }
-    let overloaded = RateCause::Overloaded {
-        overload: Overload::CpuWait {
-            ran_ms: 2000,
-            waited_ms: 7250,
-        },
-        suggested_per_s: 96,
-    };
-    let slow = RateCause::SlowResponses {
-        median_latency_ms: 40,
-    };
-    for cause in [RateCause::BlockedByFaults, overloaded, slow] {
-        cases.add(&MissedRate {
-            planned_per_s: 200,
-            achieved_per_s: 96,
-            cause,
         });
     }
     cases.add(&ClusterActivity {
@@ -162,6 +143,39 @@ fn operation_findings() {
         reads_at_old_leader: 25,
         traced: [("snapshots", 4), ("log_turns", 0), ("member_changes", 1)].into(),
     });
+    insta::assert_snapshot!(cases.0);
+}
+
+#[test]
+fn episode_findings() {
+    let mut cases = Cases::default();
+    let omitted = [("late-messages".into(), "it needs `--network switch`".into())];
+    for (required, rounds, counted) in [(true, 3, 2), (true, 3, 0), (true, 0, 0), (false, 3, 0)] {
+        let episode = EpisodeCount {
+            theme: "blackout".into(),
+            required,
+            rounds,
+            counted,
+        };
+        cases.add(&EpisodeCoverage {
+            ended_in_outage: false,
+            episodes: vec![episode],
+            omitted_themes: omitted[..counted.min(1)].iter().cloned().collect(),
+        });
+    }
+    for (count, is_promised) in [(1, true), (0, false)] {
+        let first = EpisodeOutage {
+            theme: "leader-churn".into(),
+            time: TIME,
+            duration_ms: 15_000,
+            faults: faults(count),
+        };
+        cases.add(&Outages {
+            count: 2,
+            first,
+            is_promised,
+        });
+    }
     insta::assert_snapshot!(cases.0);
 }
 
@@ -253,6 +267,13 @@ fn recovery_findings() {
     });
     cases.add(&RecoverySummary {
         overload: Some(STALLED),
+        ..summary(RecoveryOutcome::NotRecovered { failed: failed() })
+    });
+    cases.add(&RecoverySummary {
+        overload: Some(Overload::CpuWait {
+            ran_ms: 2000,
+            waited_ms: 7250,
+        }),
         ..summary(RecoveryOutcome::NotRecovered { failed: failed() })
     });
     cases.add(&summary(RecoveryOutcome::ProcessExited {

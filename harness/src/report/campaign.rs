@@ -12,6 +12,7 @@ pub(crate) use page::page;
 pub(crate) use text::{line, text};
 
 use super::sentence::title;
+use crate::campaign::SettingCoverage;
 use crate::campaign::{CaseOutcome, Group, Summary};
 use crate::verdict::Exit;
 use ordeal_checker::render::{counted, grouped};
@@ -48,6 +49,28 @@ impl CampaignView<'_> {
         );
         let share = |(name, runs)| (name, format!("{} of {all}", grouped(runs)));
         events.into_iter().map(share).collect()
+    }
+
+    /// Returns the share of the pairs of theme and setting that were covered, if there are any.
+    fn pairs(&self) -> Option<String> {
+        let settings = self.summary.settings.iter();
+        let covered: usize = settings.clone().map(|it| it.covered.len()).sum();
+        let all = covered + settings.map(|it| it.missing.len()).sum::<usize>();
+        (all > 0).then(|| format!("{covered} of {all} pairs of a theme and a setting were covered"))
+    }
+
+    /// Returns each setting, and the themes that were tested with it.
+    fn settings(&self) -> Vec<(String, String)> {
+        let describe = |it: &SettingCoverage| {
+            let missing = Vec::from_iter(it.missing.iter().map(String::as_str)).join(", ");
+            let themes = match (it.covered.len(), missing.as_str()) {
+                (0, _) => "no theme".to_owned(),
+                (count, "") => format!("every theme that applies ({count})"),
+                (count, _) => format!("{}, but not {missing}", counted(count, "theme")),
+            };
+            (format!("{}, {}", it.target, it.setting), themes)
+        };
+        self.summary.settings.iter().map(describe).collect()
     }
 
     /// Returns the overall result and a summary of the counts.

@@ -199,6 +199,7 @@ impl Sample {
                 assertions: None,
                 coverage: axis(coverage),
                 operations: OperationCounts::default(),
+                episode: None,
                 interrupted: None,
                 signal: None,
                 responders_known: Some(true),

@@ -8,6 +8,7 @@ mod coverage;
 use super::lost_files::lost_files;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
 use super::term::term;
+use crate::facts::EpisodeRef;
 use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, Verdict};
 use coverage::coverage_line;
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
@@ -110,6 +111,19 @@ impl Summary {
                 format!("{names} (seeded, so a violation is expected)"),
             ));
         }
+        notes.extend(
+            verdict
+                .episode
+                .as_ref()
+                .map(|EpisodeRef { number, theme }| {
+                    (
+                        "episode",
+                        format!(
+                            "{number} ({theme}); episode.toml in the run directory repeats it alone"
+                        ),
+                    )
+                }),
+        );
         notes.extend(verdict.interrupted.clone().map(|why| ("early stop", why)));
         let mut findings = consistency
             .findings

@@ -166,6 +166,9 @@ impl DeployedCluster {
                 .filter(|node| predicate(&self.nodes.state(*node)))
                 .collect()
         };
+        let mut down: Vec<Node> =
+            nodes_with(|state| matches!(state, State::Absent | State::Ended { .. }));
+        down.retain(|node| !self.nodes.is_unused_spare(*node));
         ActiveFaults {
             partitions: self.network.cuts().len(),
             packet_faults: self.network.shapings().len(),
@@ -178,7 +181,7 @@ impl DeployedCluster {
                 .as_ref()
                 .map_or(Vec::new(), |clocks| clocks.wrong()),
             paused: nodes_with(|state| matches!(state, State::Paused { .. })),
-            down: nodes_with(|state| matches!(state, State::Absent | State::Ended { .. })),
+            down,
         }
     }
 
@@ -188,12 +191,13 @@ impl DeployedCluster {
     }
 }
 
-/// Starts the spares, except for those that start when they are added to the cluster.
+/// Starts the spares, except for those that start when they are added to the cluster. All spares of
+/// episodes do, because they would idle for most of the run.
 fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunError> {
     for spare in Node::first(plan.processes()).skip(plan.nodes.into()) {
         if nodes.lifecycle(spare).joins_empty {
             roster.set(spare, Some(Standing::Outside));
-        } else {
+        } else if plan.episodes.is_empty() {
             nodes.start(spare)?;
         }
     }

@@ -1,13 +1,13 @@
 //! Runs the nemesis on its own thread during the main phase.
 
 use super::error::RunError;
+use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
-use super::scenario::{FaultStates, ScenarioRunner};
+use super::scenario::ScenarioRunner;
 use crate::evidence::FaultLine;
 use crate::facts::LostFiles;
 use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
 use ordeal_nemesis::internal::{FaultDriver, FaultKind, FaultUpdate, PacedRun, Pacing};
-use ordeal_nemesis::scenario::FaultState;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Injection {
     stop: Stop,
     records: oneshot::Receiver<PacedRun>,
-    /// Cancelled when the scenario has no more steps.
+    /// Cancelled when the scenario or the episodes have no more steps.
     ended: CancellationToken,
 }
 
@@ -45,15 +45,9 @@ impl InjectionContext {
         }
     }
 
-    /// Runs the plan's schedule or scenario until it finishes or `stop` is requested.
+    /// Runs the plan's schedule, scenario or episodes until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> PacedRun {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
-        let background = plan
-            .schedule
-            .faults
-            .iter()
-            .filter(|it| it.fault.is_background_latency());
-        let background: Vec<u32> = background.map(|it| it.id).collect();
         let sink = |event: FaultUpdate| {
             // The verdict counts the faults for which no time was left.
             if event.what != FaultPhase::Skipped || !stop.is_requested() {
@@ -61,12 +55,10 @@ impl InjectionContext {
                 self.live.announce(&event, &notation);
             }
             self.cluster.observe(&event);
-            if !background.contains(&event.fault) {
+            if !fault_states.is_background(event.fault) {
                 self.nodes.tasks.observe(&event);
             }
-            if event.what == FaultPhase::Installed {
-                fault_states.set(event.fault, FaultState::Installed);
-            }
+            fault_states.observe(&event);
             if (event.what, event.class) == (FaultPhase::Installed, FaultKind::PowerLoss) {
                 self.record_lost_files(&event);
             }
@@ -91,7 +83,7 @@ impl InjectionContext {
                 members: Duration::from_secs(30),
             },
         };
-        let Some(scenario) = &plan.scenario else {
+        if plan.scenario.is_none() && plan.episodes.is_empty() {
             let has_leader = plan.has_visible_failover() && self.cluster.reports_leader();
             let pacing = Pacing {
                 awaits_elections: plan.timing.await_elections && has_leader,
@@ -101,7 +93,7 @@ impl InjectionContext {
                 writes: &|| self.progress(),
             };
             return injector.run(&plan.schedule, &pacing);
-        };
+        }
         if let Some(disks) = &self.backends.disks {
             disks.remember();
         }
@@ -112,7 +104,10 @@ impl InjectionContext {
             start: Instant::now(),
         };
         PacedRun {
-            records: runner.play(&scenario.script, || ended.cancel()),
+            records: match &plan.scenario {
+                Some(scenario) => runner.play(&scenario.script, || ended.cancel()),
+                None => super::episodes::run(&runner, || ended.cancel()),
+            },
             unstarted: Vec::new(),
         }
     }
@@ -136,7 +131,7 @@ impl Injection {
         Ok(injection)
     }
 
-    /// Waits until the scenario has no more steps. Never completes for a schedule.
+    /// Waits until there are no more steps. Never completes for a schedule.
     pub(super) async fn ended(&self) {
         self.ended.cancelled().await;
     }

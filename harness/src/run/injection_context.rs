@@ -2,15 +2,19 @@
 
 use super::cluster_view::ClusterView;
 use super::deployed_cluster::Nodes;
-use super::gate::Gate;
 use super::live::Live;
 use super::recorder::{Counters, Recorder};
+use super::watch::FirstViolation;
+use super::worker::WorkerControl;
 use crate::clock::RunClock;
 use crate::evidence::FaultLine;
+use crate::evidence::MachineLoad;
 use crate::facts::LostFiles;
 use crate::plan::Plan;
 use crate::target::Times;
 use ordeal_nemesis::backend::FaultBackends;
+use ordeal_nemesis::internal::EpisodeRecord;
+use ordeal_workloads::workload::Workload;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -25,7 +29,12 @@ pub(super) struct InjectionContext {
     pub(super) lines: Recorder<FaultLine>,
     pub(super) live: Arc<Live>,
     pub(super) counters: Arc<Counters>,
-    pub(super) gate: Gate,
+    pub(super) control: WorkerControl,
+    pub(super) workload: Arc<dyn Workload>,
+    pub(super) load: Arc<Mutex<MachineLoad>>,
+    pub(super) violation: FirstViolation,
+    /// The episodes that have been played.
+    pub(super) episodes: Arc<Mutex<Vec<EpisodeRecord>>>,
     /// The target's timeouts.
     pub(super) times: Times,
     /// The files that power losses have changed so far.

@@ -11,7 +11,9 @@ use crate::console::{self, print_error_line};
 use crate::facts::NodeOutput;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressStyle};
+use ordeal_checker::render::counted;
 use ordeal_nemesis::injector::FaultPhase;
+use ordeal_nemesis::internal::{EpisodeRecord, Halt};
 use ordeal_nemesis::internal::{FaultKind, FaultUpdate};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
@@ -32,6 +34,8 @@ pub(super) struct Live {
     cluster: Arc<ClusterView>,
     bar: ProgressBar,
     terminal: bool,
+    /// Whether each fault gets its own lines.
+    pub(super) shows_faults: bool,
     state: Mutex<LiveState>,
 }
 
@@ -66,6 +70,7 @@ impl Live {
             cluster,
             bar,
             terminal: console::is_terminal(),
+            shows_faults: true,
             state: Mutex::new(state),
         }
     }
@@ -116,7 +121,7 @@ impl Live {
                 .insert(event.fault, fault.to_owned()),
             _ => self.state.lock().faults.remove(&event.fault),
         };
-        if let Some(line) = fault_line(event, fault) {
+        if let Some(line) = fault_line(event, fault).filter(|_| self.shows_faults) {
             self.print(line);
         }
     }
@@ -126,6 +131,27 @@ impl Live {
         if let Some(line) = step_line(event) {
             self.print(line);
         }
+    }
+
+    /// Logs the end of an episode of a plan that has `count`.
+    pub(super) fn announce_episode(&self, record: &EpisodeRecord, count: usize) {
+        let (number, theme, rounds) = (record.number, &record.theme, &record.rounds);
+        let faults = counted(
+            rounds.iter().map(|it| it.faults.len()).sum::<usize>(),
+            "fault",
+        );
+        let outcome = match record.halt {
+            Some(Halt::Stopped | Halt::Silent) => ", stopped",
+            Some(Halt::Unhealed) => ", a fault was not healed",
+            Some(Halt::Unrecovered) => ", the cluster did not recover",
+            None if record.outage.is_some() => ", ended by an outage",
+            None => "",
+        };
+        let rounds = counted(rounds.len(), "round");
+        self.log(
+            "episode",
+            format!("{number} of {count}: {theme}, {rounds}, {faults}{outcome}"),
+        );
     }
 
     /// Logs an unexpected node exit.

@@ -41,7 +41,7 @@ pub(super) fn meter_of_this_process() -> CpuMeter {
 pub(super) struct LoadMonitor {
     stop: CancellationToken,
     task: JoinHandle<()>,
-    load: Arc<Mutex<MachineLoad>>,
+    pub(super) load: Arc<Mutex<MachineLoad>>,
 }
 
 impl LoadMonitor {

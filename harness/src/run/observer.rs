@@ -194,7 +194,9 @@ impl NodeObserver {
         let is_needed = self.promote_after.is_some() || self.last_digest.is_some();
         if cluster.traps.awaits_status() {
             self.interval.min(TRIGGER_INTERVAL)
-        } else if has_responded && has_leader && !is_needed && cluster.is_at_rest() {
+        } else if self.nodes.is_unused_spare(self.node) && cluster.is_at_rest()
+            || has_responded && has_leader && !is_needed && cluster.is_at_rest()
+        {
             self.interval.max(REST_INTERVAL)
         } else {
             self.interval

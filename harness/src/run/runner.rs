@@ -31,6 +31,7 @@ use crate::facts::NodeEventKind;
 use crate::plan::Plan;
 use crate::target::ClientError;
 use ordeal_checker::history::Process;
+use ordeal_workloads::Kind;
 
 use ordeal_workloads::{Key, Request};
 use std::collections::{BTreeSet, VecDeque};
@@ -65,6 +66,7 @@ pub(super) struct Runner<'a> {
     /// differ from the workers'.
     probers: Vec<ClientSession>,
     probes: Arc<AtomicU64>,
+    episodes: Arc<parking_lot::Mutex<Vec<ordeal_nemesis::internal::EpisodeRecord>>>,
     /// The record of the run so far.
     record: RunRecord,
 }
@@ -82,7 +84,8 @@ impl<'a> Runner<'a> {
         let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
         let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
-        let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+        let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+        live.shows_faults = setting.is_verbose || plan.episodes.is_empty();
         let live = Arc::new(live);
         let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
         let (is_set_up, setup) = setup_watcher();
@@ -135,6 +138,7 @@ impl<'a> Runner<'a> {
             used_keys: BTreeSet::new(),
             cleanup: VecDeque::new(),
             probes: Arc::default(),
+            episodes: Arc::default(),
             record,
         })
     }
@@ -240,6 +244,7 @@ fn context(
             full_read: plan.full_read_timeout.0,
         },
         has_sessions: plan.guarantees.needs_sessions(),
+        has_writes: plan.episodes.is_empty() || setting.workload.kinds().contains(&Kind::Write),
         stride: plan.process_stride(),
     }
 }

@@ -4,21 +4,21 @@
 //! [`Interpreter`] makes all decisions. This module supplies the threads, the clock and the
 //! workers' gate.
 
+use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
 use crate::clock::millis;
 use crate::evidence::FaultLine;
+use crate::target::NodeReport;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::injector::Stop;
 use ordeal_nemesis::internal::{
-    FaultDriver, FaultEffect, FaultPlan, FaultReport, FaultRequest, ScheduledFault, Trigger,
+    FaultDriver, FaultEffect, FaultReport, FaultRequest, ScheduledFault, Trigger,
 };
 use ordeal_nemesis::process::State;
 use ordeal_nemesis::scenario::{
-    Action, FaultState, Interpreter, NodeObservation, Observation, Script, StepStatus,
+    Action, Interpreter, NodeObservation, Observation, Script, StepStatus,
 };
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
@@ -27,52 +27,6 @@ const STEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The longest wait for a fault to start watching for its event. It may have fired already.
 const ARMING_MAX: Duration = Duration::from_millis(200);
-
-/// The notation and the current state of each fault, by id.
-pub(super) struct FaultStates(Mutex<BTreeMap<u32, (String, FaultState)>>);
-
-impl FaultStates {
-    /// Registers the faults of `schedule`. A scenario's faults are added as they are injected.
-    pub(super) fn of(schedule: &FaultPlan) -> Self {
-        let states = FaultStates(Mutex::default());
-        schedule
-            .faults
-            .iter()
-            .for_each(|planned| states.add(planned));
-        states
-    }
-
-    fn add(&self, planned: &ScheduledFault) {
-        let entry = (planned.fault.to_string(), FaultState::Begun);
-        self.0.lock().insert(planned.id, entry);
-    }
-
-    pub(super) fn set(&self, id: u32, state: FaultState) {
-        if let Some(entry) = self.0.lock().get_mut(&id) {
-            entry.1 = state;
-        }
-    }
-
-    /// Returns the notation of fault `id`, or an empty string if it is unknown.
-    pub(super) fn notation(&self, id: u32) -> String {
-        let notation = self.0.lock().get(&id).map(|(notation, _)| notation.clone());
-        notation.unwrap_or_default()
-    }
-
-    fn finish(&self, record: &FaultReport) {
-        let proven = record.effect.is_installed();
-        let words = match &record.effect {
-            FaultEffect::Installed(proof) => proof.to_string(),
-            other => other.to_string(),
-        };
-        let state = FaultState::Over {
-            proven,
-            healed: record.healed,
-            words,
-        };
-        self.set(record.planned.id, state);
-    }
-}
 
 /// The environment in which a scenario runs.
 pub(super) struct ScenarioRunner<'a> {
@@ -84,10 +38,24 @@ pub(super) struct ScenarioRunner<'a> {
 }
 
 /// A fault that runs on its own thread until `heal` is requested.
-struct RunningFault<'scope> {
+pub(super) struct RunningFault<'scope> {
     planned: ScheduledFault,
     heal: Stop,
     thread: ScopedJoinHandle<'scope, FaultReport>,
+}
+
+impl RunningFault<'_> {
+    pub(super) fn id(&self) -> u32 {
+        self.planned.id
+    }
+
+    pub(super) fn heal(&self) {
+        self.heal.request();
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.thread.is_finished()
+    }
 }
 
 impl ScenarioRunner<'_> {
@@ -137,8 +105,8 @@ impl ScenarioRunner<'_> {
                 }
                 injector.stop.wait_for(STEP_INTERVAL);
             }
-            running.iter().for_each(|fault| fault.heal.request());
-            self.context.gate.open();
+            running.iter().for_each(RunningFault::heal);
+            self.context.control.gate.open();
             ended();
             running.into_iter().map(end).collect()
         });
@@ -146,19 +114,19 @@ impl ScenarioRunner<'_> {
         records
     }
 
-    fn execute(&self, act: Action, running: &[RunningFault<'_>]) {
+    pub(super) fn execute(&self, act: Action, running: &[RunningFault<'_>]) {
         match act {
-            Action::Hold => self.context.gate.close(),
-            Action::Resume => self.context.gate.open(),
+            Action::Hold => self.context.control.gate.close(),
+            Action::Resume => self.context.control.gate.open(),
             Action::Heal(ids) => running
                 .iter()
                 .filter(|fault| ids.contains(&fault.planned.id))
-                .for_each(|fault| fault.heal.request()),
+                .for_each(RunningFault::heal),
             Action::Inject { .. } => unreachable!("`observe_any` returns faults separately"),
         }
     }
 
-    fn inject<'scope, 'env>(
+    pub(super) fn inject<'scope, 'env>(
         &'env self,
         request: FaultRequest,
         scope: &'scope Scope<'scope, 'env>,
@@ -193,37 +161,44 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn observe(&self) -> Observation {
+    /// Returns the state of `node`, which reported `view` and has answered `ok` operations.
+    pub(super) fn node_observation(
+        &self,
+        node: Node,
+        view: Option<&NodeReport>,
+        ok: u64,
+    ) -> NodeObservation {
         let processes = self.injector.backends.processes.as_deref();
+        let state = processes.map(|processes| processes.state(node));
+        NodeObservation {
+            runs: state.is_none_or(|it| matches!(it, State::Running { .. } | State::Paused { .. })),
+            answers: view.is_some(),
+            term: view.map_or(0, |view| view.term),
+            applied: view.and_then(|view| view.applied),
+            installed: view.and_then(|view| view.installed),
+            ok,
+        }
+    }
+
+    fn observe(&self) -> Observation {
+        let context = self.context;
         let node = |node: Node| {
-            let view = self.context.cluster.view(node);
-            let state = processes.map(|processes| processes.state(node));
-            NodeObservation {
-                runs: matches!(state, Some(State::Running { .. } | State::Paused { .. })),
-                answers: view.is_some(),
-                term: view.as_ref().map_or(0, |view| view.term),
-                applied: view.as_ref().and_then(|view| view.applied),
-                installed: view.as_ref().and_then(|view| view.installed),
-                ok: self.context.counters.ok_at(node),
-            }
+            let view = context.cluster.view(node);
+            self.node_observation(node, view.as_ref(), context.counters.ok_at(node))
         };
-        let fault_states = self.fault_states.0.lock();
         Observation {
             now_ms: millis(self.start.elapsed()),
-            leaders: self.context.cluster.leaders(),
-            nodes: Node::first(self.context.plan.nodes).map(node).collect(),
-            under_way: self.context.counters.in_flight(),
-            faults: fault_states
-                .iter()
-                .map(|(id, (_, state))| (*id, state.clone()))
-                .collect(),
+            leaders: context.cluster.leaders(),
+            nodes: Node::first(context.plan.nodes).map(node).collect(),
+            under_way: context.counters.in_flight(),
+            faults: self.fault_states.all(),
         }
     }
 }
 
 /// Waits for the fault's thread and returns its record, with the planned duration replaced by the
 /// actual one.
-fn end(fault: RunningFault<'_>) -> FaultReport {
+pub(super) fn end(fault: RunningFault<'_>) -> FaultReport {
     // The injector catches panics of the fault backends, so this fallback is a last resort.
     let mut record = fault.thread.join().unwrap_or_else(|_| FaultReport {
         planned: fault.planned,

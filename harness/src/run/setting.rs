@@ -34,6 +34,8 @@ pub(crate) struct RunSetting {
     pub(crate) violation: FirstViolation,
     /// The command line that repeats the run.
     pub(crate) rerun: Rerun,
+    /// Whether the log has a line for each fault of an episode.
+    pub(crate) is_verbose: bool,
 }
 
 /// A place in which a cluster can run.

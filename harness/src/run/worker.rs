@@ -14,6 +14,7 @@ mod pace;
 pub(crate) use pace::WorkerPace;
 
 use super::gate::Gate;
+use super::traffic::Traffic;
 use crate::clock::RunClock;
 use crate::custom::OperationKinds;
 use crate::run::recorder::HistoryRecorder;
@@ -49,6 +50,8 @@ pub(crate) struct WorkerContext {
     /// The increment from the id of a process with an indeterminate operation to the id of its
     /// successor.
     pub(crate) stride: u64,
+    /// Whether episodes wait for writes. Otherwise any answer counts.
+    pub(crate) has_writes: bool,
     /// Whether a process is a session, which ends when its client is replaced.
     pub(crate) has_sessions: bool,
     /// Set once an operation has succeeded without its client naming the node that answered.
@@ -87,6 +90,7 @@ impl WorkerContext {
 pub(super) struct WorkerControl {
     /// Closed while a scenario pauses the workload.
     pub(super) gate: Gate,
+    pub(super) traffic: Traffic,
     /// Cancelled when the warm-up ends.
     pub(super) main_begun: CancellationToken,
     /// Cancelled when the workers must stop invoking operations.
@@ -310,7 +314,8 @@ pub(super) async fn work(
     mut pace: WorkerPace,
     control: WorkerControl,
 ) -> Result<FinishedWorker, ClientError> {
-    let mut used_keys = BTreeSet::new();
+    let (mut used_keys, traffic) = (BTreeSet::new(), &control.traffic);
+    let has_writes = session.context.has_writes;
     loop {
         tokio::select! {
             biased;
@@ -318,16 +323,21 @@ pub(super) async fn work(
                 let cleanup = requests.final_requests();
                 return Ok(FinishedWorker { used_keys, cleanup });
             }
-            () = async { pace.turn().await; control.gate.pass().await } => {}
+            () = async { pace.turn(traffic).await; control.gate.pass().await } => {}
         }
         let phase = if control.main_begun.is_cancelled() {
             RunPhase::Main
         } else {
             RunPhase::WarmUp
         };
-        let request = requests.next_request();
+        requests.focus(&traffic.workloads());
+        let (request, sent) = (requests.next_request(), session.context.clock.now());
         used_keys.extend(request.keys());
         let outcome = session.invoke(&request, phase).await?;
+        let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
+        if outcome.ok().is_some() && (is_write || !has_writes) {
+            traffic.count(session.node(), sent);
+        }
         requests.learn(&request, &outcome);
         for _ in 0..pace.missed() {
             requests.next_request();
@@ -411,6 +421,7 @@ mod tests {
                 default: Duration::from_secs(60),
                 full_read: Duration::from_secs(600),
             },
+            has_writes: true,
             has_sessions: false,
             stride: 1,
             has_unknown_responder: Arc::default(),

@@ -16,6 +16,7 @@ use super::{
 use crate::compat;
 use admin::RaftAdministrator;
 use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::internal::Demand;
 use ordeal_workloads::{Request, WorkloadName};
 use requests::Capability;
 use reqwest::{RequestBuilder, Response, StatusCode};
@@ -192,6 +193,16 @@ impl Target for Raft {
         ];
         let owned = |flags: &[&str]| flags.iter().map(|&flag| flag.to_owned()).collect();
         lists.into_iter().map(owned).collect()
+    }
+
+    fn sizes(&self) -> Option<std::ops::RangeInclusive<u32>> {
+        Some(1..=5)
+    }
+
+    fn demand(&self, flags: &[String]) -> Option<Demand> {
+        // Only Raft has admin commands. Without jitter, split votes may repeat indefinitely.
+        let has_jitter = !flags.iter().any(|it| it == "--election-jitter=none");
+        (has_jitter && !self.orders(flags).is_empty()).then_some(Demand::CleanPartitions)
     }
 
     fn orders(&self, flags: &[String]) -> BTreeSet<AdminCommandKind> {

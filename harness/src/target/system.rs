@@ -40,6 +40,7 @@ use crate::names::UnknownName;
 use description::{Placeholders, Site};
 use launch::Launch;
 use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::internal::Demand;
 use ordeal_nemesis::{FaultClass, Node};
 use ordeal_workloads::WorkloadName;
 use parking_lot::Mutex;
@@ -249,6 +250,15 @@ impl Target for System {
 
     fn variations(&self) -> Vec<Vec<String>> {
         self.description.random_flags.clone()
+    }
+
+    fn sizes(&self) -> Option<std::ops::RangeInclusive<u32>> {
+        let description = &self.description;
+        Some(description.min_nodes(&BTreeMap::new())..=description.max_nodes?)
+    }
+
+    fn demand(&self, _flags: &[String]) -> Option<Demand> {
+        self.description.demand()
     }
 
     fn tells_leader(&self) -> bool {

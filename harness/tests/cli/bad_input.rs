@@ -2,7 +2,7 @@
 //! code.
 
 use crate::leaks::Machine;
-use crate::pace::DEADLINE;
+use crate::script::DEADLINE;
 use crate::{Results, ordeal, prerequisite, stderr, stdout};
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;

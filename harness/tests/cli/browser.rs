@@ -2,8 +2,8 @@
 //!
 //! The protocol is the Chrome DevTools Protocol: JSON messages, each terminated by a zero byte.
 
-use crate::pace::DEADLINE;
 use crate::prerequisite;
+use crate::script::DEADLINE;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};

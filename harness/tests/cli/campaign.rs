@@ -1,5 +1,6 @@
 //! Campaigns: resuming, sharding, merging and rejecting bad input.
 
+use crate::script::{assert_exit, wait_until};
 use crate::simulation::simulated_ordeal;
 use crate::{Results, ordeal, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
@@ -7,13 +8,14 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Command, Output, Stdio};
 
 tests! {
     killed_campaign_resumes_and_shards_merge,
     shard_executes_only_its_own_seeds,
     shards_that_exhaust_their_budget_merge,
+    budget_takes_new_seeds_until_it_ends,
+    summary_lists_the_pairs_of_theme_and_setting,
     invalid_input_is_rejected_before_any_run,
 }
 
@@ -50,33 +52,26 @@ fn journal(directory: &Path) -> Vec<Value> {
         .collect()
 }
 
-/// Waits until the journal has `runs` entries.
-fn wait_for(directory: &Path, runs: usize) {
-    let started = Instant::now();
-    while journal(directory).len() < runs {
-        assert!(
-            started.elapsed() < Duration::from_secs(300),
-            "no run finished"
-        );
-        std::thread::sleep(Duration::from_millis(20));
-    }
+/// Sends `signal` to `child` once the journal has `runs` entries, and returns its exit code.
+fn signal_after(runs: usize, directory: &Path, mut child: Child, signal: Signal) -> Option<i32> {
+    wait_until("the runs", || journal(directory).len() >= runs);
+    kill(Pid::from_raw(child.id().try_into().unwrap()), signal).unwrap();
+    child.wait().unwrap().code()
+}
+
+/// Returns an `ordeal run` command on the simulated cluster, with the words of `flags`.
+fn run(results: &Results, flags: &str) -> Command {
+    let mut command = simulated_ordeal(&["run", "--target=simulated", "--rate=40", "--results"]);
+    command.arg(results.path()).args(flags.split(' '));
+    command
 }
 
 fn killed_campaign_resumes_and_shards_merge() {
     let results = Results::new();
     let file = file(&results, CAMPAIGN);
     let directory = results.path().join("campaigns/nightly");
-    let mut first = campaign(&results, &file, &[])
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    wait_for(&directory, 1);
-    kill(
-        Pid::from_raw(first.id().try_into().unwrap()),
-        Signal::SIGKILL,
-    )
-    .unwrap();
-    first.wait().unwrap();
+    let first = campaign(&results, &file, &[]).stderr(Stdio::null()).spawn();
+    signal_after(1, &directory, first.unwrap(), Signal::SIGKILL);
     let before = journal(&directory);
     let whole = campaign(&results, &file, &[]).output().unwrap();
     assert_eq!(whole.status.code(), Some(1), "{}", stderr(&whole));
@@ -136,15 +131,8 @@ fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
 
 fn shard_executes_only_its_own_seeds() {
     let results = Results::new();
-    let flags = ["--runs", "3", "--seed", "7", "--time", "3s", "--nodes", "1"];
-    let more = ["--nemesis", "none", "--shard", "1/2", "--jobs", "2"];
-    let mut run = simulated_ordeal(&["run", "--target=simulated", "--rate=40", "--results"]);
-    let output = run
-        .arg(results.path())
-        .args(flags)
-        .args(more)
-        .output()
-        .unwrap();
+    let flags = "--runs 3 --seed 7 --time 3s --nodes 1 --nemesis none --shard 1/2 --jobs 2";
+    let output = run(&results, flags).output().unwrap();
     let directory = results.path().join("campaigns/seeds-7");
     let runs = journal(&directory);
     assert_eq!(runs.len(), 1, "{}", stderr(&output));
@@ -178,6 +166,49 @@ fn shards_that_exhaust_their_budget_merge() {
     // A killed shard does not write this file.
     fs::remove_file(directory.join("skipped.jsonl")).unwrap();
     assert_eq!(merge.output().unwrap().status.code(), Some(2));
+}
+
+fn budget_takes_new_seeds_until_it_ends() {
+    let results = Results::new();
+    let flags = "--seed 7 --time 1s --nodes 1 --nemesis none --jobs 1 --budget";
+    let search = |budget| run(&results, &format!("{flags} {budget}"));
+    let directory = results.path().join("campaigns/seeds-7");
+    let child = search("1h")
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn();
+    assert_eq!(
+        signal_after(2, &directory, child.unwrap(), Signal::SIGTERM),
+        Some(143)
+    );
+    let runs = journal(&directory);
+    for (seed, run) in (7..).zip(&runs) {
+        assert_eq!(run["case"], format!("simulated-mixed-none-{seed}"));
+    }
+    // Without any time, it only summarizes the seeds that are finished.
+    assert_exit(&search("0s").output().unwrap(), 0);
+    assert_eq!(journal(&directory), runs);
+}
+
+fn summary_lists_the_pairs_of_theme_and_setting() {
+    let results = Results::new();
+    let output = run(&results, "--runs 2 --seed 1 --time 3s --concurrency 5")
+        .output()
+        .unwrap();
+    assert_exit(&output, 0);
+    assert!(stdout(&output).contains("pairs"), "{}", stdout(&output));
+    let summary = fs::read_to_string(results.path().join("campaigns/seeds-1/summary.md")).unwrap();
+    // These seeds select 3 and 5 nodes, and their time is too short for most themes.
+    for (nodes, is_covered) in [(3, true), (4, false), (5, true)] {
+        let row = summary
+            .lines()
+            .find(|it| it.contains(&format!(", {nodes} nodes |")));
+        assert_eq!(
+            row.expect(&summary).contains("but not"),
+            is_covered,
+            "{summary}"
+        );
+    }
 }
 
 fn invalid_input_is_rejected_before_any_run() {

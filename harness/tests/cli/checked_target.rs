@@ -3,7 +3,7 @@
 
 use crate::leaks::processes_of;
 use crate::own_target::StarterTarget;
-use crate::pace::wait_until;
+use crate::script::wait_until;
 use crate::systems::is_not_installed;
 use crate::{ordeal, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};

@@ -1,7 +1,7 @@
 //! `ordeal clean` removes the leftovers that a run's record names, old runs on request, and nothing
 //! else.
 
-use crate::pace::wait_until;
+use crate::script::wait_until;
 use crate::{Results, ordeal, prerequisite, stderr};
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;

@@ -1,6 +1,6 @@
 //! Faults at crash points, on a server that rewrites a file in place whenever it starts.
 
-use crate::pace::scenario;
+use crate::script::{assert_exit, scenario};
 use crate::{Results, finding, ordeal, prerequisite, transcript};
 use std::fs;
 use std::process::Output;
@@ -84,7 +84,7 @@ fn crash_is_exact_to_one_operation() {
     // A crash during the first start is a finding, and not a startup error.
     let results = Results::new();
     let output = run(&results, &plan("kill n1 after create meta in first-start"));
-    results.assert_exit(&output, 3);
+    assert_exit(&output, 3);
     let report = fs::read_to_string(results.latest("report.html")).unwrap();
     assert!(
         report.contains("before create meta"),
@@ -104,7 +104,7 @@ fn only_points_that_are_reached_count() {
         "wait = 'ok 20'",
     ];
     let output = run(&results, &scenario(&steps));
-    results.assert_exit(&output, 2);
+    assert_exit(&output, 2);
     let printed = transcript(&output);
     assert!(results.has_proof("crash-point"), "{printed}");
     for expected in ["node exited", "after rename *.tmp was not reached"] {

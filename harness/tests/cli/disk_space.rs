@@ -1,7 +1,7 @@
 //! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
 
 use crate::leaks::{Machine, processes_of};
-use crate::pace::{DEADLINE, wait_until};
+use crate::script::{DEADLINE, wait_until};
 use crate::{Results, ordeal, stderr, stdout};
 use nix::unistd::geteuid;
 use serde_json::Value;

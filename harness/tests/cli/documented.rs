@@ -13,9 +13,10 @@ tests! {
 }
 
 /// Placeholders that the documents use, each with a real value.
-const PLACEHOLDERS: [(&str, &str); 9] = [
+const PLACEHOLDERS: [(&str, &str); 10] = [
     ("--seed N", "--seed 1"),
     ("\"$seed\"", "1"),
+    ("--runs 100", "--runs 3"),
     ("--target NAME", "--target raft"),
     ("--workload NAME", "--workload register"),
     ("--nemesis NAME", "--nemesis kill"),

@@ -1,6 +1,7 @@
 //! Tests that a run's verdict and reports can be reproduced from its directory alone.
 
 use crate::disk_space::{KEEP_DATA, assert_data_is_sparse_and_readable};
+use crate::script::assert_exit;
 use crate::{Results, ordeal, stderr, stdout};
 use serde_json::Value;
 use std::fs;
@@ -60,13 +61,13 @@ fn directory_has_all_the_evidence_of_its_run() {
     ];
     let plan = results.write_scenario(keys, &steps);
     let run = results.run(&[&[&*plan], &KEEP_DATA[..]].concat());
-    results.assert_exit(&run, 0);
+    assert_exit(&run, 0);
     assert_data_is_sparse_and_readable(&results);
     assert_reproducible(&results, &run);
 
     let plan = results.write_scenario(keys, &["wait = 'ok 150'"]);
     let run = results.run(&[&plan, "--nodes", "1", "--defect", "cas_result_guessed"]);
-    results.assert_exit(&run, 1);
+    assert_exit(&run, 1);
     assert_reproducible(&results, &run);
 }
 

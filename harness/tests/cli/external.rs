@@ -2,7 +2,7 @@
 
 pub(crate) mod engines;
 
-use crate::pace::{scenario, wait_until};
+use crate::script::{scenario, wait_until};
 use crate::{Results, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
@@ -124,11 +124,7 @@ fn commands_inject_confirm_renew_and_heal_faults() {
         .run(&(KEYS.to_owned() + &scenario(&steps)))
         .output()
         .unwrap();
-    files.0.assert_exit(&output, 0);
-    assert!(
-        transcript(&output).contains("kill, custom: never"),
-        "{output:?}"
-    );
+    assert_exit(&output, 0, "kill, custom: never");
     let mut all = proofs(&files.0).into_iter();
     let partition = all.find(|it| it["kind"] == "cut").unwrap();
     assert_eq!(partition["packets"], json!({"n1 -> n3": 1, "n2 -> n3": 2}));
@@ -157,9 +153,7 @@ fn faults_need_the_flag_in_every_command() {
 
 fn each_run_needs_empty_keys_of_its_own() {
     let files = Files::new(3);
-    // With fewer than 100 planned operations, coverage asks only for a share of those invoked.
-    let plan = plan("2s", &[]).replace("rate = 50", "rate = 40");
-    fs::write(files.at("input.toml"), plan).unwrap();
+    fs::write(files.at("input.toml"), plan("2s", &[])).unwrap();
     let command = "run input.toml --target ./target.toml --results .";
     assert_exit(
         &files.output(&format!("{command} --runs 2 --jobs 2")),
@@ -258,9 +252,10 @@ fn generated_schedules_have_only_possible_faults() {
     let faults = |flags: &str| {
         let output = files.output(&format!("run --target ./target.toml --dry-run {flags}"));
         assert_exit(&output, 0, "");
-        let plan: toml::Table = stdout(&output).parse().unwrap();
-        let faults = plan["fault"].as_array().unwrap().iter();
-        Vec::from_iter(faults.map(|it| it["fault"].as_str().unwrap().to_owned()))
+        // A schedule has a key for each fault, and a round has steps.
+        let plan = stdout(&output).replace("fault = \"", "\"inject ");
+        let faults = plan.split('"').filter_map(|it| it.strip_prefix("inject "));
+        Vec::from_iter(faults.map(str::to_owned))
     };
     let possible = "kill crash-loop custom halves isolate one-way bridge cut";
     for nemesis in ["mixed", "swarm", "flip-flop", "partition"] {

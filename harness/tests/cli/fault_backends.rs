@@ -1,8 +1,7 @@
 //! Tests runs on each network backend, and runs whose backends are unavailable or fail.
 
 use crate::leaks::Machine;
-use crate::pace::DEADLINE;
-use crate::script::{LIGHT, script};
+use crate::script::{DEADLINE, LIGHT, script};
 use crate::simulation::Behavior;
 use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
@@ -14,11 +13,11 @@ use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
 tests! {
-    iptables_partitions_and_drops_packets: Cluster(4),
+    iptables_partitions_and_drops_packets_for_a_theme: Cluster(4),
     partition_that_iptables_cannot_heal_leaks_nothing: Cluster(4),
     switch_partitions_holds_and_waits_for_packets: Cluster(4),
     plan_needing_an_unavailable_backend_is_rejected,
-    mixed_nemesis_excludes_unavailable_classes: Slow("takes 15 s"),
+    mixed_nemesis_excludes_unavailable_classes: Slow("a whole default run"),
     failed_injection_is_indeterminate,
     failed_heal_makes_recovery_unknown,
     same_seed_generates_the_same_plan,
@@ -33,25 +32,17 @@ fn require_backend(network: &str, output: &Output) {
     }
 }
 
-/// Runs a partition, packet loss and the steps `more` on the backend `network`. Returns the kinds
-/// of the proofs.
-fn run_on(network: &str, more: &str) -> Vec<Value> {
+/// Returns the settings of a small cluster on the backend `network`.
+fn settings(network: &str) -> String {
+    format!("{LIGHT}\nnodes = 3\nworkload = 'set'\nnetwork = '{network}'")
+}
+
+/// Runs the plan `text`, which must use `network` and pass `check`. Returns the kinds of proof.
+fn run_on(network: &str, text: &str, check: &str) -> Vec<Value> {
     let (results, before) = (Results::new(), Machine::snapshot());
-    let steps = "
-        wait = 'ok 5'
-        let = 'old', is = '$leader'
-        inject = 'isolate $old'
-        wait = 'leader is not $old'
-        heal = 'all'
-        wait = 'serves $all'
-        inject = 'packets $old: loss 100%'
-        wait = 'ok 10'
-        heal = 'all'
-        wait = 'serves $all'";
-    let settings = format!("{LIGHT}\nnodes = 3\nworkload = 'set'\nnetwork = '{network}'");
-    let output = results.run(&[&results.plan(&script(&settings, &format!("{steps}{more}")))]);
+    let output = results.run(&[&results.plan(text)]);
     require_backend(network, &output);
-    results.assert_survived(&output);
+    results.assert_passed(&output, check);
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(
         plan.contains(&format!("network_used = \"{network}")),
@@ -61,8 +52,22 @@ fn run_on(network: &str, more: &str) -> Vec<Value> {
     Vec::from_iter(results.proofs().iter().map(|proof| proof["kind"].clone()))
 }
 
-fn iptables_partitions_and_drops_packets() {
-    assert_eq!(run_on("iptables", ""), ["cut", "shaped"]);
+/// A theme that prefers a trigger, which only the switch has.
+const CUT: &str = "nemesis = 'cut'\n[[theme]]\nname = 'cut'\nsummary = 'a test'\nrounds = 1
+    steps = [
+        'let $old = $leader',
+        { first = ['inject isolate $old after reply', 'inject isolate $old'] },
+        'wait leader is not $old', 'heal all', 'wait serves $all',
+        'inject packets $old: loss 100%', 'wait ok 10', 'heal all', 'wait serves $all',
+    ]";
+
+fn iptables_partitions_and_drops_packets_for_a_theme() {
+    let place = Results::new();
+    let plan = place.plan(&format!("{}\n{CUT}", settings("iptables")));
+    let plan = stdout(&place.run(&[&plan, "--dry-run"]));
+    // A named theme is repeated, and one episode is enough.
+    let first = Vec::from_iter(plan.split("[[episode]]").take(2)).join("[[episode]]");
+    assert_eq!(run_on("iptables", &first, "episodes"), ["cut", "shaped"]);
 }
 
 /// Stands in for `iptables-restore`, and fails once a fault of the run is confirmed.
@@ -97,7 +102,17 @@ fn partition_that_iptables_cannot_heal_leaks_nothing() {
 }
 
 fn switch_partitions_holds_and_waits_for_packets() {
-    let more = "
+    let steps = "
+        wait = 'ok 5'
+        let = 'old', is = '$leader'
+        inject = 'isolate $old'
+        wait = 'leader is not $old'
+        heal = 'all'
+        wait = 'serves $all'
+        inject = 'packets $old: loss 100%'
+        wait = 'ok 10'
+        heal = 'all'
+        wait = 'serves $all'
         inject = 'hold leader', for = '500ms'
         wait = '500ms'
         heal = 'all'
@@ -105,7 +120,8 @@ fn switch_partitions_holds_and_waits_for_packets() {
         inject = 'isolate ahead after reply'
         wait = 'ok 10'
         heal = 'all'";
-    assert_eq!(run_on("switch", more), ["cut", "shaped", "held", "aimed"]);
+    let proofs = run_on("switch", &script(&settings("switch"), steps), "scenario");
+    assert_eq!(proofs, ["cut", "shaped", "held", "aimed"]);
 }
 
 /// A script that runs its arguments with a `/dev` that has neither `fuse` nor `net/tun`.
@@ -146,13 +162,13 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
 fn mixed_nemesis_excludes_unavailable_classes() {
     prerequisite::root();
     let results = Results::new();
-    let output = without_devices(&results, &["--time", "12s", "--seed", "3"]);
+    let output = without_devices(&results, &["--seed", "1"]);
     let printed = transcript(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert!(stderr(&output).contains("power-loss"), "{printed}");
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(plan.contains("[left_out]\npower-loss = "), "{plan}");
-    assert!(!plan.contains("\"power-loss"), "{plan}");
+    assert!(!plan.contains("inject power-loss"), "{plan}");
     assert!(plan.contains("disk_used = \"seccomp: "), "{plan}");
 }
 
@@ -262,10 +278,8 @@ fn same_seed_generates_the_same_plan() {
         assert_eq!(first, plan(nemesis, "42"), "{nemesis}");
         assert_ne!(first, plan(nemesis, "43"), "{nemesis}");
         let text = String::from_utf8(first).unwrap();
-        assert!(
-            text.contains("[[fault]]"),
-            "the plan has no schedule: {text}"
-        );
+        assert_eq!(text.contains("[[fault]]"), nemesis != "mixed", "{text}");
+        assert_eq!(text.contains("[[episode]]"), nemesis == "mixed", "{text}");
     }
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod builder;
 pub(crate) mod sources;
 
 use crate::rootless::Rootless;
+use crate::script::assert_exit;
 use crate::{Results, finding, ordeal, prerequisite, transcript};
 use builder::{Image, Layer};
 use serde_json::{Value, json};
@@ -19,7 +20,7 @@ tests! {
     mounts_and_seccomp_faults_reach_the_container: Cluster(3),
     power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(8),
     etcd_image_confirms_every_fault: Slow("takes 50 s"),
-    etcd_image_passes_default_runs: SlowAlone("takes 5 min"),
+    etcd_image_passes_default_runs: SlowAlone("six default runs of etcd"),
 }
 
 /// A shell command that sends Antithesis's `setup_complete`.
@@ -79,7 +80,7 @@ impl User {
     pub(crate) fn expect(&self, code: i32, line: &str) -> String {
         let output = self.command(line).output().unwrap();
         let printed = transcript(&output);
-        self.results().assert_exit(&output, code);
+        assert_exit(&output, code);
         printed
     }
 
@@ -104,7 +105,7 @@ impl User {
     }
 
     /// Runs the target in `directory` with three consecutive seeds and otherwise default settings.
-    /// Asserts that each run is valid, and that they confirm every class that they plan.
+    /// Asserts that each run is valid, and that they confirm the main fault classes.
     pub(crate) fn pass_default_runs(&self, directory: &str) {
         let mut confirmed = BTreeSet::new();
         for seed in 1..=3 {

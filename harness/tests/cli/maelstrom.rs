@@ -1,6 +1,6 @@
 //! `ordeal maelstrom test`, with the example node in its correct and its broken forms.
 
-use crate::pace::scenario;
+use crate::script::{assert_exit, scenario};
 use crate::{Results, finding, findings, ordeal, prerequisite, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
@@ -32,7 +32,7 @@ fn exits(results: &Results, line: &str, code: i32) -> Output {
     command.env("ORDEAL_STATE_DIR", results.path().join("state"));
     command.current_dir(results.path()).stdin(Stdio::null());
     let output = command.output().unwrap();
-    results.assert_exit(&output, code);
+    assert_exit(&output, code);
     output
 }
 

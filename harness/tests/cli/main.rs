@@ -22,6 +22,7 @@ mod compose;
 mod crash_points;
 mod disk_space;
 mod documented;
+mod episodes;
 mod evidence;
 mod export;
 mod external;
@@ -40,7 +41,6 @@ mod other_tools;
 mod own_client;
 mod own_target;
 mod own_workload;
-mod pace;
 mod pasted;
 mod phases;
 mod power;
@@ -82,6 +82,7 @@ const MODULES: &[&[runner::Test]] = &[
     crash_points::TESTS,
     disk_space::TESTS,
     documented::TESTS,
+    episodes::TESTS,
     evidence::TESTS,
     export::TESTS,
     external::TESTS,

@@ -76,6 +76,7 @@ fn bash_completes_flags_and_names() {
         (&["ordeal", "run", "--wo"], &["--workload"]),
         (&["ordeal", "run", "--workload", "re"], &["register"]),
         (&["ordeal", "run", "--nemesis", "client"], &["client-cut"]),
+        (&["ordeal", "run", "--nemesis", "black"], &["blackout"]),
         (&["ordeal", "run", "--target", "re"], &["redis"]),
         (&["ordeal", "run", "--defect", "ack_on"], &["ack_on_append"]),
         (&["ordeal", "scenario", "s11"], &["s11-minority-leader"]),

@@ -1,7 +1,7 @@
 //! Client programs in real runs: protocol violations in mid-run, and compiled clients.
 
 use crate::leaks::processes_of;
-use crate::pace::DEADLINE;
+use crate::script::DEADLINE;
 use crate::{Results, ordeal, prerequisite};
 use crate::{stderr, stdout};
 use std::fs;

@@ -1,8 +1,8 @@
 //! Workloads whose generator, checker and model are the user's own programs.
 
 use crate::leaks::processes_with;
-use crate::pace::wait_until;
 use crate::pasted::{commands, expect};
+use crate::script::wait_until;
 use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;

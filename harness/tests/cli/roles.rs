@@ -2,6 +2,7 @@
 //! nodes. `tests/layered` is the system under test.
 
 use crate::leaks::processes_of;
+use crate::script::assert_exit;
 use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::Value;
 use std::fs;
@@ -77,7 +78,7 @@ fn scenario_uses_every_declaration() {
         ],
     );
     let target = copy(&results, "tests/layered", &[]);
-    results.assert_exit(&results.run(&[&plan, "--target", &target]), 0);
+    assert_exit(&results.run(&[&plan, "--target", &target]), 0);
     let verdict = results.verdict();
     let counts = &finding(&verdict, "events")["details"]["counts"];
     // The upgrade restarts the only store, which therefore founds its group again.
@@ -96,7 +97,7 @@ fn scenario_uses_every_declaration() {
     assert!(results.latest("shared/bootstrapped-by-n1").exists());
     assert!(!Path::new("/tmp/layered-n1").exists());
     let rechecked = ordeal(&["check"]).arg(results.latest("")).output().unwrap();
-    results.assert_exit(&rechecked, 0);
+    assert_exit(&rechecked, 0);
 }
 
 fn custom_fault_is_a_nemesis_and_is_stored() {
@@ -117,7 +118,7 @@ fn custom_fault_is_a_nemesis_and_is_stored() {
         "--rate",
         "20",
     ];
-    results.assert_exit(&results.simulate(&flags), 0);
+    assert_exit(&results.simulate(&flags), 0);
     assert!(results.has_proof("command"));
 }
 
@@ -129,7 +130,7 @@ fn log_pattern_and_digests_fail_a_run() {
         let results = Results::new();
         let plan = scenario(&results, &["wait = 'ok 30'"]);
         let flags = [&plan, "--option", bug, "--stop-on-violation"];
-        results.assert_exit(&run_layered(&results, &[], &flags), 1);
+        assert_exit(&run_layered(&results, &[], &flags), 1);
         assert_eq!(first_anomaly(&results)["kind"], kind);
         assert_eq!(results.verdict()["consistency"]["validity"], "valid");
     }
@@ -151,7 +152,7 @@ fn python_sdk_assertion_is_reported_with_its_location() {
         "bug=sdk",
     ];
     let output = run_layered(&results, &[(server, &own), (server, &own)], &flags);
-    results.assert_exit(&output, 1);
+    assert_exit(&output, 1);
     assert_eq!(first_anomaly(&results)["key"], "the cache holds one key");
     assert!(
         transcript(&output).contains("server.py:"),
@@ -175,7 +176,7 @@ fn campaign_reports_rust_sdk_assertions() {
         "1",
     ];
     let output = run_layered(&results, &[("count = 1", &key)], &flags);
-    results.assert_exit(&output, 1);
+    assert_exit(&output, 1);
     for expected in [
         "\"the queue starts empty\" (harness/examples/asserting_sidecar.rs:",
         "2 of 2 runs: the sidecar started",
@@ -214,7 +215,7 @@ fn wrong_declarations_are_rejected_with_their_key() {
     ];
     let messages = cases.map(|change| {
         let output = run_layered(&results, &[change], &["--nemesis", "none"]);
-        results.assert_exit(&output, 64);
+        assert_exit(&output, 64);
         stderr(&output).replace(&results.path().display().to_string(), "DIR")
     });
     assert!(!results.path().join("runs").exists());
@@ -255,7 +256,7 @@ fn failing_commands_are_errors_and_not_verdicts() {
     ] {
         let results = Results::new();
         let output = run_layered(&results, changes, &[&scenario(&results, &[step])]);
-        results.assert_exit(&output, 70);
+        assert_exit(&output, 70);
         assert!(stderr(&output).contains(key), "{}", transcript(&output));
         assert!(!results.latest("verdict.json").exists());
         assert!(processes_of(results.path()).is_empty());
@@ -266,7 +267,7 @@ fn failing_commands_are_errors_and_not_verdicts() {
     let target = copy(&results, "tests/layered", &[("wc -l <", "false")]);
     let mut command = ordeal(&["target", "check", &target]);
     let output = command.env("TMPDIR", results.path()).output().unwrap();
-    results.assert_exit(&output, 70);
+    assert_exit(&output, 70);
     let message = transcript(&output);
     assert!(message.contains("roles.store.recover"), "{message}");
 }
@@ -303,7 +304,7 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
             "wait = 'caught-up $old'",
         ],
     );
-    results.assert_exit(
+    assert_exit(
         &results.run(&[&plan, "--target", &target.display().to_string()]),
         0,
     );
@@ -341,7 +342,7 @@ fn commands_of_faults_run_in_their_role_and_time() {
         "wait = 'ok 30'",
     ];
     let output = run_layered(&results, &changes, &[&scenario(&results, &steps)]);
-    results.assert_exit(&output, 0);
+    assert_exit(&output, 0);
     assert!(results.has_proof("command"));
     // A fault on an idle disk requests a snapshot, but only from the role that has admin commands.
     let requested =

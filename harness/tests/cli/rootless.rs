@@ -5,7 +5,7 @@
 //! current user, with the existing devices.
 
 use crate::leaks::{Machine, processes_with};
-use crate::pace::DEADLINE;
+use crate::script::{DEADLINE, assert_exit};
 use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
@@ -99,7 +99,7 @@ impl Rootless {
         let results = self.results.path().to_str().unwrap();
         let output = self.ordeal(&[&["run", "--results", results], flags].concat());
         let printed = transcript(&output);
-        self.results.assert_exit(&output, 0);
+        assert_exit(&output, 0);
         before.assert_clean(self.results.path(), &[].into(), DEADLINE);
         assert!(processes_with(&self.binary()).is_empty(), "{printed}");
         let verdict = self.results.verdict();

@@ -1,6 +1,7 @@
 //! A Rust target written against the first release (f1a2ae0) still runs and gets the right
 //! verdicts.
 
+use crate::script::assert_exit;
 use crate::{Results, prerequisite, stderr, stdout};
 use std::process::{Command, Output};
 
@@ -37,7 +38,7 @@ fn first_release_target_gets_correct_verdicts() {
         let args = [&memory[..], &[&plan, "--results", "."]].concat();
         let output = first_target(&results, &args);
         let printed = stdout(&output) + &stderr(&output);
-        results.assert_exit(&output, code);
+        assert_exit(&output, code);
         let verdict = results.verdict();
         assert_eq!(verdict["consistency"]["validity"], consistency, "{printed}");
     }

@@ -1,9 +1,23 @@
-//! Plans for real clusters that wait for conditions, and the assertions that a slow machine cannot
-//! change.
+//! Waits, plans and assertions whose outcome does not depend on the speed of the machine.
 
 use crate::{Results, finding, transcript};
 use serde_json::Value;
 use std::process::Output;
+use std::time::{Duration, Instant};
+
+/// The time after which something that a test waits for counts as hung.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
+
+/// Waits until `condition` holds, and returns the time that this took.
+#[track_caller]
+pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Duration {
+    let start = Instant::now();
+    while !condition() {
+        assert!(start.elapsed() < DEADLINE, "timed out: {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    start.elapsed()
+}
 
 /// Returns a plan with these `settings` and a scenario. Each line of `steps` has the keys of one
 /// step. Its deadlines only end a hang.
@@ -20,6 +34,11 @@ pub(crate) fn script(settings: &str, steps: &str) -> String {
     format!("{settings}\n[scenario]\nname = 'test'\nsummary = 'a test'\nstep = [\n{steps}]\n")
 }
 
+/// Returns the `[scenario]` table of a [`script`] with these `steps`.
+pub(crate) fn scenario(steps: &[&str]) -> String {
+    script("", &steps.join("\n"))
+}
+
 /// The settings of a small and mostly idle cluster.
 pub(crate) const LIGHT: &str = "rate = 60\nconcurrency = 3\nwarm_up = '0s'\nrecovery_bound = '60s'";
 
@@ -29,6 +48,15 @@ impl Results {
         let path = self.path().join("plan.toml");
         std::fs::write(&path, text).unwrap();
         path.to_str().unwrap().to_owned()
+    }
+
+    /// Writes a plan with the top-level `keys` and a [`scenario`] of `steps`, and returns its path.
+    /// It has no long-timeout clients, each of which may be a process.
+    pub(crate) fn write_scenario(&self, keys: &str, steps: &[&str]) -> String {
+        let path = self.path().join("scenario.toml");
+        let text = format!("long_timeout_clients = 0\n{keys}{}", scenario(steps));
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
     }
 
     /// Returns the evidence of each confirmed fault of the latest run.
@@ -50,13 +78,18 @@ impl Results {
         }
     }
 
-    /// Asserts that the latest run also completed its scenario, with every fault class confirmed.
-    pub(crate) fn assert_survived(&self, output: &Output) {
+    /// Asserts that the latest run also passed `check`, with every fault class confirmed.
+    pub(crate) fn assert_passed(&self, output: &Output, check: &str) {
         self.assert_no_violation(output);
-        for check in ["faults", "scenario"] {
+        for check in ["faults", check] {
             let validity = finding(&self.verdict(), check)["validity"].clone();
             assert_eq!(validity, "valid", "{}", transcript(output));
         }
+    }
+
+    /// Asserts that the latest run found no violation, and completed its scenario.
+    pub(crate) fn assert_survived(&self, output: &Output) {
+        self.assert_passed(output, "scenario");
     }
 }
 

@@ -1,8 +1,7 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
 use crate::leaks::{Machine, processes_of};
-use crate::pace::DEADLINE;
-use crate::script::{LIGHT, script};
+use crate::script::{DEADLINE, LIGHT, script};
 use crate::simulation::{Behavior, Incident};
 use crate::{Results, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
@@ -173,7 +172,7 @@ fn interrupt_during_startup_is_not_a_harness_failure() {
         let printed = stderr(&output);
         assert_eq!(output.status.code(), Some(130), "{printed}");
         assert!(!results.latest("verdict.json").exists());
-        assert_eq!(results.journal(&["stopped"]).len(), 5);
+        assert_eq!(results.journal(&["stopped"]).len(), 3);
         let data = results.latest("nodes/n1/data");
         assert_eq!(data.exists(), !flags.is_empty(), "{printed}");
     }
@@ -186,8 +185,8 @@ fn ctrl_c_ends_a_shell_loop() {
     let program = sleeper(&results);
     // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
     let line = format!(
-        "for seed in 1 2 3; do {} run --nodes 3 --node-binary {} --results {} --seed $seed; \
-         echo \"seed $seed ended with $?\"; done; echo the loop went on",
+        "for seed in 1 2 3; do {} run --nodes 3 --nemesis none --node-binary {} --results {} \
+         --seed $seed; echo \"seed $seed ended with $?\"; done; echo the loop went on",
         env!("CARGO_BIN_EXE_ordeal"),
         program.display(),
         results.path().display(),

@@ -48,7 +48,7 @@ pub(crate) fn simulated_ordeal(args: &[&str]) -> Command {
 pub(crate) fn main_if_requested() -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
     let args = Vec::from_iter(std::env::args_os());
-    let is_one_run = args[1] == "run" && !args.contains(&"--runs".into());
+    let is_one_run = args[1] == "run" && !args.iter().any(|it| it == "--runs" || it == "--budget");
     let provider: Arc<dyn Provider> = Arc::new(SimulatedCluster::new(Behavior::default()));
     let main = move || main_on(&provider, &args);
     Some(if is_one_run { simulate(main) } else { main() })
@@ -162,7 +162,7 @@ fn deadlock_fails_instead_of_hanging() {
 fn seed_determines_all_evidence() {
     let evidence = |seed| {
         let results = Results::new();
-        let output = results.simulate(&["--time", "6s", "--rate", "40", "--seed", seed]);
+        let output = results.simulate(&["--time", "4s", "--rate", "40", "--seed", seed]);
         assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
         let files = [
             "plan.toml",

@@ -2,6 +2,7 @@
 //! plans in `results/plans` with their known outcomes.
 
 use crate::checked_target::assert_client_passes;
+use crate::script::assert_exit;
 use crate::{Results, ordeal, prerequisite, stderr, stdout};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
@@ -154,7 +155,7 @@ fn assert_served(system: &str) {
     let printed = stderr(&output) + &stdout(&output);
     let is_known_bug =
         system == "nats" && output.status.code() == Some(1) && is_nats_issue_4320(&results);
-    results.assert_exit(&output, i32::from(is_known_bug));
+    assert_exit(&output, i32::from(is_known_bug));
     let successes = successes(
         &toml::from_str(&mix).unwrap(),
         &results.latest("history.jsonl"),
@@ -443,6 +444,6 @@ fn example_on_hashicorp_raft_passes_a_default_run() {
     assert!(build.current_dir(source).status().unwrap().success());
     let target = results.path().join("target.toml");
     fs::copy(format!("{source}/target.toml"), &target).unwrap();
-    let output = results.run(&["--target", target.to_str().unwrap(), "--seed", "1"]);
+    let output = results.run(&[&results.plan(""), "--target", target.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
 }

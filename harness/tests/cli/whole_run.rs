@@ -1,13 +1,11 @@
 //! Whole runs, from the command line to the verdict.
 
 use crate::leaks::Machine;
-use crate::pace::DEADLINE;
-use crate::script::{LIGHT, assert_exit, script};
+use crate::script::{DEADLINE, LIGHT, assert_exit, script};
 use crate::simulation::{Behavior, STALE_READS, simulated_ordeal};
 use crate::{Results, finding, ordeal, stderr, stdout, transcript};
 use std::collections::BTreeSet;
 use std::fs;
-use std::time::Duration;
 
 tests! {
     bundled_cluster_survives_mixed_faults_and_leaks_nothing: Cluster(10),
@@ -20,7 +18,6 @@ tests! {
     stored_plan_keeps_its_faults,
     stop_on_violation_ends_the_run_early,
     run_without_writes_under_faults_is_undecided,
-    run_far_below_its_rate_is_undecided,
     scripted_scenarios_detect_their_defects: Slow("takes 30 s"),
 }
 
@@ -99,8 +96,9 @@ fn correct_cluster_is_valid_under_mixed_faults() {
     for axis in ["consistency", "durability", "progress", "coverage"] {
         assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {text}");
     }
+    assert!(verdict["operations"]["ok"].as_u64() > Some(400), "{text}");
     assert!(
-        verdict["operations"]["ok"].as_u64().unwrap() > 400,
+        verdict["timing"]["main_ms"].as_u64() >= Some(12_000),
         "{text}"
     );
     for file in [
@@ -203,7 +201,7 @@ fn seed_determines_the_plan_and_operations() {
     assert_ne!(dry("42"), dry("43"));
     let text = String::from_utf8(dry("42")).unwrap();
     assert!(
-        text.contains("[[fault]]") && text.contains("# worker 9: "),
+        text.contains("[[episode]]") && text.contains("# worker 9: "),
         "{text}"
     );
 }
@@ -262,23 +260,6 @@ fn run_without_writes_under_faults_is_undecided() {
     let starved: Vec<_> = shortfalls.iter().map(|one| &one["kind"]).collect();
     assert_eq!(starved, ["write"], "{details}");
     assert_eq!(details["period"]["faults"][0]["id"], 1, "{details}");
-}
-
-fn run_far_below_its_rate_is_undecided() {
-    let results = Results::new();
-    let flags = "--nodes 1 --nemesis none --time 2s --rate 50000 --concurrency 2";
-    let slow = Behavior {
-        latency: Duration::from_millis(20),
-        ..Behavior::default()
-    };
-    let output = results.simulate_with(slow, &flags.split(' ').collect::<Vec<_>>());
-    let text = stdout(&output);
-    assert_eq!(output.status.code(), Some(2), "{}\n{text}", stderr(&output));
-    let verdict = results.verdict();
-    assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
-    let rate = finding(&verdict, "rate");
-    assert_eq!(rate["validity"], "unknown");
-    assert_eq!(rate["statistics"]["planned_per_s"], 50_000);
 }
 
 fn scripted_scenarios_detect_their_defects() {

@@ -38,37 +38,6 @@ pub fn plan_list(
     Ok(internal::generate(spec, members, spacing)?.released())
 }
 
-/// Generates the schedule for `spec` like [`plan`], but starts it with compound faults if the
-/// nemesis is `mixed` and the run lasts at least 20 s.
-///
-/// # Errors
-///
-/// Fails in the same cases as [`plan`].
-pub fn plan_with_compound_faults(spec: &PlanSpec) -> Result<Schedule, PlanError> {
-    Ok(internal::plan_with_compound_faults(spec)?.released())
-}
-
-/// Adds background faults to `schedule`: latency between nodes, brief leader partitions and one
-/// graceful restart. A single-node cluster gets only the restart.
-#[must_use]
-pub fn with_background_faults(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    internal::with_background_faults(schedule.into(), spec).released()
-}
-
-/// Adds admin commands to the fault-free intervals of `schedule`. A single-node cluster gets none.
-#[must_use]
-pub fn with_admin_commands(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    internal::with_admin_commands(schedule.into(), spec).released()
-}
-
-/// Adds bit rot to `schedule`, for targets that claim to detect disk corruption. For every third
-/// seed, the run ends with bit flips on a minority of the disks, and the faults that would be too
-/// close to that damage are removed. Runs shorter than 20 s are unchanged.
-#[must_use]
-pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    internal::with_bit_rot(schedule.into(), spec).released()
-}
-
 /// Returns every node whose disk `schedule` could destroy. A role such as `leader` can match any
 /// node.
 pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {

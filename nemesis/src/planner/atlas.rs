@@ -71,7 +71,7 @@ pub fn max_expendable(count: u16) -> usize {
 
 /// Returns the nodes whose disks may be destroyed in this run. The choice depends only on the seed
 /// and the cluster size.
-pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
+pub(crate) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
     let nodes = Node::shuffled(spec.nodes, &mut spec.rng(Stream::Expendable));
     let most = max_expendable(spec.nodes);
     nodes.into_iter().take(most).collect()

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
-    groups::{Episode, in_turn},
+    groups::{Burst, in_turn},
     spec::Stream,
 };
 use crate::{
@@ -35,16 +35,14 @@ const REST_MS: u64 = 500;
 struct AddedNemesis {
     /// The name that selects it in `--nemesis`.
     name: &'static str,
-    /// Returns its faults for a seed, or none if the cluster does not support it. See [`episode`].
-    steps: fn(&ClusterModel, u64) -> Vec<Episode>,
+    /// Returns its faults for a seed, or none if the cluster does not support it. See [`burst`].
+    steps: fn(&ClusterModel, u64) -> Vec<Burst>,
     /// Whether `--nemesis` starts over after the last step.
     repeats: bool,
-    /// Whether it tests many cases in quick succession. It is then not part of default runs, and
-    /// ignores the interval between faults.
+    /// Whether it tests many cases in quick succession, and so ignores the fault interval.
     is_sweep: bool,
 }
 
-/// The added nemeses. Default runs include the steps of all but the sweeps.
 const ADDED: &[AddedNemesis] = &[
     AddedNemesis {
         name: "upgrade",
@@ -78,40 +76,32 @@ pub fn is_sweep(name: &str) -> bool {
     ADDED.iter().any(|it| it.name == name && it.is_sweep)
 }
 
-/// Returns the declared faults of a default run: those that precede the generated ones, and those
-/// that interrupt them. Includes admin operations if `with_admin` is true.
-pub fn default_episodes(model: &ClusterModel, seed: u64, with_admin: bool) -> [Vec<Episode>; 2] {
-    let (mut early, mut late) = (Vec::new(), Vec::new());
-    for nemesis in ADDED.iter().filter(|it| !it.is_sweep) {
-        let mut steps = (nemesis.steps)(model, seed).into_iter();
-        early.extend(steps.next());
-        late.extend(steps);
-    }
-    early.extend(
-        model
-            .custom
-            .keys()
-            .filter_map(|name| custom(model, name, FAULT_MS)),
-    );
-    if with_admin {
-        early.extend(admin_operations(model, seed));
-    }
-    [early, late]
+/// Returns each custom fault, admin operation and step of an upgrade. The first step of an upgrade
+/// comes first and the others last, so that the rest meet a cluster of mixed versions.
+pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
+    let mut bursts = upgrades(model, seed);
+    let own = model
+        .custom
+        .keys()
+        .filter_map(|name| custom(model, name, FAULT_MS));
+    let middle = bursts.len().min(1);
+    bursts.splice(middle..middle, own.chain(admin_operations(model, seed)));
+    bursts
 }
 
 /// Returns faults of the custom faults and added nemeses `names` for about `time_ms`.
-pub fn named_episodes(
+pub fn named_bursts(
     model: &ClusterModel,
     names: &BTreeSet<String>,
     (duration_ms, interval_ms): (RangeInclusive<u64>, RangeInclusive<u64>),
     time_ms: u64,
     seed: u64,
-) -> Vec<Episode> {
+) -> Vec<Burst> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(Stream::Declared as u64);
-    let (mut episodes, mut total_ms) = (Vec::new(), 0);
+    let (mut bursts, mut total_ms) = (Vec::new(), 0);
     for turn in 0.. {
-        let count = episodes.len();
+        let count = bursts.len();
         for name in names {
             let next = match ADDED.iter().find(|it| it.name == name) {
                 Some(nemesis) => {
@@ -125,36 +115,36 @@ pub fn named_episodes(
                 }
                 None => custom(model, name, rng.random_range(duration_ms.clone())),
             };
-            if let Some(mut episode) = next {
+            if let Some(mut burst) = next {
                 if !is_sweep(name) {
                     let interval_ms = rng.random_range(interval_ms.clone());
-                    episode.length_ms += interval_ms.saturating_sub(REST_MS);
+                    burst.length_ms += interval_ms.saturating_sub(REST_MS);
                 }
-                total_ms += episode.length_ms;
-                episodes.push(episode);
+                total_ms += burst.length_ms;
+                bursts.push(burst);
             }
         }
-        if episodes.len() == count || total_ms >= time_ms {
+        if bursts.len() == count || total_ms >= time_ms {
             break;
         }
     }
-    episodes
+    bursts
 }
 
-/// Returns the fault `text` as an episode, or `None` if it does not apply to the cluster.
-fn episode(model: &ClusterModel, text: &str, for_ms: u64) -> Option<Episode> {
+/// Returns the fault `text` as a burst, or `None` if it does not apply to the cluster.
+fn burst(model: &ClusterModel, text: &str, for_ms: u64) -> Option<Burst> {
     let fault: FaultSpec = model.parse(text).ok()?;
     fault.check_nodes(0, &model.topology).ok()?;
     let is_supported = fault
         .admin_kind()
         .is_none_or(|kind| model.admin.contains(&kind));
-    is_supported.then(|| Episode::single(fault, for_ms, REST_MS))
+    is_supported.then(|| Burst::single(fault, for_ms, REST_MS))
 }
 
-fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Episode> {
+fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Burst> {
     let nodes = &model.custom.get(name)?.nodes;
     // A small role may have no minority and no followers.
-    let chosen = |nodes: &str| episode(model, &format!("custom {name} {nodes}"), for_ms);
+    let chosen = |nodes: &str| burst(model, &format!("custom {name} {nodes}"), for_ms);
     chosen(nodes).or_else(|| chosen("one"))
 }
 
@@ -162,17 +152,17 @@ fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Episode> {
 /// the power, because a loss that the target permits for one would hide a bug of the other. Some
 /// points occur only during a command, so one node also crashes during a compaction and during each
 /// custom fault that stops no node.
-fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Episode> {
+fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let crash = if seed % 2 == 1 { "kill" } else { "power-loss" };
     let at_point = |nodes: &str, for_ms| {
-        let mut episode = episode(model, &format!("{crash} {nodes} at new-point"), for_ms)?;
-        episode.length_ms = for_ms + POINT_REST_MS;
-        Some(episode)
+        let mut burst = burst(model, &format!("{crash} {nodes} at new-point"), for_ms)?;
+        burst.length_ms = for_ms + POINT_REST_MS;
+        Some(burst)
     };
     let harmless = model.custom.iter().filter(|(_, fault)| !fault.may_stop);
     let custom = harmless.map(|(name, _)| custom(model, name, POINT_MS));
     let compact = ["compact leader", "snapshot leader"].into_iter();
-    let compact = compact.filter_map(|text| episode(model, text, POINT_MS));
+    let compact = compact.filter_map(|text| burst(model, text, POINT_MS));
     let during = custom.flatten().chain(compact.take(1)).map(|command| {
         let mut crash = at_point("that", COMMAND_MS)?;
         crash.overlay(&command, POINT_REST_MS);
@@ -190,7 +180,7 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Episode> {
 }
 
 /// Returns a bit flip and a truncation in any class of files, on a minority of the default group.
-fn file_damage(model: &ClusterModel, seed: u64) -> Vec<Episode> {
+fn file_damage(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let members = model.topology.members(Some(model.topology.group(None)));
     // A group that has no minority gets one node, which the plan then rejects as unsurvivable.
     let targets = if members.len() > 2 {
@@ -201,17 +191,17 @@ fn file_damage(model: &ClusterModel, seed: u64) -> Vec<Episode> {
     let nodes = spaced(targets.among(&members, None, seed));
     let aimed = |damage| format!("damage {nodes}: {damage} in any-file");
     let faults = ["bit-flip 1", "truncate"].map(aimed);
-    let episodes = faults.iter().map(|text| episode(model, text, COMMAND_MS));
-    episodes.flatten().collect()
+    let bursts = faults.iter().map(|text| burst(model, text, COMMAND_MS));
+    bursts.flatten().collect()
 }
 
-fn upgrades(model: &ClusterModel, _: u64) -> Vec<Episode> {
+fn upgrades(model: &ClusterModel, _: u64) -> Vec<Burst> {
     let roles = model.upgrades.keys();
     in_turn(roles.map(|role| upgrade_steps(model, role)).collect())
 }
 
 /// Returns an upgrade of a minority of `role`, then of the rest, and then a downgrade of one node.
-fn upgrade_steps(model: &ClusterModel, role: &str) -> Vec<Episode> {
+fn upgrade_steps(model: &ClusterModel, role: &str) -> Vec<Burst> {
     let count = model.topology.members(Some(role)).len();
     let first = minority(count).max(1);
     let scope = match model.topology.roles.len() {
@@ -230,13 +220,13 @@ fn upgrade_steps(model: &ClusterModel, role: &str) -> Vec<Episode> {
     ];
     let steps = steps.into_iter().filter(|(_, restarts)| *restarts > 0);
     let step =
-        |(text, restarts)| episode(model, &format!("{text}{scope}"), FAULT_MS * restarts as u64);
+        |(text, restarts)| burst(model, &format!("{text}{scope}"), FAULT_MS * restarts as u64);
     steps.filter_map(step).collect()
 }
 
 /// Returns one fault for each supported kind of admin command. The seed varies the membership
 /// change.
-fn admin_operations(model: &ClusterModel, seed: u64) -> Vec<Episode> {
+fn admin_operations(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let topology = &model.topology;
     let size = topology.members(Some(topology.admin_group())).len();
     let spare = topology.count() + 1;
@@ -254,7 +244,7 @@ fn admin_operations(model: &ClusterModel, seed: u64) -> Vec<Episode> {
         (true, "compact leader"),
     ];
     let commands = commands.into_iter().filter(|(applies, _)| *applies);
-    let commands = commands.map(|(_, text)| episode(model, text, COMMAND_MS));
-    let change = episode(model, &change, FAULT_MS);
+    let commands = commands.map(|(_, text)| burst(model, text, COMMAND_MS));
+    let change = burst(model, &change, FAULT_MS);
     commands.chain([change]).flatten().collect()
 }

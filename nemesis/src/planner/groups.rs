@@ -1,6 +1,6 @@
 //! Combines the schedules of several groups, and declared faults, into one plan.
 //!
-//! A schedule is cut into episodes at its fault-free intervals. Episodes from different sources
+//! A schedule is cut into bursts at its fault-free intervals. Bursts from different sources
 //! then take turns, so each keeps its own timing and none overlaps another.
 //!
 //! ```text
@@ -19,20 +19,20 @@ use crate::{
 
 /// The time for which a group is cut off from all others.
 const CUT_OFF_MS: u64 = 3000;
-/// The fault-free time before the first episode, and after a cut-off or a schedule's last episode.
+/// The fault-free time before the first burst, and after a cut-off or a schedule's last burst.
 const REST_MS: u64 = 1000;
 
 /// Overlapping faults, and the fault-free interval that follows them.
 #[derive(Debug, Clone, Default)]
-pub struct Episode {
-    /// The faults, with times relative to the start of the episode.
+pub struct Burst {
+    /// The faults, with times relative to the start of the burst.
     pub faults: Vec<ScheduledFault>,
-    /// The time until the next episode may start.
+    /// The time until the next burst may start.
     pub length_ms: u64,
 }
 
-impl Episode {
-    /// Returns an episode of one fault that lasts for `for_ms`, followed by a rest.
+impl Burst {
+    /// Returns a burst of one fault that lasts for `for_ms`, followed by a rest.
     pub fn single(fault: FaultSpec, for_ms: u64, rest_ms: u64) -> Self {
         let fault = ScheduledFault {
             id: 0,
@@ -46,8 +46,8 @@ impl Episode {
         }
     }
 
-    /// Adds the faults of `other`, starting `after_ms` into this episode.
-    pub fn overlay(&mut self, other: &Episode, after_ms: u64) {
+    /// Adds the faults of `other`, starting `after_ms` into this burst.
+    pub fn overlay(&mut self, other: &Burst, after_ms: u64) {
         self.faults
             .extend(other.faults.iter().map(|one| ScheduledFault {
                 at_ms: one.at_ms + after_ms,
@@ -56,65 +56,62 @@ impl Episode {
         self.length_ms = self.length_ms.max(other.length_ms + after_ms);
     }
 
-    /// Returns an episode that cuts `group` off from the rest of the cluster, if there is a rest.
+    /// Returns a burst that cuts `group` off from the rest of the cluster, if there is a rest.
     pub fn cut_off(model: &ClusterModel, group: &str) -> Option<Self> {
         let fault = model.parse(&format!("isolate {group}")).ok()?;
         Some(Self::single(fault, CUT_OFF_MS, REST_MS))
     }
 
-    /// Cuts `plan` into episodes. Omits background latency, which lasts for the whole run.
+    /// Cuts `plan` into bursts. Omits background latency, which lasts for the whole run.
     pub fn all_of(plan: &FaultPlan) -> Vec<Self> {
-        let (mut episodes, mut start_ms, mut end_ms) = (Vec::<Self>::new(), 0, 0);
+        let (mut bursts, mut start_ms, mut end_ms) = (Vec::<Self>::new(), 0, 0);
         for fault in plan
             .faults
             .iter()
             .filter(|it| !it.fault.is_background_latency())
         {
-            if fault.at_ms > end_ms || episodes.is_empty() {
-                if let Some(last) = episodes.last_mut() {
+            if fault.at_ms > end_ms || bursts.is_empty() {
+                if let Some(last) = bursts.last_mut() {
                     last.length_ms = fault.at_ms - start_ms;
                 }
                 start_ms = fault.at_ms;
-                episodes.push(Self::default());
+                bursts.push(Self::default());
             }
             end_ms = end_ms.max(fault.heal_ms());
-            let episode = episodes.last_mut().expect("an episode was just added");
-            episode.length_ms = end_ms - start_ms + REST_MS;
-            episode.faults.push(ScheduledFault {
+            let burst = bursts.last_mut().expect("a burst was just added");
+            burst.length_ms = end_ms - start_ms + REST_MS;
+            burst.faults.push(ScheduledFault {
                 at_ms: fault.at_ms - start_ms,
                 ..fault.clone()
             });
         }
-        episodes
+        bursts
     }
 
-    /// Returns true if nodes must be undisturbed before and after the episode; see the atlas.
+    /// Returns true if nodes must be undisturbed before and after the burst; see the atlas.
     fn needs_catch_up(&self) -> bool {
         let mut faults = self.faults.iter();
         faults.any(|one| one.fault.class() == FaultKind::Damage)
     }
 }
 
-/// Returns the episodes of all `sources`, taking one from each in turn.
-pub fn in_turn(sources: Vec<Vec<Episode>>) -> Vec<Episode> {
+/// Returns the bursts of all `sources`, taking one from each in turn.
+pub fn in_turn(sources: Vec<Vec<Burst>>) -> Vec<Burst> {
     let numbered = sources
         .into_iter()
         .flat_map(|source| source.into_iter().enumerate());
-    let mut numbered: Vec<(usize, Episode)> = numbered.collect();
+    let mut numbered: Vec<(usize, Burst)> = numbered.collect();
     numbered.sort_by_key(|(turn, _)| *turn);
-    numbered.into_iter().map(|(_, episode)| episode).collect()
+    numbered.into_iter().map(|(_, burst)| burst).collect()
 }
 
-/// Returns a plan that runs `episodes` one after another for `time_ms`, together with the
-/// background latency of `background`.
-pub fn sequence(episodes: Vec<Episode>, background: &FaultPlan, time_ms: u64) -> FaultPlan {
-    let end_ms = time_ms.saturating_sub(FINAL_IDLE_MS);
-    let mut plan = background.clone();
-    plan.faults.retain(|one| one.fault.is_background_latency());
+/// Returns a plan that runs `bursts` one after another for `time_ms`.
+pub fn sequence(bursts: Vec<Burst>, time_ms: u64) -> FaultPlan {
+    let (end_ms, mut plan) = (time_ms.saturating_sub(FINAL_IDLE_MS), FaultPlan::default());
     let mut start_ms = REST_MS.min(end_ms / 4);
-    for episode in episodes {
-        let margin_ms = u64::from(episode.needs_catch_up()) * CATCH_UP_MS;
-        for mut fault in episode.faults {
+    for burst in bursts {
+        let margin_ms = u64::from(burst.needs_catch_up()) * CATCH_UP_MS;
+        for mut fault in burst.faults {
             fault.at_ms += start_ms + margin_ms;
             // The last fault may be shortened, but not to less than half.
             if fault.at_ms + fault.for_ms.div_ceil(2) <= end_ms {
@@ -122,7 +119,7 @@ pub fn sequence(episodes: Vec<Episode>, background: &FaultPlan, time_ms: u64) ->
                 plan.faults.push(fault);
             }
         }
-        start_ms += episode.length_ms + 2 * margin_ms;
+        start_ms += burst.length_ms + 2 * margin_ms;
     }
     plan.numbered()
 }
@@ -172,7 +169,7 @@ mod tests {
     use super::*;
     use crate::{
         fault::model::tests::model,
-        planner::{self, Nemesis, PlanSpec, declared::default_episodes, pace::Spacing},
+        planner::{self, Nemesis, PlanSpec, declared::declared_bursts, pace::Spacing},
     };
 
     #[test]
@@ -183,16 +180,16 @@ mod tests {
             let of_group = |group: &str| {
                 let mut spec = PlanSpec::new(*nemesis, 3, time_ms, seed);
                 spec.without = [crate::FaultClass::Admin, crate::FaultClass::Membership].into();
-                Episode::all_of(&within(
+                Burst::all_of(&within(
                     planner::internal::generate(&spec, &[spec.nemesis], Spacing::Overlapping)
                         .unwrap(),
                     topology,
                     group,
                 ))
             };
-            let [declared, _] = default_episodes(&model, seed, true);
-            let episodes = in_turn(vec![declared, of_group("a"), of_group("b")]);
-            let plan = sequence(episodes, &FaultPlan::default(), time_ms);
+            let declared = declared_bursts(&model, seed);
+            let bursts = in_turn(vec![declared, of_group("a"), of_group("b")]);
+            let plan = sequence(bursts, time_ms);
             plan.validate(topology, time_ms).unwrap();
             assert!(plan.classes().contains(&FaultKind::Upgrade));
             assert_eq!(plan.footprint(topology).too_close(8), None);

@@ -2,13 +2,8 @@
 
 use super::Nemesis;
 pub use super::{
-    background::with_background_faults,
-    commands::with_admin_commands,
-    compound::{plan_with_compound_faults, with_bit_rot},
-    declared::{CRASH_POINTS, declared_names, default_episodes, is_sweep, named_episodes},
-    exposure::exposures,
-    groups::{Episode, in_turn, sequence, within},
-    opening::with_opening,
+    declared::{CRASH_POINTS, declared_bursts, declared_names, is_sweep, named_bursts},
+    groups::{Burst, in_turn, sequence, within},
     pace::Spacing,
     random::generate,
 };

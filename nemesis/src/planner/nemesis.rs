@@ -63,7 +63,7 @@ macro_rules! nemeses {
             }
 
             /// Returns the fault generators of this nemesis.
-            pub(super) fn generators(self) -> Vec<Generator> {
+            pub(crate) fn generators(self) -> Vec<Generator> {
                 match self {
                     $($(Self::$variant => $selection,)?)*
                     _ => select(|nemesis, _, _| nemesis == self),
@@ -180,8 +180,8 @@ nemeses! {
 
     // Combined nemeses.
     Mixed "mixed" = select(|_, pool, _| pool == Pool::Mixed),
-        "overlapping kills, pauses, partitions, power losses, disk faults and admin commands; \
-         three runs of 20 s or more cover all classes";
+        "one episode of each theme; with a set duration or interval, random faults of the common \
+         classes";
     Swarm "swarm" = survivable(),
         "a random subset of all survivable faults, with random intensity and pace";
     FlipFlop "flip-flop" = survivable(),

@@ -88,17 +88,12 @@ pub(super) const FINAL_IDLE_MS: u64 = 500;
 pub(super) enum Stream {
     Faults = 0,
     Expendable = 1,
-    Commands = 2,
-    Background = 3,
-    Compounds = 4,
-    Opening = 5,
     Declared = 6,
-    Exposure = 7,
 }
 
 impl PlanSpec {
     /// Returns true if `without` has `class`.
-    pub(super) fn excludes(&self, class: FaultKind) -> bool {
+    pub(crate) fn excludes(&self, class: FaultKind) -> bool {
         self.without.iter().any(|it| class == (*it).into())
     }
 

@@ -116,7 +116,7 @@ const ALL: &str = "$all";
 
 impl Condition {
     /// Returns the condition's node list, if it has one.
-    pub(super) fn nodes(&self) -> Option<&Template> {
+    pub(crate) fn nodes(&self) -> Option<&Template> {
         match self {
             Self::LeaderIs(nodes)
             | Self::LeaderIsNot(nodes)
@@ -141,7 +141,7 @@ impl Condition {
 
     /// Evaluates the condition like [`Condition::holds`], but separately for each group that it
     /// concerns, because leaders, terms and log indexes mean nothing across groups.
-    pub(super) fn holds_in(
+    pub(crate) fn holds_in(
         &self,
         topology: &Topology,
         [now, then]: [&Observation; 2],

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-pub(super) use crate::sync::millis;
+pub(crate) use crate::sync::millis;
 
 /// The longest duration that a step may specify.
 const MAX: Duration = Duration::from_secs(3600);
 
 /// Parses a duration. Returns `None` if it is malformed, zero or longer than an hour.
-pub(super) fn parse(text: &str) -> Option<Duration> {
+pub(crate) fn parse(text: &str) -> Option<Duration> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
     let number: u64 = number.parse().ok()?;
@@ -23,7 +23,7 @@ pub(super) fn parse(text: &str) -> Option<Duration> {
 }
 
 /// Formats a duration in the largest exact unit that [`parse`] accepts.
-pub(super) fn print(time: Duration) -> String {
+pub(crate) fn print(time: Duration) -> String {
     match time.as_millis() {
         ms if ms % 60_000 == 0 => format!("{}m", ms / 60_000),
         ms if ms % 1000 == 0 => format!("{}s", ms / 1000),

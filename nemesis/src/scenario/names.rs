@@ -15,14 +15,15 @@ use crate::{
 };
 
 /// The node and fault names that the steps so far have defined.
-pub(super) struct BoundNames<'a> {
+#[derive(Clone)]
+pub(crate) struct BoundNames<'a> {
     model: &'a ClusterModel,
     nodes: BTreeMap<String, Vec<Node>>,
     faults: BTreeSet<String>,
 }
 
 impl<'a> BoundNames<'a> {
-    pub(super) fn new(model: &'a ClusterModel) -> Self {
+    pub(crate) fn new(model: &'a ClusterModel) -> Self {
         Self {
             model,
             nodes: BTreeMap::new(),
@@ -31,20 +32,21 @@ impl<'a> BoundNames<'a> {
     }
 
     /// Binds `name` to placeholder nodes, as many as `template` will resolve to.
-    pub(super) fn bind(&mut self, name: &str, template: &Template) -> Result<(), String> {
+    pub(crate) fn bind(&mut self, name: &str, template: &Template) -> Result<(), String> {
         self.known(template)?;
         let mut bindings = Bindings {
             topology: &self.model.topology,
             leaders: &self.model.topology.members(None),
             bound: &self.nodes,
             rng: &mut ChaCha8Rng::seed_from_u64(0),
+            except: Vec::new(),
         };
         let nodes = template.nodes(&mut bindings).map_err(unbound_message)?;
         self.nodes.insert(name.to_owned(), nodes);
         Ok(())
     }
 
-    pub(super) fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
+    pub(crate) fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
         let Some(name) = name else { return Ok(()) };
         if self.faults.insert(name.to_owned()) {
             Ok(())
@@ -53,7 +55,7 @@ impl<'a> BoundNames<'a> {
         }
     }
 
-    pub(super) fn check_injected(&self, name: &str) -> Result<(), String> {
+    pub(crate) fn check_injected(&self, name: &str) -> Result<(), String> {
         if self.faults.contains(name) {
             return Ok(());
         }
@@ -67,14 +69,14 @@ impl<'a> BoundNames<'a> {
         ))
     }
 
-    pub(super) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
+    pub(crate) fn check_condition(&self, condition: &Condition) -> Result<(), String> {
         match condition.nodes() {
             Some(nodes) => self.known(nodes),
             None => Ok(()),
         }
     }
 
-    pub(super) fn fault(&self, template: &Template) -> Result<FaultSpec, String> {
+    pub(crate) fn fault(&self, template: &Template) -> Result<FaultSpec, String> {
         self.bound(template)?;
         let text = self.fill(template)?;
         let fault = self.model.parse(&text)?;
@@ -93,7 +95,7 @@ impl<'a> BoundNames<'a> {
         Ok(fault)
     }
 
-    pub(super) fn command(&self, template: &Template) -> Result<FaultSpec, String> {
+    pub(crate) fn command(&self, template: &Template) -> Result<FaultSpec, String> {
         let fault = self.fault(template)?;
         if fault.class().uses_admin_commands() || fault.class() == FaultKind::Upgrade {
             return Ok(fault);
@@ -138,13 +140,19 @@ impl<'a> BoundNames<'a> {
         for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
         {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let bound = self.shuffled(&mut rng);
+            // Names that `except` keeps apart are distinct in their own example nodes.
+            let bound = if seed == 1 {
+                self.nodes.clone()
+            } else {
+                self.shuffled(&mut rng)
+            };
             let leaders: Vec<Node> = [leader].into_iter().chain(Node::first(count)).collect();
             let mut bindings = Bindings {
                 topology,
                 leaders: &leaders,
                 bound: &bound,
                 rng: &mut rng,
+                except: Vec::new(),
             };
             last = template.fill(&mut bindings).map_err(unbound_message)?;
             if self.model.parse(&last).is_ok() {

@@ -79,7 +79,7 @@ impl Observation {
     }
 
     /// Returns the total number of operations that have succeeded on `nodes`.
-    pub(super) fn ok_at(&self, nodes: &[Node]) -> u64 {
+    pub(crate) fn ok_at(&self, nodes: &[Node]) -> u64 {
         let state = nodes.iter().filter_map(|node| self.of(*node));
         state.map(|state| state.ok).sum()
     }

@@ -332,6 +332,7 @@ impl<'a> Interpreter<'a> {
             leaders: &observed.leaders,
             bound: &self.bound,
             rng: &mut self.rng,
+            except: Vec::new(),
         }
     }
 

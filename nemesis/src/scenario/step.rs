@@ -144,27 +144,27 @@ pub enum StepError {
 #[serde(deny_unknown_fields)]
 pub struct StepDraft {
     #[serde(rename = "let", skip_serializing_if = "Option::is_none")]
-    bind: Option<String>,
+    pub(super) bind: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    is: Option<Template>,
+    pub(super) is: Option<Template>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    inject: Option<Template>,
+    pub(super) inject: Option<Template>,
     #[serde(rename = "as", skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    admin: Option<Template>,
+    pub(super) admin: Option<Template>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    heal: Option<String>,
+    pub(super) heal: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    wait: Option<Condition>,
+    pub(super) wait: Option<Condition>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    expect: Option<Condition>,
+    pub(super) expect: Option<Condition>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    workload: Option<Workload>,
+    pub(super) workload: Option<Workload>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    within: Option<String>,
+    pub(super) within: Option<String>,
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
-    lasts: Option<String>,
+    pub(super) lasts: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     repeat: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]

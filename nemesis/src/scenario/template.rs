@@ -8,6 +8,7 @@
 //! | `$all` | all nodes |
 //! | `$rest` | all nodes that the same text does not otherwise name |
 //! | `$NAME` | the nodes that an earlier `let` step bound, or those of a role or group |
+//! | `$one except $old`, … | in a list of nodes: as above, but without the nodes after `except` |
 //! | `$leader of NAME`, `$one of NAME`, … | as above, within a role or group |
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
@@ -47,19 +48,21 @@ const SCOPE: &str = "@";
 pub struct TemplateError(String);
 
 /// The context in which placeholders are resolved.
-pub(super) struct Bindings<'a> {
-    pub(super) topology: &'a Topology,
+pub(crate) struct Bindings<'a> {
+    pub(crate) topology: &'a Topology,
     /// The nodes that claim leadership, highest term first.
-    pub(super) leaders: &'a [Node],
+    pub(crate) leaders: &'a [Node],
     /// The names bound by `let` steps.
-    pub(super) bound: &'a BTreeMap<String, Vec<Node>>,
+    pub(crate) bound: &'a BTreeMap<String, Vec<Node>>,
     /// The random number generator for roles such as `$one`.
-    pub(super) rng: &'a mut ChaCha8Rng,
+    pub(crate) rng: &'a mut ChaCha8Rng,
+    /// The nodes that random choices avoid.
+    pub(crate) except: Vec<Node>,
 }
 
 /// The reason that a placeholder matches no node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Unbound {
+pub(crate) enum Unbound {
     /// There is no leader at the moment.
     NoLeader,
     /// The cluster has no matching nodes, as the message explains.
@@ -74,7 +77,7 @@ impl Template {
     }
 
     /// Returns the placeholder names in order, without the `$`.
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.words().filter_map(|word| {
             let name = word.strip_prefix('$')?;
             Some(name.trim_end_matches([':', ',']))
@@ -82,12 +85,12 @@ impl Template {
     }
 
     /// Returns the placeholder names that must be bound by `let`.
-    pub(super) fn bound_names(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn bound_names(&self) -> impl Iterator<Item = &str> {
         self.names().filter(|name| !is_role(split_scope(name).0))
     }
 
     /// Returns the roles and groups that follow `of` in placeholders.
-    pub(super) fn scopes(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn scopes(&self) -> impl Iterator<Item = &str> {
         self.names().filter_map(|name| split_scope(name).1)
     }
 
@@ -96,7 +99,7 @@ impl Template {
     }
 
     /// Returns the text with each placeholder replaced by its nodes.
-    pub(super) fn fill(&self, bindings: &mut Bindings<'_>) -> Result<String, Unbound> {
+    pub(crate) fn fill(&self, bindings: &mut Bindings<'_>) -> Result<String, Unbound> {
         let mut named: Vec<Node> = self.words().filter_map(literal).collect();
         let mut chosen: BTreeMap<&str, Vec<Node>> = BTreeMap::new();
         for name in self.names().filter(|name| *name != "rest") {
@@ -124,7 +127,15 @@ impl Template {
 
     /// Resolves a template that contains only nodes and placeholders, such as `n1 $old`, into
     /// distinct nodes.
-    pub(super) fn nodes(&self, bindings: &mut Bindings<'_>) -> Result<Vec<Node>, Unbound> {
+    pub(crate) fn nodes(&self, bindings: &mut Bindings<'_>) -> Result<Vec<Node>, Unbound> {
+        if let Some((wanted, except)) = self.0.split_once(" except ") {
+            bindings.except = Self(except.to_owned()).nodes(bindings)?;
+            let mut nodes = Self(wanted.to_owned()).nodes(bindings)?;
+            let except = std::mem::take(&mut bindings.except);
+            nodes.retain(|node| !except.contains(node));
+            let none = || Unbound::NoNodes(format!("`{self}` matches no node"));
+            return Some(nodes).filter(|it| !it.is_empty()).ok_or_else(none);
+        }
         let filled = self.fill(bindings)?;
         let mut nodes = Vec::new();
         for word in filled.split_whitespace() {
@@ -139,19 +150,20 @@ impl Template {
     }
 
     /// Returns an error message unless the template is a nonempty list of nodes and placeholders.
-    pub(super) fn node_list_error(&self) -> Option<String> {
+    pub(crate) fn node_list_error(&self) -> Option<String> {
         if self.0.is_empty() {
             return Some("the list of nodes is empty".to_owned());
         }
         let invalid = |word: &&str| !word.starts_with('$') && literal(word).is_none();
-        let word = self.words().find(invalid)?;
+        let lists = self.0.splitn(2, " except ");
+        let word = lists.flat_map(str::split_whitespace).find(invalid)?;
         Some(format!(
             "expected a node (n1, n2, …) or a placeholder ($leader, $followers, …), got `{word}`"
         ))
     }
 
     /// Returns the nodes that the template names explicitly.
-    pub(super) fn literals(&self) -> impl Iterator<Item = Node> {
+    pub(crate) fn literals(&self) -> impl Iterator<Item = Node> {
         self.words().filter_map(literal)
     }
 }
@@ -192,6 +204,7 @@ impl Bindings<'_> {
     }
 
     fn draw(&mut self, mut nodes: Vec<Node>, size: usize) -> Vec<Node> {
+        nodes.retain(|node| !self.except.contains(node));
         nodes.shuffle(self.rng);
         nodes.truncate(size);
         nodes.sort();
@@ -199,7 +212,7 @@ impl Bindings<'_> {
     }
 }
 
-pub(super) fn is_role(name: &str) -> bool {
+pub(crate) fn is_role(name: &str) -> bool {
     ROLES.contains(&name)
 }
 
@@ -210,7 +223,7 @@ fn split_scope(name: &str) -> (&str, Option<&str>) {
 
 /// Returns true if `name` starts with a lowercase letter and contains only lowercase letters,
 /// digits and `-`.
-pub(super) fn is_name(name: &str) -> bool {
+pub(crate) fn is_name(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(plain)
 }
@@ -265,6 +278,7 @@ mod tests {
             leaders: leader.map(Node).as_slice(),
             bound: &bound,
             rng: &mut rng,
+            except: Vec::new(),
         })
     }
 
@@ -278,6 +292,7 @@ mod tests {
             leaders: &[Node(4), Node(7)],
             bound: &BTreeMap::new(),
             rng: &mut ChaCha8Rng::seed_from_u64(1),
+            except: Vec::new(),
         });
         assert_eq!(filled.as_deref(), Ok("halves n7 n1 n2 | n3 n5"));
         assert_eq!(template.to_string().parse(), Ok(template));

@@ -1,5 +1,6 @@
 //! The faults of a plan, for a cluster with any topology.
 
+use crate::fault::FaultClass;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
@@ -117,6 +118,26 @@ impl FaultSpec {
             FaultAction::Admin(fault) => fault.kinds().last().copied(),
             _ => None,
         }
+    }
+
+    /// Returns the classes that the machine and the target must support for this fault.
+    pub fn needed_classes(&self) -> Vec<FaultClass> {
+        use FaultKind::{CrashLoop, Damage, Memory, PowerLoss, StartKill};
+        let kills = matches!(
+            self.class(),
+            CrashLoop | Damage | Memory | PowerLoss | StartKill
+        );
+        let has_delay = matches!(&self.action, FaultAction::Chase(it) if it.shaping.is_some());
+        let others = [
+            (kills, FaultClass::Kill),
+            (has_delay, FaultClass::Packet),
+            // Only the simulated disk can hold a node.
+            (self.watches_disk(), FaultClass::PowerLoss),
+        ];
+        let others = others
+            .into_iter()
+            .filter_map(|(is_needed, class)| is_needed.then_some(class));
+        self.class().released().into_iter().chain(others).collect()
     }
 
     /// Checks that the named nodes exist, and that the fault has an effect within its scope.

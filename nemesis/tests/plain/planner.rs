@@ -5,9 +5,8 @@
 //! change, run `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test plain planner` and review
 //! the diff.
 
+mod additions;
 mod checksums;
-mod commands;
-mod compound;
 mod disks;
 mod documented;
 mod lists;

@@ -41,6 +41,10 @@ impl KeyPool {
         pool
     }
 
+    pub(super) fn renew(&mut self) {
+        self.slots = (0..self.slots.len()).map(|_| self.new_slot()).collect();
+    }
+
     fn new_slot(&mut self) -> Slot {
         self.unused += 1;
         Slot {

@@ -45,7 +45,7 @@ pub(super) fn windows(records: &[FaultReport], cluster: &Topology) -> Vec<Interv
 }
 
 /// Returns all faults except simulated network distance, which need not affect clients.
-pub(super) fn disruptive(records: &[FaultReport]) -> impl Iterator<Item = &FaultReport> {
+fn disruptive(records: &[FaultReport]) -> impl Iterator<Item = &FaultReport> {
     let records = records.iter();
     records.filter(|record| !record.planned.fault.is_background_latency())
 }

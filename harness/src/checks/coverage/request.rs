@@ -47,8 +47,4 @@ impl TimedRequest {
             is_main: invocation.phase.is_none(),
         }
     }
-
-    pub(super) fn took(&self) -> u64 {
-        self.to.saturating_sub(self.from)
-    }
 }

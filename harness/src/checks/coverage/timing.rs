@@ -7,87 +7,61 @@ use crate::facts::{FailoverRemedy, NoFailover, ShortTime};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::{FaultKind, FaultReport, takes_out_leader};
-use ordeal_nemesis::planner::Nemesis;
 use std::collections::BTreeSet;
 
 /// The largest factor by which a suggested `--time` exceeds the current one.
 const GROWTH_MAX: u64 = 10;
 
-/// The classes whose only fault in a default run may find nothing to affect, for example because
-/// the system starts too slowly for a crash loop or needs no more memory. Damage comes last, and
-/// waits for nodes that may not recover in time.
-const CHANCY: [FaultKind; 5] = [
-    FaultKind::Damage,
-    FaultKind::CrashLoop,
-    FaultKind::StartKill,
-    FaultKind::SlowCpu,
-    FaultKind::Memory,
-];
+/// The classes whose faults can always be confirmed, if they get their time. The others may find
+/// nothing to affect, such as a memory limit on a node that needs no more.
+const CERTAIN: [FaultKind; 8] = {
+    use FaultKind::{Clock, Disk, Kill, Packet, Partition, Pause, PowerLoss, Stop};
+    [Kill, Pause, Stop, Partition, Packet, PowerLoss, Disk, Clock]
+};
 
-/// The part of a schedule for which no time was left after waiting for the system.
+/// The part of a schedule that a run need not confirm.
 #[derive(Debug, Default)]
 pub(super) struct Unreached {
     /// The ids of the faults that did not start.
     pub(super) unstarted: BTreeSet<u32>,
-    /// The classes that the user did not name and of which a fault did not start or was cut short.
+    /// The classes that need no confirmed fault, provided that another class has one.
     pub(super) optional: BTreeSet<FaultKind>,
     pub(super) short_time: Option<ShortTime>,
 }
 
 impl Unreached {
+    /// Episodes record what they require. A schedule does not: it requires the classes that the
+    /// user named and, of those that its nemesis chose, the ones that were bound to take effect.
     pub(super) fn of(evidence: &Evidence) -> Self {
         let (plan, record) = (&evidence.plan, &evidence.record);
-        let waits = plan.timing.await_elections || plan.timing.await_recovery;
-        let is_mixed = plan.nemesis == Nemesis::Mixed;
-        // A role such as a proxy may never use its disk.
-        let disk = (plan.topology().roles.len() > 1).then_some(FaultKind::Disk);
-        // A trigger may never fire, and a sweep's crashes may interrupt all of its commands.
-        let is_triggered = |class: &FaultKind| {
-            let mut faults = record.faults.iter().map(|it| &it.planned.fault);
-            faults.all(|it| it.class() != *class || it.trigger.is_some())
+        let unstarted = record
+            .unstarted
+            .iter()
+            .filter(|_| record.interrupted.is_none());
+        let unstarted: BTreeSet<u32> = unstarted.copied().collect();
+        let is_unstarted = |fault: &&FaultReport| unstarted.contains(&fault.planned.id);
+        let is_optional = |fault: &&FaultReport| {
+            let spec = &fault.planned.fault;
+            // A role such as a proxy may never use its disk.
+            let is_idle = spec.class() == FaultKind::Disk && plan.topology().roles.len() > 1;
+            let is_certain = CERTAIN.contains(&spec.class()) && spec.trigger.is_none() && !is_idle;
+            let is_late = is_unstarted(fault) || is_cut_short(evidence, fault);
+            !plan.episodes.is_empty()
+                || plan.nemesis.is_combined() && (!is_certain || is_late)
+                || plan.is_sweep() && matches!(spec.class(), FaultKind::Admin | FaultKind::Custom)
         };
-        let triggered = plan.classes().into_keys().filter(is_triggered);
-        let is_only_sweep = plan.is_sweep()
-            && plan.nemesis.declared().len() == 1
-            && plan.nemesis.members() == [Nemesis::None];
-        let commands = [FaultKind::Admin, FaultKind::Custom].into_iter();
-        let chancy = CHANCY
-            .into_iter()
-            .chain(disk)
-            .chain(triggered)
-            .filter(|_| is_mixed);
-        let chancy = chancy.chain(commands.filter(|_| is_only_sweep));
-        if !waits || record.interrupted.is_some() {
-            return Unreached {
-                optional: chancy.collect(),
-                ..Unreached::default()
-            };
-        }
-        let unstarted: BTreeSet<u32> = record.unstarted.iter().copied().collect();
-        let is_unstarted = |fault: &FaultReport| unstarted.contains(&fault.planned.id);
-        let faults = record.faults.iter();
-        let late = faults
-            .clone()
-            .filter(|fault| is_unstarted(fault) || is_cut_short(evidence, fault));
-        let optional = late.filter(|_| plan.nemesis.is_combined());
-        let optional = optional
-            .map(|fault| fault.planned.fault.class())
-            .chain(chancy)
-            .collect();
-        let short_time = faults
-            .clone()
-            .find(|fault| is_unstarted(fault))
-            .map(|first| {
-                let time_ms = plan.time.as_millis();
-                let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
-                ShortTime {
-                    unstarted: unstarted.len(),
-                    suggested_s: rounded_s(time_ms.saturating_mul(time_ms) / reached_ms),
-                }
-            });
+        let optional = record.faults.iter().filter(is_optional);
+        let short_time = record.faults.iter().find(is_unstarted).map(|first| {
+            let time_ms = plan.time.as_millis();
+            let reached_ms = first.planned.at_ms.max(time_ms / GROWTH_MAX).max(1);
+            ShortTime {
+                unstarted: unstarted.len(),
+                suggested_s: rounded_s(time_ms.saturating_mul(time_ms) / reached_ms),
+            }
+        });
         Unreached {
+            optional: optional.map(|fault| fault.planned.fault.class()).collect(),
             unstarted,
-            optional,
             short_time,
         }
     }
@@ -220,7 +194,7 @@ mod tests {
             evidence.plan.nemesis = nemesis.into();
             let (faults, unreached) =
                 (&evidence.record.faults[skipped..], Unreached::of(&evidence));
-            let finding = check_faults(faults, false, None, false, &unreached);
+            let finding = check_faults(faults, false, None, &unreached);
             assert_eq!(finding.validity, validity, "{nemesis}");
             let short_time = serde_json::json!({ "unstarted": 1, "suggested_s": 90 });
             assert_eq!(finding.details["short_time"], short_time);

@@ -191,7 +191,7 @@ fn recorded_results_are_reported() {
 }
 
 #[test]
-fn measured_run_may_miss_its_rate_but_not_its_availability() {
+fn no_run_needs_its_rate_but_a_measured_one_needs_availability() {
     let measure = |run: &mut Run, workload: &str| {
         run.evidence.plan.maelstrom = Some(parse(json!({
             "workload": workload, "latency": 0, "latency_dist": "constant", "topology": "grid",
@@ -199,12 +199,8 @@ fn measured_run_may_miss_its_rate_but_not_its_availability() {
             "log_net_send": false, "log_net_recv": false, "ids_from_zero": false,
         })));
     };
-    let slow = |run: &mut Run| run.evidence.plan.rate = 50;
-    expect("2 coverage.rate?", slow);
-    expect("0 progress.availability coverage.rate", |run| {
-        slow(run);
-        measure(run, "lin-kv");
-    });
+    expect("0", |run| run.evidence.plan.rate = 50);
+    expect("0 progress.availability", |run| measure(run, "lin-kv"));
     expect("3 progress.availability!", |run| {
         measure(run, "lin-kv");
         run.fail(|_, ms| ms == 100);
@@ -218,16 +214,6 @@ fn measured_run_may_miss_its_rate_but_not_its_availability() {
         verdict.coverage.summary,
         Run::clean().verdict().coverage.summary
     );
-}
-
-#[test]
-fn summary_mentions_a_missed_rate_beside_a_worse_finding() {
-    let verdict = expect("2 coverage.faults! coverage.rate?", |run| {
-        run.evidence.plan.rate = 50;
-        run.record().faults.push(unconfirmed(2, "pause n2"));
-    });
-    let [faults, rate] = [0, 2].map(|index| &verdict.coverage.findings[index].details);
-    assert_eq!(verdict.coverage.summary, format!("{faults}; {rate}"));
 }
 
 #[test]

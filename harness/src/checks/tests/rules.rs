@@ -1,6 +1,6 @@
 //! Tests the thresholds and exemptions of single rules.
 
-use super::{MS, Run, expect, fault, parse, unconfirmed};
+use super::{MS, Run, expect, fault, parse, record, unconfirmed};
 use crate::facts::MemberDoubt;
 use ordeal_checker::history::Process;
 use ordeal_nemesis::Node;
@@ -186,7 +186,7 @@ fn test_commands_must_drive_under_faults_and_end_by_themselves() {
 }
 
 #[test]
-fn only_the_mixed_nemesis_has_optional_classes() {
+fn only_combined_nemeses_have_optional_classes() {
     let missing = "2 coverage.faults!";
     for (outcome, text) in [
         ("0", "damage n2: wipe"),
@@ -195,11 +195,15 @@ fn only_the_mixed_nemesis_has_optional_classes() {
         ("0", "slow-cpu n2: 20%"),
         ("0", "memory n2: 0mb"),
         ("0", "pause n2 on new-leader"),
+        ("0", "campaign n2"),
         (missing, "pause n2"),
         (missing, "disk n2: write-error"),
-        (missing, "campaign n2"),
     ] {
-        for (outcome, nemesis) in [(outcome, Nemesis::Mixed), (missing, Nemesis::Swarm)] {
+        for (outcome, nemesis) in [
+            (outcome, Nemesis::Mixed),
+            (outcome, Nemesis::Swarm),
+            (missing, Nemesis::Kill),
+        ] {
             expect(outcome, |run| {
                 let (fault, plan) = (unconfirmed(2, text), &mut run.evidence.plan);
                 (plan.nemesis, plan.schedule.faults) =
@@ -219,22 +223,15 @@ fn faults_are_exempt_for_the_reasons_that_the_plan_records() {
         })
     };
     with("0", "campaign n2", |run| {
-        run.evidence.plan.admin_commands = true;
-    });
-    with("0", "campaign n2", |run| {
         run.evidence.plan.nemesis = parse(json!("crash-points"));
     });
     with("2 coverage.faults?", "pause n2", |run| {
         run.record().interrupted = Some("Ctrl-C".into());
     });
-    for (outcome, waits, end_ms) in [
-        ("0", true, 10_000),
-        ("2 coverage.faults!", true, 9999),
-        ("2 coverage.faults!", false, 10_000),
-    ] {
+    for (outcome, end_ms) in [("0", 10_000), ("2 coverage.faults!", 9999)] {
         expect(outcome, |run| {
-            let (mut late, plan) = (unconfirmed(2, "pause n2"), &mut run.evidence.plan);
-            (plan.nemesis, plan.timing.await_recovery) = (Nemesis::Swarm.into(), waits);
+            let mut late = unconfirmed(2, "pause n2");
+            run.evidence.plan.nemesis = Nemesis::Swarm.into();
             late.window_ns = Some((9000 * MS, end_ms * MS));
             run.record().faults.push(late);
         });
@@ -262,17 +259,48 @@ fn operations_must_succeed_in_total_and_under_faults() {
     served("starved", &|run| {
         run.fail(|f, ms| f == "write" && (2000..6000).contains(&ms));
     });
-    // Few operations are invoked in a short window, so one success of each kind is enough.
-    for (kind, until) in [("sufficient", 2500), ("too_few_under_faults", 2450)] {
+    // Few operations are invoked in a short window, so one success is enough.
+    for (kind, until) in [("sufficient", 2050), ("starved", 2000)] {
         served(kind, &|run| {
             run.record().faults[0].window_ns = Some((2000 * MS, 3000 * MS));
             run.fail(|_, ms| (until..3000).contains(&ms));
         });
     }
     // The harness's own probes are not service.
-    expect("2 coverage.operations? coverage.rate?", |run| {
+    expect("2 coverage.operations?", |run| {
         run.events.iter_mut().for_each(|it| it.process = Process(2));
     });
+}
+
+#[test]
+fn each_long_window_needs_its_own_answers() {
+    for (outcome, from) in [("2 coverage.operations?", 6000), ("0", 7500)] {
+        expect(outcome, |run| {
+            run.record().faults[0].window_ns = Some((2000 * MS, 4000 * MS));
+            run.record()
+                .faults
+                .push(fault(2, "kill n2", (from, 10_000)));
+            run.fail(|f, ms| f == "write" && (from..10_000).contains(&ms));
+        });
+    }
+}
+
+#[test]
+fn service_is_required_after_faults_that_permit_none() {
+    // The first leaves no majority, and the second is too short for an election.
+    for (text, from) in [("kill all", 2000), ("kill n2", 5001)] {
+        let failing = |outcome, until| {
+            expect(outcome, |run| {
+                run.record().faults = vec![record(text, (from * MS, 6000 * MS))];
+                run.record().faults[0].nodes.truncate(3);
+                run.fail(|f, ms| f == "write" && (2000..until).contains(&ms));
+            })
+        };
+        failing("0", 6000);
+        let verdict = failing("2 coverage.operations?", 10_000);
+        let period = &verdict.coverage.findings[1].details["period"];
+        assert_eq!(period["type"], "after_outage", "{text}");
+    }
 }
 
 #[test]

@@ -93,10 +93,10 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
         let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
     }
     let (all, count, seeds, time) = (defects.len(), found.len(), args.seeds, args.time);
+    let runs = time.map_or("default runs".to_owned(), |time| format!("runs of {time}"));
     let limit = if args.until_found { "up to " } else { "" };
-    let mut text = format!(
-        "{count} of {all} defects were found, with {limit}{seeds} runs of {time} per defect.\n"
-    );
+    let mut text =
+        format!("{count} of {all} defects were found, with {limit}{seeds} {runs} per defect.\n");
     found.retain(|(is_tier_1, _)| *is_tier_1);
     if let Some(ms) = median(found.iter().map(|(_, ms)| *ms).collect()) {
         let all = defects.iter().filter(|one| one.notes.is_tier_1).count();

@@ -24,10 +24,21 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let evidence = &opened.evidence;
     let at = campaign::violated_at(&verdict, evidence)?;
     let first = evidence.plan.clone();
-    let mut shrink = Shrink::of(first.clone(), &before(evidence, at.0));
-    if !can_stop(&verdict, &signature.axis) {
-        shrink.without_stop();
-    }
+    let start = |plan| {
+        let mut shrink = Shrink::of(plan, &before(evidence, at.0));
+        if !can_stop(&verdict, &signature.axis) {
+            shrink.without_stop();
+        }
+        shrink
+    };
+    let episode = verdict
+        .episode
+        .as_ref()
+        .filter(|_| first.episodes.list().len() > 1);
+    let episode = episode
+        .and_then(|it| first.with_only_episode(it.number))
+        .map(start);
+    let shrink = start(first.clone());
     let pool = RunPool::new(None);
     let (replays, _held) = replays(&args.rerun, "shrinks", &opened, signature, &pool)?;
     let mut search = Search {
@@ -41,7 +52,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         shrink,
         is_found: false,
     };
-    let searched = pool.listening(|| search.run(targets));
+    let searched = pool.listening(|| search.run_from(episode, targets));
     let searched = searched.map_err(no_signals)?;
     if search.is_found && approval::is_approved(&first) {
         approval::approve_stored(&replays.directory);
@@ -87,10 +98,17 @@ fn can_stop(verdict: &Verdict, axis: &str) -> bool {
 
 /// Describes the size of a plan: `7 faults, 30s, 20 clients, 5 nodes`.
 fn describe(plan: &Plan) -> String {
-    let faults = counted(plan.schedule.faults.len(), "fault");
     let clients = counted(plan.workers() as usize, "client");
     let nodes = counted(usize::from(plan.nodes), "node");
-    format!("{faults}, {}, {clients}, {nodes}", plan.time)
+    let faults = match plan.episodes.rounds() {
+        0 => format!(
+            "{}, {}",
+            counted(plan.schedule.faults.len(), "fault"),
+            plan.time
+        ),
+        rounds => counted(rounds, "round"),
+    };
+    format!("{faults}, {clients}, {nodes}")
 }
 
 /// A function that runs a plan repeatedly, until the given predicate finds that enough runs were
@@ -109,6 +127,26 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Runs the search from the violation's `episode` if that alone reproduces it, and otherwise
+    /// from the whole plan.
+    fn run_from(&mut self, episode: Option<Shrink>, targets: &Targets) -> Result<(), Failure> {
+        let Some(episode) = episode else {
+            return self.run(targets);
+        };
+        print_error_line(format_args!(
+            "trying only its episode  ({})",
+            describe(episode.best())
+        ));
+        match self.holds(episode.best())? {
+            (true, rate) => {
+                self.shrink = episode;
+                self.reduce(rate, targets)
+            }
+            _ if (self.is_interrupted)() => Ok(()),
+            _ => self.run(targets),
+        }
+    }
+
     /// Runs the search. The smallest plan so far is kept if an error occurs. An interrupted
     /// measurement is ignored.
     fn run(&mut self, targets: &Targets) -> Result<(), Failure> {
@@ -124,6 +162,11 @@ impl Search<'_> {
             }
             return Ok(());
         }
+        self.reduce(rate, targets)
+    }
+
+    /// Reduces the current plan, which reproduced the violation at `rate`.
+    fn reduce(&mut self, rate: Rate, targets: &Targets) -> Result<(), Failure> {
         self.shrink.seen(rate);
         self.is_found = true;
         self.keep()?;

@@ -34,7 +34,7 @@ fn out_of_range(result: Result<Plan, PlanError>) -> (&'static str, String) {
 #[test]
 fn stored_plan_validates_to_itself() {
     let stored = plan("seed = 42").unwrap();
-    assert!(!stored.schedule.faults.is_empty());
+    assert!(!stored.episodes.is_empty());
     assert_eq!(plan(&stored.to_toml()).unwrap(), stored);
 }
 

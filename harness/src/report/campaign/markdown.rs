@@ -55,6 +55,12 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
         let counts = tally(&row.exits);
         let _ = writeln!(out, "| {target} | {workload} | {nemesis} | {counts} |");
     }
+    if let Some(pairs) = view.pairs() {
+        let _ = writeln!(out, "\n{pairs}.\n\n| setting | tested with |\n|---|---|");
+    }
+    for (setting, themes) in view.settings() {
+        let _ = writeln!(out, "| {} | {} |", escaped(&setting), escaped(&themes));
+    }
     for (index, (name, share)) in view.events().into_iter().enumerate() {
         let head = if index == 0 {
             "\n| event | reached in |\n|---|---|\n"

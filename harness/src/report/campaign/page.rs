@@ -17,6 +17,10 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let (word, sentence) = view.headline();
     let row = |(name, share)| TableRow::from(vec![html! { (name) }, figure(share)]);
     let events: Vec<TableRow> = view.events().into_iter().map(row).collect();
+    let row = |(setting, themes): (String, String)| {
+        TableRow::from(vec![html! { (setting) }, html! { (themes) }])
+    };
+    let settings: Vec<TableRow> = view.settings().into_iter().map(row).collect();
     let body = html! {
         header class=(summary.exit().validity()) {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }
@@ -33,6 +37,13 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
                 }
             }
             section { h2 { "Combinations" } (rows_table(&summary.rows)) }
+            @if let Some(pairs) = view.pairs() {
+                section {
+                    h2 { "Themes and settings" }
+                    p { (pairs) "." }
+                    (table(&["setting", "tested with"], settings))
+                }
+            }
             @if !events.is_empty() {
                 section { h2 { "Events" } (table(&["event", "reached in"], events)) }
             }

@@ -14,7 +14,12 @@ pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
         "" => String::new(),
         summary => format!(": {}", printable::line(summary)),
     };
-    format!("{done} of {planned}  {case}  {word}{summary}")
+    let of = if planned > 0 {
+        format!(" of {planned}")
+    } else {
+        String::new()
+    };
+    format!("{done}{of}  {case}  {word}{summary}")
 }
 
 /// Renders the final summary, with a trailing newline.
@@ -26,6 +31,9 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     }
     for (name, share) in view.events() {
         let _ = writeln!(out, "reached in {share}: {}", printable::line(name));
+    }
+    if let Some(pairs) = view.pairs() {
+        let _ = writeln!(out, "{pairs}; the report lists them");
     }
     for group in &view.summary.groups {
         let first = &group.runs[0];

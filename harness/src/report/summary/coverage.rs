@@ -3,13 +3,14 @@
 use super::StatusLine;
 use crate::facts::ShortTime;
 use crate::maelstrom::{MESSAGES, STABILITY};
+use crate::verdict::EPISODES;
 use crate::verdict::{CLOSING, CRASH_POINTS, EVENTS, TEST_COMMANDS};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::render::{counted, grouped};
 use serde::Deserialize;
 use std::cmp::Reverse;
 
-/// Returns the line for a coverage finding. The faults and a missed request rate are always shown,
+/// Returns the line for a coverage finding. The faults and the episodes are always shown,
 /// and other findings only if they are not valid.
 pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     let (label, text) = match (finding.check.as_str(), finding.validity) {
@@ -20,6 +21,8 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
         (CLOSING, _) => (CLOSING, finding.details.to_string()),
         (MESSAGES, _) => (MESSAGES, finding.details.to_string()),
         (STABILITY, _) => (STABILITY, finding.details.to_string()),
+        (EPISODES, _) => (EPISODES, finding.details.to_string()),
+        // Earlier releases stored this finding.
         ("rate", _) => ("rate", finding.details.to_string()),
         (_, Validity::Valid) => return None,
         _ => ("coverage", finding.details.to_string()),

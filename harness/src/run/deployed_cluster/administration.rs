@@ -120,6 +120,27 @@ impl Administration {
         Err(format!("{node} was started, but has not joined"))
     }
 
+    /// Starts the spares that `command` adds, if they wait to be added and have not run yet.
+    fn start_spares(&self, at: Node, command: &AdminCommand) -> Result<(), AdminError> {
+        let added = match command {
+            AdminCommand::AddLearner(node) => &BTreeSet::from([*node]),
+            AdminCommand::Change(voters) => voters,
+            _ => return Ok(()),
+        };
+        let is_waiting = |node: &&Node| {
+            self.nodes.is_unused_spare(**node) && !self.nodes.lifecycle(**node).joins_empty
+        };
+        let started = added
+            .iter()
+            .filter(is_waiting)
+            .try_for_each(|it| self.nodes.start(*it).map(drop));
+        started.map_err(|error| AdminError::Refused {
+            node: at,
+            order: command.to_string(),
+            why: error.to_string(),
+        })
+    }
+
     /// Returns the situation in which `command` puts each node that joins without data.
     fn transitions(&self, at: Node, command: &AdminCommand) -> Vec<(Node, Standing)> {
         let mut changed = match command {
@@ -142,6 +163,7 @@ impl Administration {
 
 impl Admin for Administration {
     fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
+        self.start_spares(node, command)?;
         let transitions = self.transitions(node, command);
         // A node that is already starting must not be erased because a stale status omitted it.
         let is_repeated = |(subject, next): &(Node, Standing)| {

@@ -81,6 +81,11 @@ impl Nodes {
         )
     }
 
+    /// Returns true for a spare that has not been started.
+    pub(in crate::run) fn is_unused_spare(&self, node: Node) -> bool {
+        node.0 > self.topology.count() && matches!(self.state(node), State::Absent)
+    }
+
     /// Returns true if the last process of `node` exited on its own.
     pub(in crate::run) fn has_died(&self, node: Node) -> bool {
         matches!(self.state(node), State::Died(_))

@@ -3,8 +3,8 @@
 use super::InspectionResult;
 use crate::plan::Plan;
 use crate::target::parts::Status;
-use ordeal_nemesis::internal::{FaultEffect, FaultPlan, FaultReport, NOTHING_TO_SNAPSHOT};
-use ordeal_nemesis::planner::internal::{Episode, default_episodes, sequence};
+use ordeal_nemesis::internal::{FaultEffect, FaultReport, NOTHING_TO_SNAPSHOT};
+use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
 /// The longest time that the faults may take, in milliseconds.
 const TIME_MS: u64 = 3_600_000;
@@ -18,7 +18,7 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
     }
     // This seed selects a removal, which also adds the node again.
     let model = plan.model();
-    let mut episodes = default_episodes(&model, 1, true).concat();
+    let mut bursts = declared_bursts(&model, 1);
     let roles = plan.declared_roles().into_iter();
     for role in roles.filter(|role| role.recover.is_some()) {
         let text = match model.topology.roles.len() {
@@ -26,9 +26,9 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
             _ => format!("kill {}", role.group.as_ref().unwrap_or(&role.name)),
         };
         let crash = model.parse(&text).expect("the group exists");
-        episodes.push(Episode::single(crash, 100, 500));
+        bursts.push(Burst::single(crash, 100, 500));
     }
-    plan.schedule = sequence(episodes, &FaultPlan::default(), TIME_MS);
+    plan.schedule = sequence(bursts, TIME_MS);
     plan.time = crate::span::Span::from_millis(TIME_MS);
 }
 

@@ -10,6 +10,7 @@ use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::Observer as _;
+use ordeal_nemesis::internal::Halt;
 use ordeal_nemesis::process::internal::log_excerpt;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use ordeal_workloads::Request;
@@ -76,7 +77,9 @@ impl Runner<'_> {
         for _ in 0..PROBE_EXTENSIONS_MAX {
             let (load, now) = (self.load_monitor.current(), self.setting.clock.now());
             let has_died = |node| self.deployed.nodes.has_died(node);
+            let mut halts = self.record.episodes.iter().map(|it| it.halt);
             if self.record.served.iter().any(Option::is_some)
+                || halts.any(|halt| halt == Some(Halt::Unrecovered))
                 || Node::first(self.plan.nodes).any(has_died)
                 || self.setting.interrupt.is_requested()
                 || load

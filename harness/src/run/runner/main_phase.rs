@@ -11,6 +11,7 @@ use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::Halt;
 use ordeal_nemesis::internal::{FaultReport, ScheduledFault};
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use parking_lot::Mutex;
@@ -18,8 +19,27 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
+const UNRECOVERED: &str = "the cluster did not recover from an episode";
+
+/// The answered writes, per workload of a mix, after which each of them has almost surely had one.
+const WRITES_PER_WORKLOAD: usize = 15;
 
 impl Runner<'_> {
+    /// Waits until every workload of a mix has been used, which no episode guarantees.
+    async fn use_each_workload(&self) {
+        let (plan, traffic) = (&self.plan, &self.control.traffic);
+        let parts = plan
+            .mix
+            .iter()
+            .flat_map(ordeal_workloads::Mix::parts)
+            .count();
+        if plan.is_paced_by_episodes() {
+            let answers = traffic.await_answers((parts * WRITES_PER_WORKLOAD) as u64);
+            let _ = tokio::time::timeout(plan.recovery_bound.0, answers).await;
+            traffic.set_awaited(false);
+        }
+    }
+
     /// Starts the workers and runs them without faults for the warm-up time.
     pub(in crate::run) async fn warm_up(&mut self) -> Result<(), RunError> {
         let (seed, sessions) = (self.plan.seed, self.connect_workers().await?);
@@ -29,9 +49,11 @@ impl Runner<'_> {
             let control = self.control.clone();
             self.workers.spawn(work(session, generator, pace, control));
         }
-        self.live.begin(self.plan.time.0 + self.plan.warm_up.0);
+        let is_timed = self.plan.episodes.is_empty() || self.plan.episodes.fills_time();
+        self.live
+            .begin((self.plan.time.0 + self.plan.warm_up.0) * is_timed.into());
         tokio::select! {
-            () = sleep(self.plan.warm_up.0) => {}
+            _ = async { tokio::join!(sleep(self.plan.warm_up.0), self.use_each_workload()) } => {}
             () = self.setting.interrupt.requested() => {}
         }
         // A real cluster's installation is durable long before its first crash.
@@ -97,6 +119,12 @@ impl Runner<'_> {
         self.setting.declaration_error.check()?;
         let records = [std::mem::take(&mut self.record.faults), run.records].concat();
         self.record.unstarted = run.unstarted;
+        self.record.episodes = std::mem::take(&mut self.episodes.lock());
+        if self.record.episodes.last().and_then(|it| it.halt) == Some(Halt::Unrecovered) {
+            self.record
+                .interrupted
+                .get_or_insert_with(|| UNRECOVERED.to_owned());
+        }
         self.record.lost_files = std::mem::take(&mut *lost_files.lock());
         let disks = self.deployed.disks.as_ref();
         self.record.sync_ignored = disks.is_some_and(|disks| !disks.honors_sync());
@@ -160,9 +188,7 @@ impl Runner<'_> {
         &self,
         planned: ScheduledFault,
     ) -> Result<FaultReport, RunError> {
-        let mut plan = self.plan.clone();
-        (plan.scenario, plan.schedule.faults) = (None, vec![planned]);
-        (plan.timing.await_elections, plan.timing.await_recovery) = (true, false);
+        let plan = self.plan.with_only_fault(planned);
         let mut run = self.start_injection(plan, Arc::default())?.finish().await?;
         Ok(run.records.swap_remove(0))
     }
@@ -181,7 +207,11 @@ impl Runner<'_> {
             lines: self.faults.clone(),
             live: self.live.clone(),
             counters: self.context.recorder.counters.clone(),
-            gate: self.control.gate.clone(),
+            control: self.control.clone(),
+            workload: self.setting.workload.clone(),
+            load: self.load_monitor.load.clone(),
+            violation: self.setting.violation.clone(),
+            episodes: self.episodes.clone(),
             times: self.setting.parts.target.times(),
             lost_files,
         })

@@ -1,11 +1,13 @@
 //! The timing of a worker's requests: random gaps, periodic bursts and optional idle periods.
 
 use crate::plan::{Plan, Worker};
+use crate::run::traffic::Traffic;
 use ordeal_workloads::seed;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
+use tokio::time::{sleep, timeout};
 
 /// The interval between the starts of two bursts, which all workers share.
 const BURST_INTERVAL: Duration = Duration::from_secs(2);
@@ -57,6 +59,9 @@ fn rest(since_first: Duration) -> Duration {
     }
 }
 
+/// The factor by which a worker that follows episodes slows down while its answers do not matter.
+const IDLE_SLOWDOWN: u32 = 8;
+
 /// The request schedule of one worker.
 pub(crate) struct WorkerPace {
     rng: ChaCha8Rng,
@@ -70,6 +75,8 @@ pub(crate) struct WorkerPace {
     /// Whether the worker discards the requests that fell due while it was blocked.
     skips: bool,
     sprints: bool,
+    /// Whether episodes set the pace, instead of periodic bursts.
+    follows_episodes: bool,
     /// Whether the rate is constant, as in Maelstrom, instead of having bursts.
     is_steady: bool,
 }
@@ -88,15 +95,19 @@ impl WorkerPace {
             next: now + first,
             bursts: (now, BURST_INTERVAL.mul_f64(initial_offset)),
             rests: worker.pauses_between_bursts().then_some(now),
-            skips: worker.drops_overdue_requests(),
+            skips: worker.is_reader(),
             sprints: worker.starts_bursts_unpaced(plan),
+            follows_episodes: plan.is_paced_by_episodes(),
             is_steady: plan.capabilities().needs_steady_rate,
         }
     }
 
     /// Waits for the next turn. Gaps are uniformly distributed between zero and twice the mean, and
     /// are shorter during bursts. Turns that were missed during a slow operation are not made up.
-    pub(crate) async fn turn(&mut self) {
+    pub(in crate::run) async fn turn(&mut self, traffic: &Traffic) {
+        if self.follows_episodes {
+            return self.turn_in_episode(traffic).await;
+        }
         sleep_until(self.next).await;
         let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
         let (since, initial_offset) = self.bursts;
@@ -114,6 +125,26 @@ impl WorkerPace {
         if let Some(origin) = self.rests {
             self.next += rest(self.next.saturating_duration_since(origin));
         }
+    }
+
+    async fn turn_in_episode(&mut self, traffic: &Traffic) {
+        let (gap, is_reader) = (
+            self.mean.mul_f64(self.rng.random_range(0.0..2.0)),
+            self.skips,
+        );
+        // The turn also needs the urgency to last, which halves its chance.
+        let urgent_gap = gap / 2;
+        let urgent_turn = async {
+            loop {
+                traffic.urgency(is_reader).await;
+                sleep(urgent_gap).await;
+                if traffic.is_urgent(is_reader) {
+                    break;
+                }
+            }
+        };
+        let _ = timeout(gap * IDLE_SLOWDOWN, urgent_turn).await;
+        self.next = Instant::now();
     }
 
     /// Returns the number of requests that fell due while the worker was blocked and are to be

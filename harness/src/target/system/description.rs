@@ -77,6 +77,11 @@ pub(crate) struct Description {
     /// The minimum cluster size.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub(crate) nodes: u32,
+    /// The largest cluster size, if seeds vary the size.
+    pub(crate) max_nodes: Option<u32>,
+    /// Whether `available` also holds under partitions that do not split the nodes into sides.
+    #[serde(default, skip_serializing_if = "is_default")]
+    partial_partitions: bool,
     /// Whether another node takes over if `n1` is unavailable.
     #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub(crate) failover: bool,
@@ -98,6 +103,7 @@ pub(crate) struct Description {
     pub(crate) prepare: Vec<Vec<String>>,
     /// The keys of a [`Role`] that a description without roles has at the top level.
     user: Option<String>,
+    available: Option<role::Available>,
     ready: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     founder_flags: Vec<String>,

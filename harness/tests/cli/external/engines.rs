@@ -2,7 +2,7 @@
 //! exist only in private namespaces. `.ci/engines` installs what they need and runs them.
 
 use super::{assert_exit, plan, proofs};
-use crate::pace::wait_until;
+use crate::script::wait_until;
 use crate::{Results, findings, prerequisite, stdout, transcript};
 use serde_json::Value;
 use std::fs;

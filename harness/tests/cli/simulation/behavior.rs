@@ -51,6 +51,8 @@ pub(crate) struct Behavior {
     pub(crate) incidents: Vec<(Duration, Incident)>,
     /// The period in which nodes report their status, but answer no request.
     pub(crate) stall: Range<Duration>,
+    /// Whether nodes answer no request while any link is cut.
+    pub(crate) needs_all_links: bool,
     /// The additional time that each request takes.
     pub(crate) latency: Duration,
     /// The additional time that a node takes to start.

@@ -148,7 +148,9 @@ impl World {
     /// Delivers `request` to `node`, which forwards it to its leader.
     pub(super) fn serve(&mut self, node: Node, request: &Request) -> Response {
         let failure = |reason| Response::After(Duration::ZERO, Reply::fail("UNAVAILABLE", reason));
-        if !self.send(Endpoint::Clients, node) || self.behavior.stall.contains(&self.now) {
+        let is_stalled = self.behavior.stall.contains(&self.now)
+            || self.behavior.needs_all_links && !self.cuts.is_empty();
+        if !self.send(Endpoint::Clients, node) || is_stalled {
             return Response::Pending;
         }
         if self.pid(node).is_none() {

@@ -115,6 +115,10 @@ impl Target for SimulatedCluster {
             .into()
     }
 
+    fn sizes(&self) -> Option<std::ops::RangeInclusive<u32>> {
+        Some(3..=5)
+    }
+
     fn command(&self, _: &NodeSpec<'_>) -> NodeProgram {
         unreachable!("a simulated node has no program")
     }

@@ -5,7 +5,7 @@
 
 use std::{fs, path::Path};
 
-use ordeal_nemesis::planner::{Nemesis, PlanSpec, plan, with_admin_commands};
+use ordeal_nemesis::planner::{Nemesis, PlanSpec, plan};
 
 const FEW_SEEDS: u64 = 28;
 
@@ -29,15 +29,14 @@ fn plans_match_recorded_checksums() {
     assert!(differ.is_empty(), "(actual, expected): {differ:#?}");
 }
 
-/// Returns the checksum line of `nemesis`, over plans for one to seven nodes, with and without
-/// admin commands.
+/// Returns the checksum line of `nemesis`, over plans for one to seven nodes.
 fn line(nemesis: Nemesis, seeds: u64) -> String {
     let (mut line, mut hash) = (nemesis.to_string(), 0xcbf2_9ce4_8422_2325_u64);
     for seed in 0..seeds {
         let nodes = 1 + u16::try_from(seed % 7).unwrap();
         let spec = PlanSpec::new(nemesis, nodes, 30_000, seed);
         let text = match plan(&spec) {
-            Ok(schedule) => format!("{schedule}{}", with_admin_commands(schedule.clone(), &spec)),
+            Ok(schedule) => schedule.to_string(),
             Err(error) => error.to_string(),
         };
         // FNV-1a gives the same hash on every platform.

@@ -1,6 +1,7 @@
 //! The `[roles]` of a `target.toml`, and the topology that follows from them.
 
 mod container;
+mod promises;
 
 use super::{Description, Sidecar, StopSignal, SystemError, is_default};
 use crate::names;
@@ -86,14 +87,14 @@ pub(crate) struct Role {
     untagged,
     expecting = "expected \"majority\", \"any\", \"all\" or a number of nodes"
 )]
-enum Available {
+pub(super) enum Available {
     Rule(Rule),
     Count(u8),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Rule {
+pub(super) enum Rule {
     Majority,
     Any,
     All,
@@ -180,6 +181,7 @@ impl Description {
     fn top_level_role(&self) -> Role {
         Role {
             name: Topology::DEFAULT_ROLE.to_owned(),
+            available: self.available,
             image: self.image.clone(),
             entrypoint: self.entrypoint.clone(),
             workdir: self.workdir.clone(),
@@ -295,6 +297,7 @@ impl Description {
                 format!("they do not fit into {nodes} nodes"),
             ));
         }
+        self.check_promises()?;
         self.check_images()?;
         check_start_order(&roles)
     }

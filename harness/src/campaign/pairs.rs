@@ -1,0 +1,99 @@
+//! The pairs of a theme and a setting of the target that a campaign has covered.
+
+use super::matrix::CaseEntry;
+use super::outcome::CaseOutcome;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The themes that were tested with one setting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SettingCoverage {
+    pub(crate) target: String,
+    /// The setting: a node flag, its absence, or a cluster size.
+    pub(crate) setting: String,
+    /// The themes of which a round counted in a run with this setting.
+    pub(crate) covered: BTreeSet<String>,
+    /// The other themes that apply to it.
+    pub(crate) missing: BTreeSet<String>,
+}
+
+/// Returns the coverage of each setting that the targets of `cases` vary.
+pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<SettingCoverage> {
+    let counted = BTreeMap::from_iter(runs.iter().map(|run| (run.run(), &run.themes)));
+    let mut all_themes = BTreeMap::<&str, BTreeSet<&String>>::new();
+    // For each setting, the themes that were planned with it and those that counted.
+    let mut settings = BTreeMap::<(&str, &str), [BTreeSet<&String>; 2]>::new();
+    for case in cases {
+        all_themes
+            .entry(&case.target)
+            .or_default()
+            .extend(&case.themes);
+        for (setting, is_chosen) in &case.settings {
+            let [planned, covered] = settings.entry((&case.target, setting)).or_default();
+            if *is_chosen {
+                planned.extend(&case.themes);
+                covered.extend(counted.get(&case.run()).into_iter().flat_map(|it| *it));
+            }
+        }
+    }
+    let each = settings
+        .into_iter()
+        .map(|((target, setting), [planned, covered])| {
+            let possible = if planned.is_empty() {
+                &all_themes[target]
+            } else {
+                &planned
+            };
+            SettingCoverage {
+                target: target.to_owned(),
+                setting: setting.to_owned(),
+                missing: possible
+                    .difference(&covered)
+                    .map(|it| (*it).clone())
+                    .collect(),
+                covered: covered.into_iter().cloned().collect(),
+            }
+        });
+    each.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::{Campaign, sample};
+    use crate::target::Targets;
+
+    #[test]
+    fn pair_is_covered_by_a_counted_round_with_the_setting() {
+        let (mut cases, mut runs) = sample();
+        let names = |text: &str| BTreeSet::from_iter(text.split_whitespace().map(String::from));
+        // The planned themes, the counted ones and the chosen settings of two runs.
+        let each = [("a b", "a", "both first"), ("a b c", "b", "both")];
+        for (index, (planned, counted, chosen)) in each.into_iter().enumerate() {
+            let has = |name: &str| (name.to_owned(), chosen.contains(name));
+            cases[index].settings = ["both", "first", "never"].map(has).into();
+            (cases[index].themes, runs[index].themes) = (names(planned), names(counted));
+        }
+        let actual = coverage(&cases[..2], &runs).into_iter();
+        let actual = Vec::from_iter(actual.map(|it| (it.setting, it.covered, it.missing)));
+        let expected = [
+            ("both", "a b", "c"),
+            ("first", "a", "b"),
+            ("never", "", "a b c"),
+        ];
+        assert_eq!(
+            actual,
+            expected.map(|it| (it.0.into(), names(it.1), names(it.2)))
+        );
+    }
+
+    #[test]
+    fn cases_list_their_themes_and_one_size() {
+        let campaign: Campaign = toml::from_str("seeds = 2").unwrap();
+        for case in campaign.cases(&Targets::default()).unwrap() {
+            let case = case.entry;
+            let sizes = case.settings.iter().filter(|it| it.0.ends_with(" nodes"));
+            assert_eq!(sizes.filter(|it| *it.1).count(), 1, "{case:?}");
+            assert!(case.themes.contains("random-faults"), "{case:?}");
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Tests the rules for rounds and outages, and the episode that a violation names.
+
+use super::*;
+use ordeal_nemesis::internal::{EpisodeRecord, Halt, Outage, RoundRecord};
+
+const COVERED: &str = "0 coverage.episodes";
+const UNCOVERED: &str = "2 coverage.episodes?";
+
+/// Gives a clean run two episodes, from 2 s to 4 s and from 4 s to 6 s. Each has one round with one
+/// fault. The plan has the extra `keys`, and its second episode the keys `second`.
+fn play(outcome: &str, [keys, second]: [&str; 2], change: impl FnOnce(&mut Run)) -> Verdict {
+    expect(outcome, |run| {
+        let round = "[[episode.round]]\nsteps = ['inject kill n2', 'heal all']";
+        let plan = format!(
+            "{keys}\n[[episode]]\ntheme = 'a'\n{round}\n[[episode]]\ntheme = 'b'\n{second}\n{round}"
+        );
+        run.evidence.plan.episodes = toml::from_str(&plan).unwrap();
+        run.record().faults.clear();
+        for (id, theme, from) in [(1, "a", 2000), (2, "b", 4000)] {
+            let (start_ns, end_ns, faults) = (from * MS, (from + 2000) * MS, vec![id]);
+            let record = run.record();
+            record
+                .faults
+                .push(fault(id, "kill n2", (from, from + 2000)));
+            record.episodes.push(EpisodeRecord {
+                number: id as usize,
+                theme: theme.into(),
+                start_ns,
+                end_ns,
+                rounds: vec![RoundRecord {
+                    start_ns,
+                    end_ns,
+                    faults,
+                }],
+                ..EpisodeRecord::default()
+            });
+        }
+        change(run);
+    })
+}
+
+#[test]
+fn round_needs_a_confirmed_fault() {
+    let miss = |run: &mut Run| run.record().faults[1] = unconfirmed(2, "pause n2");
+    play(COVERED, ["", "required = true"], |_| {});
+    play(UNCOVERED, ["", "required = true"], miss);
+    play(COVERED, ["", ""], miss);
+    play(UNCOVERED, ["", ""], |run| {
+        run.record().episodes[0].rounds[0].faults.clear();
+        miss(run);
+    });
+}
+
+#[test]
+fn confirmed_delay_counts_only_in_a_round_without_another_fault() {
+    for (outcome, ids) in [(UNCOVERED, vec![2, 3]), (COVERED, vec![3])] {
+        play(outcome, ["", "required = true"], |run| {
+            let record = run.record();
+            record.faults[1] = unconfirmed(2, "pause n2");
+            record
+                .faults
+                .push(fault(3, "disk n1: slow-fsync 20ms", (4000, 6000)));
+            record.episodes[1].rounds[0].faults = ids;
+        });
+    }
+}
+
+#[test]
+fn promised_service_that_is_missing_at_the_end_leaves_the_run_undecided() {
+    for (outcome, keys) in [
+        (UNCOVERED, "availability = 'clean-partitions'"),
+        (COVERED, ""),
+    ] {
+        play(outcome, [keys, ""], |run| {
+            run.record().episodes[1].halt = Some(Halt::Silent);
+        });
+    }
+}
+
+#[test]
+fn round_needs_answers_of_the_relevant_kinds() {
+    for (outcome, traffic, failing, from) in [
+        (UNCOVERED, "writes", "write", 4000),
+        (COVERED, "writes", "write", 4100),
+        (COVERED, "writes", "read", 4000),
+        (UNCOVERED, "reads", "read", 4000),
+        (UNCOVERED, "reads", "write", 4000),
+        (COVERED, "reads", "read", 4100),
+    ] {
+        let second = format!("required = true\ntraffic = '{traffic}'");
+        play(outcome, ["", &second], |run| {
+            run.fail(|f, ms| f == failing && (from..6000).contains(&ms));
+        });
+    }
+}
+
+#[test]
+fn only_a_set_time_excuses_an_episode_that_never_began() {
+    for (outcome, keys, interrupted) in [
+        (COVERED, "fills_time = true", None),
+        (UNCOVERED, "fills_time = true", Some("Ctrl-C".into())),
+        (UNCOVERED, "fills_time = false", None),
+    ] {
+        play(outcome, [keys, "required = true"], |run| {
+            run.record().episodes.pop();
+            run.record().episodes[0].halt = Some(Halt::Stopped);
+            run.record().interrupted = interrupted;
+        });
+    }
+}
+
+#[test]
+fn outage_is_a_violation_only_with_declared_availability() {
+    let stall = |run: &mut Run| {
+        run.record().episodes[1].outage = Some(Outage {
+            start_ns: 4500 * MS,
+            end_ns: 6000 * MS,
+            faults: vec![2],
+        });
+    };
+    let declared = ["availability = 'clean-partitions'", ""];
+    play(COVERED, declared, |_| {});
+    let counted = play("0 progress.outages coverage.episodes", ["", ""], stall);
+    assert_eq!(counted.progress.findings[1].details["count"], 1);
+    assert_eq!(counted.episode, None);
+    let violated = play("3 progress.outages! coverage.episodes", declared, stall);
+    assert_eq!(violated.progress.findings[1].anomalies[0].faults, [2]);
+    assert_eq!(violated.episode.unwrap().theme, "b");
+}
+
+#[test]
+fn violation_names_the_episode_in_which_it_showed() {
+    // These events are the results of the reads at 2.25 s and 4.25 s.
+    for (event, number) in [(91, 1), (171, 2)] {
+        let verdict = play("1 consistency.*! coverage.episodes", ["", ""], |run| {
+            (run.own, run.events[event].value) = (None, json!(1800));
+        });
+        assert_eq!(verdict.episode.unwrap().number, number);
+    }
+}

@@ -1,0 +1,66 @@
+//! The facts of the checks on episodes.
+
+use super::FaultRef;
+use ordeal_checker::history::Time;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// An episode of the plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EpisodeRef {
+    /// Its position in the plan, from 1.
+    pub(crate) number: usize,
+    pub(crate) theme: String,
+}
+
+/// The result of the `episodes` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EpisodeCoverage {
+    /// The episodes in the order of the plan.
+    pub(crate) episodes: Vec<EpisodeCount>,
+    /// Whether the run ended in an outage that had not yet lasted long enough to be judged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) ended_in_outage: bool,
+    /// The themes that the plan left out, each with the reason.
+    pub(crate) omitted_themes: BTreeMap<String, String>,
+}
+
+/// The rounds of one episode that began, and those that count.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EpisodeCount {
+    pub(crate) theme: String,
+    pub(crate) required: bool,
+    pub(crate) rounds: usize,
+    pub(crate) counted: usize,
+}
+
+impl EpisodeCoverage {
+    pub(crate) fn counted(&self) -> usize {
+        self.episodes.iter().map(|it| it.counted).sum()
+    }
+
+    /// Returns the required episodes without a round that counts.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = &EpisodeCount> {
+        self.episodes
+            .iter()
+            .filter(|it| it.required && it.counted == 0)
+    }
+}
+
+/// The result of the `outages` check, which is reported only if there was one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Outages {
+    pub(crate) count: usize,
+    pub(crate) first: EpisodeOutage,
+    /// Whether the target declares its availability.
+    pub(crate) is_promised: bool,
+}
+
+/// A time in which no write was answered, although enough nodes were running and connected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct EpisodeOutage {
+    pub(crate) theme: String,
+    pub(crate) time: Time,
+    pub(crate) duration_ms: u64,
+    pub(crate) faults: Vec<FaultRef>,
+}

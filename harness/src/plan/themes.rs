@@ -1,0 +1,91 @@
+//! The built-in themes, and theme files.
+
+use super::draft::read_text;
+use super::error::PlanError;
+use crate::names;
+use ordeal_nemesis::internal::Theme;
+use std::path::Path;
+
+/// Pairs each theme name with the contents of its file.
+macro_rules! themes {
+    ($($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("../../themes/", $name, ".toml"))),)*]
+    };
+}
+
+/// The name and source of each built-in theme, most valuable first.
+pub(crate) const THEMES: &[(&str, &str)] = themes![
+    "leader-churn",
+    "deposed-leader",
+    "blackout",
+    "random-faults",
+    "bare-majority",
+    "lagging-node",
+    "interrupted-writes",
+    "contested-election",
+    "late-messages",
+    "skewed-clocks",
+    "own-operations",
+    "changing-members",
+    "damaged-log",
+];
+
+/// Returns the built-in themes, most valuable first.
+pub(crate) fn built_in_themes() -> Vec<Theme> {
+    let parse = |(_, text): &(&str, &str)| toml::from_str(text).expect("built-in themes are valid");
+    THEMES.iter().map(parse).collect()
+}
+
+/// Reads a theme file.
+pub(super) fn read(path: &Path) -> Result<Theme, PlanError> {
+    toml::from_str(&read_text(path)?).map_err(|error| {
+        PlanError::Invalid(format!(
+            "invalid theme {} (`ordeal list blackout` prints an example): {error}",
+            path.display()
+        ))
+    })
+}
+
+/// Checks a theme that the user wrote.
+pub(super) fn check(theme: &Theme) -> Result<(), PlanError> {
+    let check = || {
+        if names::nemeses().any(|name| name == theme.name) {
+            return Err("a nemesis has this name; choose another".to_owned());
+        }
+        for name in theme.workloads() {
+            names::workload(name).map_err(|error| error.to_string())?;
+        }
+        theme.check()
+    };
+    check().map_err(|why| PlanError::Invalid(format!("theme {}: {why}", theme.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn built_in_themes_are_valid_and_named_after_their_files() {
+        for ((name, _), theme) in THEMES.iter().zip(built_in_themes()) {
+            assert_eq!(theme.name, *name);
+            check(&theme).unwrap();
+        }
+        let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("themes");
+        assert_eq!(files.read_dir().unwrap().count(), THEMES.len());
+    }
+
+    #[test]
+    fn invalid_line_is_found_in_any_alternative() {
+        let theme = |line: &str| {
+            let steps = format!("['inject kill n1', {{ first = ['wait 1s', '{line}'] }}]");
+            toml::from_str(&format!(
+                "name = 'a'\nsummary = 'a'\nrounds = 1\nsteps = {steps}"
+            ))
+        };
+        check(&theme("inject pause $leader").unwrap()).unwrap();
+        for line in ["inject puase $leader", "inject disk n1: slow", "wait soon"] {
+            let error = check(&theme(line).unwrap()).unwrap_err().to_string();
+            assert!(error.contains(line), "{error}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The current state of each fault, for the live log and for steps that wait for a fault.
+
+use ordeal_nemesis::injector::FaultPhase;
+use ordeal_nemesis::internal::{
+    FaultEffect, FaultPlan, FaultReport, FaultSpec, FaultStatus, FaultUpdate, ScheduledFault,
+};
+use ordeal_nemesis::scenario::FaultState;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+/// The faults of one injection, by id.
+pub(super) struct FaultStates(Mutex<BTreeMap<u32, Entry>>);
+
+struct Entry {
+    fault: FaultSpec,
+    status: FaultStatus,
+    /// A description of the outcome, once the fault has finished.
+    outcome: String,
+}
+
+impl FaultStates {
+    /// Registers the faults of `schedule`. Those of steps are added as they are injected.
+    pub(super) fn of(schedule: &FaultPlan) -> Self {
+        let states = FaultStates(Mutex::default());
+        schedule
+            .faults
+            .iter()
+            .for_each(|planned| states.add(planned));
+        states
+    }
+
+    pub(super) fn add(&self, planned: &ScheduledFault) {
+        let entry = Entry {
+            fault: planned.fault.clone(),
+            status: FaultStatus::default(),
+            outcome: String::new(),
+        };
+        self.0.lock().insert(planned.id, entry);
+    }
+
+    pub(super) fn observe(&self, update: &FaultUpdate) {
+        if let Some(Entry { status, .. }) = self.0.lock().get_mut(&update.fault) {
+            status.is_confirmed |= update.what == FaultPhase::Installed;
+            status.nodes.clone_from(&update.nodes);
+            status.edges.clone_from(&update.edges);
+        }
+    }
+
+    pub(super) fn finish(&self, report: &FaultReport) {
+        if let Some(entry) = self.0.lock().get_mut(&report.planned.id) {
+            entry.status.is_confirmed = report.effect.is_installed();
+            entry.status.healed = Some(report.healed);
+            entry.outcome = match &report.effect {
+                FaultEffect::Installed(proof) => proof.to_string(),
+                other => other.to_string(),
+            };
+        }
+    }
+
+    /// Returns the notation of fault `id`, or an empty string if it is unknown.
+    pub(super) fn notation(&self, id: u32) -> String {
+        self.0
+            .lock()
+            .get(&id)
+            .map(|it| it.fault.to_string())
+            .unwrap_or_default()
+    }
+
+    pub(super) fn is_background(&self, id: u32) -> bool {
+        self.0
+            .lock()
+            .get(&id)
+            .is_some_and(|it| it.fault.is_background_latency())
+    }
+
+    pub(super) fn status(&self, id: u32) -> FaultStatus {
+        self.0
+            .lock()
+            .get(&id)
+            .map(|it| it.status.clone())
+            .unwrap_or_default()
+    }
+
+    /// Returns the states in the form that a scenario reads.
+    pub(super) fn all(&self) -> BTreeMap<u32, FaultState> {
+        let state = |Entry {
+                         status, outcome, ..
+                     }: &Entry| match status.healed {
+            Some(healed) => FaultState::Over {
+                proven: status.is_confirmed,
+                healed,
+                words: outcome.clone(),
+            },
+            None if status.is_confirmed => FaultState::Installed,
+            None => FaultState::Begun,
+        };
+        self.0
+            .lock()
+            .iter()
+            .map(|(id, entry)| (*id, state(entry)))
+            .collect()
+    }
+}

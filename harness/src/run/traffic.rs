@@ -1,0 +1,101 @@
+//! The link between episodes and workers: what to send and when, and which writes were answered.
+//!
+//! Most of an episode is spent in elections and restarts, where more requests would only cost CPU
+//! time. Workers therefore hurry only while their answers matter.
+
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_workloads::WorkloadName;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+/// The shared state of all workers. Clones refer to the same state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Traffic {
+    state: Arc<Mutex<State>>,
+    changed: Arc<Notify>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    workloads: Vec<WorkloadName>,
+    favors_reads: bool,
+    /// The time before which an operation says nothing about the current faults.
+    since: Time,
+    /// Whether a write that was sent since then has been answered.
+    is_serving: bool,
+    /// Whether a step waits for answers.
+    is_awaited: bool,
+    answered: BTreeMap<Node, u64>,
+}
+
+impl Traffic {
+    /// Limits a mixed workload to `workloads`, unless that is empty.
+    pub(super) fn focus(&self, workloads: Vec<WorkloadName>, favors_reads: bool) {
+        let mut state = self.state.lock();
+        (state.workloads, state.favors_reads) = (workloads, favors_reads);
+        self.changed.notify_waiters();
+    }
+
+    pub(super) fn workloads(&self) -> Vec<WorkloadName> {
+        self.state.lock().workloads.clone()
+    }
+
+    pub(super) fn set_awaited(&self, is_awaited: bool) {
+        self.state.lock().is_awaited = is_awaited;
+        self.changed.notify_waiters();
+    }
+
+    /// Returns true if a worker should send at its full rate: a reader while the episode looks for
+    /// stale reads, and any other while a step waits for answers and the cluster gives some.
+    pub(super) fn is_urgent(&self, is_reader: bool) -> bool {
+        let state = self.state.lock();
+        if is_reader {
+            state.favors_reads
+        } else {
+            state.is_serving && state.is_awaited
+        }
+    }
+
+    /// Waits until [`Traffic::is_urgent`].
+    pub(super) async fn urgency(&self, is_reader: bool) {
+        loop {
+            let changed = self.changed.notified();
+            if self.is_urgent(is_reader) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Hurries the workers until they have had `count` writes answered in total.
+    pub(super) async fn await_answers(&self, count: u64) {
+        self.set_awaited(true);
+        while self.state.lock().answered.values().sum::<u64>() < count {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    }
+
+    /// From now on, counts only operations that were sent after `time`.
+    pub(super) fn mark(&self, time: Time) {
+        let mut state = self.state.lock();
+        (state.since, state.is_serving) = (time, false);
+    }
+
+    /// Counts an answered write that was sent to `node` at the time `sent`.
+    pub(super) fn count(&self, node: Node, sent: Time) {
+        let mut state = self.state.lock();
+        if sent >= state.since {
+            *state.answered.entry(node).or_default() += 1;
+            if !std::mem::replace(&mut state.is_serving, true) {
+                self.changed.notify_waiters();
+            }
+        }
+    }
+
+    pub(super) fn answered(&self, node: Node) -> u64 {
+        self.state.lock().answered.get(&node).copied().unwrap_or(0)
+    }
+}

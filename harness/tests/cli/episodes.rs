@@ -1,0 +1,229 @@
+//! Runs that consist of episodes, and the themes that generate them, on the simulated cluster.
+
+use crate::script::assert_exit;
+use crate::simulation::{Behavior, NO_FSYNC, simulated_ordeal};
+use crate::{Results, finding, ordeal, stderr, stdout};
+use serde_json::{Value, json};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+tests! {
+    default_run_finishes_its_episodes_at_any_speed,
+    target_without_a_leader_gets_every_required_theme,
+    violation_names_the_episode_that_repeats_it,
+    outage_is_a_violation_only_if_availability_is_declared,
+    theme_runs_alone_by_name_or_from_a_file,
+    invalid_themes_are_rejected,
+    list_names_and_prints_every_theme,
+}
+
+/// A theme whose second fault is a partition.
+const THEME: &str = "name = 'mine'\nsummary = 'a test'\nrounds = 2\nsteps = [
+    'inject pause $follower', 'wait ok {2..4}', 'heal all',
+    'inject isolate $follower', 'wait ok 2', 'heal all',\n]\n";
+
+/// Returns the counts of each episode of the latest run.
+fn episodes(results: &Results) -> Vec<Value> {
+    let verdict = results.verdict();
+    let episodes = finding(&verdict, "episodes")["details"]["episodes"].as_array();
+    episodes.unwrap().clone()
+}
+
+/// Describes a target of three nodes that reports no leader, with the top-level `keys`.
+fn leaderless(results: &Results, keys: &str) -> String {
+    results.description(&format!(
+        "name = 'kv'\nworkloads = ['register']\nport = 1\ncommand = ['true']\nmax_nodes = 3\n\
+         {keys}\n[client]\nprotocol = 2\ncommand = ['true']"
+    ))
+}
+
+/// Asserts that the latest run began every round of its plan, and that some of them counted.
+fn assert_finished(results: &Results) {
+    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    let (plan, episodes) = (toml::from_str::<Value>(&plan).unwrap(), episodes(results));
+    assert!(episodes.iter().any(|it| it["required"] == true));
+    for (planned, played) in plan["episode"].as_array().unwrap().iter().zip(episodes) {
+        assert_eq!(played["rounds"], planned["round"].as_array().unwrap().len());
+        assert!(
+            played["counted"] != 0 || played["required"] == false,
+            "{played}"
+        );
+    }
+}
+
+fn default_run_finishes_its_episodes_at_any_speed() {
+    // The verdict must name this theme, which needs the switch.
+    let held = THEME.replace("pause $follower", "hold $leader");
+    let plan = format!("network = 'iptables'\nconcurrency = 3\nreaders = 3\n[[theme]]\n{held}");
+    let [fast_ms, slow_ms] = [0, 150].map(|ms| {
+        let behavior = Behavior {
+            latency: Duration::from_millis(ms),
+            is_overloaded: ms > 0,
+            ..Behavior::default()
+        };
+        let results = Results::new();
+        assert_exit(&results.simulate_plan(behavior, &plan), 0);
+        assert_finished(&results);
+        let verdict = results.verdict();
+        assert!(finding(&verdict, "episodes")["details"]["omitted_themes"]["mine"].is_string());
+        assert!(!results.latest("episode.toml").exists());
+        verdict["timing"]["main_ms"].as_u64().unwrap()
+    });
+    assert!(fast_ms < slow_ms, "{fast_ms} ms, {slow_ms} ms");
+}
+
+fn target_without_a_leader_gets_every_required_theme() {
+    let results = Results::new();
+    let target = leaderless(&results, "available = 'majority'");
+    let plan = results.plan("concurrency = 3\nreaders = 3");
+    assert_exit(&results.simulate(&[&plan, "--target", &target]), 0);
+    assert_finished(&results);
+    assert!(
+        episodes(&results)
+            .iter()
+            .any(|it| it["theme"] == "leader-churn")
+    );
+}
+
+fn violation_names_the_episode_that_repeats_it() {
+    let results = Results::new();
+    let episode = |(theme, fault)| {
+        let round =
+            format!("{{ steps = ['wait ok 9', 'inject {fault}', 'heal all', 'wait ok 9'] }}");
+        format!("[[episode]]\ntheme = '{theme}'\nround = [{round}, {round}]\n")
+    };
+    let all = [
+        ("before", "pause n1"),
+        ("crash", "power-loss all"),
+        ("after", "pause n2"),
+    ];
+    let keys = "nodes = 3\nworkload = 'set'\nconcurrency = 3\nrate = 30\n";
+    let plan = results.plan(&(keys.to_owned() + &all.map(episode).concat()));
+    let output = results.simulate(&[&plan, "--defect", NO_FSYNC]);
+    assert_exit(&output, 1);
+    assert_eq!(
+        results.verdict()["episode"],
+        json!({"number": 2, "theme": "crash"})
+    );
+    assert!(
+        stdout(&output).contains("episode.toml"),
+        "{}",
+        stdout(&output)
+    );
+
+    let run = results.latest("").canonicalize().unwrap();
+    assert_exit(
+        &results.simulate(&[run.join("episode.toml").to_str().unwrap()]),
+        1,
+    );
+    assert_eq!(episodes(&results).len(), 1);
+    assert_eq!(
+        results.verdict()["episode"],
+        json!({"number": 1, "theme": "crash"})
+    );
+
+    let mut shrink = simulated_ordeal(&["shrink", "--jobs", "1", "--times", "1", "--results"]);
+    let output = shrink.arg(results.path()).arg(&run).output().unwrap();
+    assert_exit(&output, 0);
+    assert!(
+        stderr(&output).contains("only its episode"),
+        "{}",
+        stderr(&output)
+    );
+    let shrunk = results
+        .path()
+        .join("shrinks")
+        .join(run.file_name().unwrap());
+    let shrunk = fs::read_to_string(shrunk.join("plan.toml")).unwrap();
+    assert_eq!(shrunk.matches("inject ").count(), 1, "{shrunk}");
+}
+
+fn outage_is_a_violation_only_if_availability_is_declared() {
+    for (keys, code, validity) in [("available = 'majority'", 3, "invalid"), ("", 0, "valid")] {
+        let results = Results::new();
+        let plan = results.plan(&format!(
+            "nodes = 3\nconcurrency = 3\ntime = '20s'\nrecovery_bound = '3s'\nnemesis = 'mine'\n\
+             [[theme]]\n{}",
+            // The heal itself must wait for service.
+            THEME.replace("'wait ok 2', ", "")
+        ));
+        let behavior = Behavior {
+            needs_all_links: true,
+            ..Behavior::default()
+        };
+        let flags = [&plan, "--target", &leaderless(&results, keys)];
+        assert_exit(&results.simulate_with(behavior, &flags), code);
+        let verdict = results.verdict();
+        let outages = finding(&verdict, "outages");
+        assert_eq!(outages["validity"], validity, "{outages:#}");
+        let first = &outages["details"]["first"];
+        assert!(first["duration_ms"].as_u64() >= Some(3000), "{outages:#}");
+        assert_eq!(first["faults"][0]["id"], 2, "{outages:#}");
+        assert_eq!(verdict["episode"]["theme"] == "mine", code == 3);
+    }
+}
+
+fn theme_runs_alone_by_name_or_from_a_file() {
+    let results = Results::new();
+    let file = results.plan(THEME);
+    for (nemesis, name) in [("blackout", "blackout"), (&file, "mine")] {
+        let output = results.simulate(&["--nemesis", nemesis, "--nodes", "3", "--time", "3s"]);
+        assert_exit(&output, 0);
+        assert_eq!(results.verdict()["nemesis"], name);
+        assert!(episodes(&results).iter().all(|it| it["theme"] == name));
+    }
+    // The stored plan does not need the file.
+    fs::remove_file(file).unwrap();
+    let plan = results.latest("plan.toml");
+    assert_exit(&results.simulate(&[plan.to_str().unwrap(), "--dry-run"]), 0);
+}
+
+fn invalid_themes_are_rejected() {
+    let results = Results::new();
+    let reject = |flags: &[&str]| {
+        let output = results.run(&[flags, &["--dry-run"]].concat());
+        assert_exit(&output, 64);
+        stderr(&output).replace(results.path().to_str().unwrap(), "DIR")
+    };
+    let files = [
+        ("rounds", "ronds"),
+        ("rounds = 2", "rounds = 0"),
+        ("mine", "kill"),
+        ("'a test'", "'a test'\nworkloads = ['sett']"),
+        ("{2..4}", "{4..2}"),
+        ("inject pause", "inject pose"),
+        ("'wait ok 2'", "{ any = ['wait ok 2', 'wiat ok 2'] }"),
+        (
+            "'wait ok 2'",
+            "{ any = ['wait ok 2', 'wait serves $nobody'] }",
+        ),
+        ("'wait ok 2'", "{ first = ['heal typo', []] }"),
+        ("pause $follower", "disk n1: lying-fsync"),
+    ];
+    let files =
+        files.map(|(from, to)| reject(&["--nemesis", &results.plan(&THEME.replace(from, to))]));
+    let flags = [
+        "--nemesis ./absent.toml",
+        "--nemesis blackout,kill",
+        "--nemesis leader-churn --nodes 1",
+    ];
+    let flags = flags.map(|flags| reject(&Vec::from_iter(flags.split(' '))));
+    insta::assert_snapshot!(files.concat() + &flags.concat());
+}
+
+fn list_names_and_prints_every_theme() {
+    let list = |name: &[&str]| ordeal(&["list"]).args(name).output().unwrap();
+    let (all, files) = (
+        stdout(&list(&[])),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("themes"),
+    );
+    for file in files.read_dir().unwrap().map(|it| it.unwrap().path()) {
+        let name = file.file_stem().unwrap().to_str().unwrap();
+        assert!(all.contains(&format!("\n  {name} ")), "{name}: {all}");
+        let printed = stdout(&list(&[name]));
+        let theme: toml::Table = printed.parse().unwrap();
+        assert_eq!(theme["name"].as_str(), Some(name));
+    }
+    assert_exit(&list(&["no-such-theme"]), 64);
+}

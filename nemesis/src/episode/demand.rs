@@ -1,0 +1,198 @@
+//! Decides whether a cluster must serve clients while some faults are active.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    fault::{AdminFault, CommandTarget, FaultAction, FaultKind, FaultSpec, PacketEffect},
+    node::{Edge, Endpoint, Node},
+    topology::Topology,
+};
+
+/// The partitions under which a target promises service from the nodes that its roles need.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Demand {
+    /// Those that split the nodes into separate sides.
+    CleanPartitions,
+    /// Also those in which some nodes reach both sides, or packets flow one way.
+    PartialPartitions,
+}
+
+/// An active fault, and the nodes and edges that it affects.
+pub(super) type Active<'a> = (&'a FaultSpec, Vec<Node>, Vec<Edge>);
+
+impl FaultSpec {
+    /// Returns true if the fault only delays packets or fsyncs.
+    #[doc(hidden)]
+    pub fn only_delays(&self) -> bool {
+        match &self.action {
+            FaultAction::Packets(packets) => packets.shaping.effects().eq([PacketEffect::Delay]),
+            _ => matches!(
+                self.disk_fault_kind(),
+                Some(crate::DiskFaultKind::SlowFsync(_))
+            ),
+        }
+    }
+}
+
+/// Returns true if `fault` gives no node a reason to stop serving. Packets may be delayed by
+/// `delay_max`.
+pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
+    match &fault.action {
+        FaultAction::Packets(packets) => {
+            let longest = packets.shaping.delay().map(|(from, more)| from + more);
+            fault.only_delays() && longest <= Some(delay_max)
+        }
+        FaultAction::Admin(AdminFault::Transfer { asked, .. }) => *asked == CommandTarget::Leader,
+        FaultAction::Admin(_) => true,
+        _ => false,
+    }
+}
+
+/// Returns true if the cluster must answer some client of the nodes `served` under the faults
+/// `active`, while the nodes `down` have no process.
+///
+/// Only faults that remove nodes or links completely permit a demand. A node that is slow, loses
+/// packets or has a failing disk may keep its leadership without serving.
+pub(super) fn must_serve(
+    topology: &Topology,
+    (demand, delay_max): (Demand, Duration),
+    active: &[Active<'_>],
+    (served, mut down): (&[Node], BTreeSet<Node>),
+) -> bool {
+    use FaultKind::{Kill, Partition, Pause, PowerLoss, Stop};
+    let active = Vec::from_iter(
+        active
+            .iter()
+            .filter(|(fault, ..)| !is_harmless(fault, delay_max)),
+    );
+    let (mut cut, mut served) = (BTreeSet::<Edge>::new(), served.to_vec());
+    for (fault, nodes, edges) in &active {
+        match (&fault.action, fault.class()) {
+            (FaultAction::Chase(_), _) => return false,
+            (_, Partition) => cut.extend(edges),
+            (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
+            // The quorums are those of the original members, so they say nothing about a changed
+            // cluster with further faults.
+            (FaultAction::Member(change), _)
+                if active.len() == 1 && change.asked == CommandTarget::Leader =>
+            {
+                served.retain(|node| !nodes.contains(node));
+            }
+            _ => return false,
+        }
+    }
+    // A client may have to follow a redirect to any node.
+    let cuts_clients = cut
+        .iter()
+        .any(|edge| [edge.from, edge.to].contains(&Endpoint::Clients));
+    let up = Vec::from_iter(Node::first(topology.count()).filter(|node| !down.contains(node)));
+    let is_clean = is_clean(&up, &cut);
+    if cuts_clients || demand == Demand::CleanPartitions && !is_clean {
+        return false;
+    }
+    let unserved = up.iter().filter(|node| !served.contains(node));
+    cut.extend(unserved.map(|node| Edge::new(Endpoint::Clients, *node)));
+    if is_clean {
+        return topology.is_available(&down, &cut);
+    }
+    // A node that alone reaches a quorum cannot win an election if its log is too old, so only
+    // nodes that all reach each other count.
+    let is_cut =
+        |a: Node, b: Node| cut.contains(&Edge::new(a, b)) || cut.contains(&Edge::new(b, a));
+    up.iter().any(|first| {
+        let (mut side, mut absent) = (vec![*first], down.clone());
+        for &node in up.iter().filter(|node| *node != first) {
+            if side.iter().any(|member| is_cut(*member, node)) {
+                absent.insert(node);
+            } else {
+                side.push(node);
+            }
+        }
+        topology.is_available(&absent, &cut)
+    })
+}
+
+/// Returns true if `cut` splits `nodes` into sides, within which all of them reach each other.
+fn is_clean(nodes: &[Node], cut: &BTreeSet<Edge>) -> bool {
+    let reached = |from: Node| {
+        let nodes = nodes.iter().copied();
+        Vec::from_iter(nodes.filter(|to| !cut.contains(&Edge::new(from, *to))))
+    };
+    nodes.iter().all(|node| {
+        let side = reached(*node);
+        side.iter().all(|other| reached(*other) == side)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn demands(faults: &[&str], demand: Demand, served: u16) -> bool {
+        let faults = Vec::from_iter(faults.iter().map(|it| it.parse::<FaultSpec>().unwrap()));
+        let active = faults.iter().map(|fault| {
+            let grudge = match &fault.action {
+                FaultAction::Partition(shape) => shape.grudge(5, &[]).unwrap(),
+                _ => crate::Grudge::default(),
+            };
+            let nodes = Vec::from_iter(fault.possible_targets(5));
+            (fault, nodes, grudge.edges().collect())
+        });
+        let (active, served) = (Vec::from_iter(active), Vec::from_iter(Node::first(served)));
+        must_serve(
+            &Topology::uniform(5),
+            (demand, Duration::from_millis(50)),
+            &active,
+            (&served, BTreeSet::new()),
+        )
+    }
+
+    #[test]
+    fn a_connected_majority_must_serve() {
+        for (faults, expected) in [
+            (&[][..], true),
+            (&["isolate n1", "pause n2", "packets all: delay 20ms"], true),
+            (&["halves n1 n2 | n3 n4 n5", "transfer any"], true),
+            (&["shrink n1"], true),
+            (&["halves n1 n2 | n3 n4 n5", "kill n3"], false),
+            (&["shrink n1", "kill n2"], false),
+            (&["transfer any: isolated"], false),
+            (&["packets all: delay 200ms"], false),
+            (&["packets n1: loss 50%"], false),
+            (&["disk n1: slow-fsync 100ms"], false),
+            (&["clients n1"], false),
+            (&["chase 3"], false),
+        ] {
+            assert_eq!(
+                demands(faults, Demand::CleanPartitions, 5),
+                expected,
+                "{faults:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn partial_partitions_need_a_declaration() {
+        for fault in ["bridge n1 n2 | n3 | n4 n5", "one-way n1 -> n2 n3 n4 n5"] {
+            assert!(!demands(&[fault], Demand::CleanPartitions, 5), "{fault}");
+            assert!(demands(&[fault], Demand::PartialPartitions, 5), "{fault}");
+        }
+    }
+
+    #[test]
+    fn one_node_that_reaches_a_majority_owes_nothing() {
+        for faults in [&["ring n1 n2 n3 n4 n5"][..], &["cut n1 | n2", "kill n4 n5"]] {
+            assert!(!demands(faults, Demand::PartialPartitions, 5), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn the_majority_needs_a_client() {
+        assert!(!demands(&["isolate n1"], Demand::CleanPartitions, 1));
+        assert!(!demands(&["shrink n1"], Demand::CleanPartitions, 1));
+        assert!(demands(&["isolate n1"], Demand::CleanPartitions, 2));
+    }
+}

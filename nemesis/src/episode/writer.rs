@@ -1,0 +1,316 @@
+//! Writes one episode of a theme for one group of nodes: makes the theme's choices, and leaves out
+//! the alternatives that the target does not support.
+
+use std::collections::BTreeMap;
+
+use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+
+use super::{
+    check::Checker,
+    deck::{self, Variety, variety},
+    step::{Episode, Round, RoundStep},
+    theme::{CHOSEN, Item, Requirement, Theme, choose},
+};
+use crate::{
+    fault::{ClusterModel, FaultSpec},
+    node::Node,
+    planner::internal::declared_bursts,
+    scenario::Condition,
+    text::spaced,
+};
+
+/// The number of a theme's workloads that one episode uses. More would dilute each of them.
+const WORKLOADS_MAX: usize = 2;
+/// How often the choices within a line are drawn before the line counts as unsupported.
+const DRAWS_MAX: usize = 8;
+/// The words that stand for a fault of the packer's choice.
+pub(super) const DECKS: [&str; 3] = ["random network", "random node", "declared"];
+
+/// The system for which episodes are generated.
+pub struct Subject<'a> {
+    /// Its roles and declared faults.
+    pub model: &'a ClusterModel,
+    /// The groups on which a fault can have an effect.
+    pub groups: Vec<&'a str>,
+    /// The workloads among which an episode may choose.
+    pub workloads: Vec<&'a str>,
+    /// Whether anything replaces a leader that fails.
+    pub has_failover: bool,
+    /// Whether its nodes detect damaged files.
+    pub detects_corruption: bool,
+    /// Returns the reason why a fault is impossible in a group, if it is.
+    pub obstacle: &'a dyn Fn(&FaultSpec, &str) -> Option<String>,
+}
+
+/// The state of the generation of one episode.
+pub(super) struct Writer<'a> {
+    subject: &'a Subject<'a>,
+    group: &'a str,
+    /// The number of earlier episodes of this theme, in this run and in those of lower seeds.
+    turn: u64,
+    rng: ChaCha8Rng,
+    checker: Checker<'a>,
+    steps: Vec<RoundStep>,
+    /// The number of times that each `any` has been used, by its place in the theme.
+    uses: BTreeMap<u64, u64>,
+    rounds: u64,
+    /// The remaining faults of each of [`DECKS`], with the next one last.
+    decks: [Option<Vec<FaultSpec>>; 3],
+    /// The varieties of faults that the plan has so far, if it must have all.
+    seen: Option<Vec<Variety>>,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(
+        (subject, group): (&'a Subject<'a>, &'a str),
+        (turn, rng): (u64, ChaCha8Rng),
+        seen: Option<Vec<Variety>>,
+    ) -> Self {
+        Self {
+            subject,
+            group,
+            turn,
+            rng,
+            checker: Checker::new(subject.model),
+            steps: Vec::new(),
+            uses: BTreeMap::new(),
+            rounds: 0,
+            decks: Default::default(),
+            seen,
+        }
+    }
+
+    /// Returns an episode with at least `rounds` rounds and its faults, or the reason why the theme
+    /// does not apply.
+    pub(super) fn episode(
+        mut self,
+        theme: &Theme,
+        rounds: usize,
+    ) -> Result<(Episode, Vec<FaultSpec>), String> {
+        theme.requires.iter().try_for_each(|it| self.require(*it))?;
+        self.rounds = rounds as u64;
+        self.all(&theme.setup, 1)?;
+        let served = theme.workloads.iter();
+        let served = served.filter(|name| self.subject.workloads.contains(&name.as_str()));
+        let mut episode = Episode {
+            theme: theme.name.clone(),
+            required: theme.required,
+            workloads: served.take(WORKLOADS_MAX).cloned().collect(),
+            traffic: theme.traffic,
+            setup: std::mem::take(&mut self.steps),
+            rounds: Vec::new(),
+        };
+        let mut is_last = false;
+        while !is_last {
+            self.checker.next_round();
+            self.all(&theme.steps, 2)?;
+            is_last = episode.rounds.len() + 1 >= rounds && !self.has_cards_to_play();
+            // Every round checks for service, and the last one always has a witness.
+            let is_enough = |step: &RoundStep| match step {
+                RoundStep::Until(condition, None) => {
+                    !is_last || matches!(condition, Condition::Ok(..))
+                }
+                _ => false,
+            };
+            if !self.steps.iter().any(is_enough) {
+                self.line("wait ok 1")?;
+            }
+            let steps = std::mem::take(&mut self.steps);
+            episode.rounds.push(Round { steps });
+        }
+        let faults = self.checker.faults.into_iter().map(|it| it.fault);
+        Ok((episode, faults.collect()))
+    }
+
+    fn require(&self, requirement: Requirement) -> Result<(), String> {
+        let (subject, topology) = (self.subject, &self.subject.model.topology);
+        let (is_met, reason) = match requirement {
+            Requirement::Failover => (
+                subject.has_failover && topology.tolerates_a_failure(self.group),
+                "the cluster cannot serve without its leader",
+            ),
+            Requirement::DetectsCorruption => (
+                subject.detects_corruption,
+                "the target does not declare `detects_corruption`",
+            ),
+        };
+        is_met.then_some(()).ok_or_else(|| reason.to_owned())
+    }
+
+    fn all(&mut self, items: &[Item], place: u64) -> Result<(), String> {
+        let mut items = (1..).zip(items);
+        items.try_for_each(|(index, item)| self.item(item, child(place, index)))
+    }
+
+    fn item(&mut self, item: &Item, place: u64) -> Result<(), String> {
+        let (Item::Any { any: options } | Item::First { first: options }) = item else {
+            return match item {
+                Item::Line(line) => self.line(line),
+                Item::All(items) => self.all(items, place),
+                _ => Ok(()),
+            };
+        };
+        let (mut reason, count) = (None, options.len());
+        // Two blocks of turns contain every alternative, wherever they begin.
+        for attempt in 0..2 * count {
+            let index = match item {
+                Item::Any { .. } => self.deal(place, count),
+                _ if attempt < count => attempt,
+                _ => break,
+            };
+            let (checker, length) = (self.checker.clone(), self.steps.len());
+            match self.item(&options[index], child(place, index as u64)) {
+                Ok(()) => return Ok(()),
+                Err(why) => drop(reason.get_or_insert(why)),
+            }
+            self.checker = checker;
+            self.steps.truncate(length);
+        }
+        Err(reason.unwrap_or_else(|| "a choice has no alternatives".to_owned()))
+    }
+
+    /// Returns the next of the `count` alternatives at `place`. Consecutive seeds continue one
+    /// sequence, which is shuffled once per block of `count` turns.
+    fn deal(&mut self, place: u64, count: usize) -> usize {
+        let first = self.turn.wrapping_mul(self.rounds);
+        let next = self.uses.entry(place).or_insert(first);
+        let turn = std::mem::replace(next, next.wrapping_add(1));
+        let mut rng = ChaCha8Rng::seed_from_u64(turn / count as u64);
+        rng.set_stream(place);
+        let mut order = Vec::from_iter(0..count);
+        order.shuffle(&mut rng);
+        order[usize::try_from(turn % count as u64).expect("the remainder is less than a length")]
+    }
+
+    fn line(&mut self, line: &str) -> Result<(), String> {
+        let mut result = Ok(());
+        for _ in 0..if line.contains('{') { DRAWS_MAX } else { 1 } {
+            let text = choose(line, &mut self.rng)?;
+            let checker = self.checker.clone();
+            result = self.push(&text);
+            if result.is_ok() {
+                break;
+            }
+            self.checker = checker;
+        }
+        result
+    }
+
+    fn push(&mut self, text: &str) -> Result<(), String> {
+        let topology = &self.subject.model.topology;
+        let text = match text.strip_prefix("inject ").and_then(split_deck) {
+            Some((deck, rest)) => format!("inject {}{rest}", self.draw(deck)?),
+            None if is_empty_wait(text) => return Ok(()),
+            // Without a report, an acknowledged write is the sign of a new leader.
+            None if text.starts_with("wait leader") && !topology.reports_leader(self.group) => {
+                let limit = text.find(" or ").map_or("", |at| &text[at..]);
+                format!("wait ok 1{limit}")
+            }
+            None => self.cast(text)?,
+        };
+        let (step, known) = (text.parse()?, self.checker.faults.len());
+        self.checker
+            .pass(&step)
+            .map_err(|why| format!("`{text}`: {why}"))?;
+        let fault = self.checker.faults.get(known).map(|it| &it.fault);
+        if let Some(reason) = fault.and_then(|it| (self.subject.obstacle)(it, self.group)) {
+            return Err(reason);
+        }
+        if let Some((seen, fault)) = self.seen.as_mut().zip(fault) {
+            seen.push(variety(fault));
+        }
+        self.steps.push(step);
+        Ok(())
+    }
+
+    /// Replaces the placeholders for fixed nodes, and limits the others to the group.
+    fn cast(&self, text: &str) -> Result<String, String> {
+        let topology = &self.subject.model.topology;
+        let (members, spare) = (topology.members(Some(self.group)), topology.count() + 1);
+        let is_fault = text.starts_with("inject ") || text.starts_with("admin ");
+        let words = Vec::from_iter(text.split_whitespace());
+        let cast = words.iter().enumerate().map(|(index, word)| {
+            let name = word.trim_end_matches([':', ',']);
+            let is_chosen = match name.strip_prefix('$') {
+                Some(name) => CHOSEN.split(' ').any(|it| it == name),
+                None => {
+                    is_fault
+                        && CHOSEN
+                            .split(' ')
+                            .chain(["ahead", "that"])
+                            .any(|it| it == name)
+                }
+            };
+            let needs_scope = topology.roles.len() > 1 && words.get(index + 1) != Some(&"of");
+            let cast = match name {
+                "$spare" => Node(spare).to_string(),
+                "$spares" => spaced([Node(spare), Node(spare + 1)]),
+                "$expendable" if members.len() > 2 => members[0].to_string(),
+                "$expendable" => return Err("the cluster cannot afford to lose a disk".to_owned()),
+                _ if is_chosen && needs_scope => format!("{name} of {}", self.group),
+                _ => name.to_owned(),
+            };
+            Ok(cast + &word[name.len()..])
+        });
+        Ok(cast.collect::<Result<Vec<_>, _>>()?.join(" "))
+    }
+
+    /// Returns the next fault of a deck. Varieties that the plan lacks come first.
+    fn draw(&mut self, deck: usize) -> Result<FaultSpec, String> {
+        let (model, is_declared) = (self.subject.model, DECKS[deck] == "declared");
+        let mut cards = self.decks[deck].take().unwrap_or_default();
+        if cards.is_empty() {
+            cards = if is_declared {
+                let bursts = declared_bursts(model, self.turn).into_iter().rev();
+                bursts.flat_map(|it| it.faults).map(|it| it.fault).collect()
+            } else {
+                deck::random((model, self.group), deck == 0, &mut self.rng)
+            };
+            cards.retain(|fault| {
+                let group = model
+                    .topology
+                    .group(fault.scope.as_deref().or(Some(self.group)));
+                (self.subject.obstacle)(fault, group).is_none()
+                    && model.parse(&fault.to_string()).is_ok()
+            });
+        }
+        if !is_declared {
+            cards.sort_by_key(|fault| self.is_unseen(fault));
+        }
+        let next = cards.pop();
+        self.decks[deck] = Some(cards);
+        next.ok_or_else(|| format!("the target supports no {} fault", DECKS[deck]))
+    }
+
+    fn is_unseen(&self, fault: &FaultSpec) -> bool {
+        self.seen
+            .as_ref()
+            .is_some_and(|seen| !seen.contains(&variety(fault)))
+    }
+
+    /// Returns true if a declared fault, or a variety that the plan lacks, has not had its turn.
+    fn has_cards_to_play(&self) -> bool {
+        let [network, node, declared] =
+            self.decks.each_ref().map(|it| it.as_deref().unwrap_or(&[]));
+        let has_cards =
+            !declared.is_empty() || network.iter().chain(node).any(|it| self.is_unseen(it));
+        // A theme may draw a card and then discard the alternative.
+        has_cards && self.checker.round < 10 * DECKS.len() + self.subject.model.custom.len()
+    }
+}
+
+fn child(place: u64, index: u64) -> u64 {
+    place.wrapping_mul(1021).wrapping_add(index)
+}
+
+/// Returns the deck with which the text of a fault begins, and the rest of the text.
+pub(super) fn split_deck(text: &str) -> Option<(usize, &str)> {
+    let mut decks = DECKS.iter().enumerate();
+    let found = decks.find_map(|(deck, name)| Some((deck, text.strip_prefix(name)?)));
+    found.filter(|(_, rest)| rest.is_empty() || rest.starts_with(' '))
+}
+
+/// Returns true for a wait for no operations or no time, which a range from 0 can yield.
+pub(super) fn is_empty_wait(text: &str) -> bool {
+    matches!(text, "wait ok 0" | "wait 0ms")
+}
