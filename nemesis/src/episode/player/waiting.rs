@@ -157,13 +157,19 @@ impl Player<'_> {
         };
         let mut result = attempt(self, &[]);
         if matches!(result, Err(Unbound::NoLeader)) {
-            self.await_service(|it| {
-                if it.cluster.is_status_fresh() {
+            let mut has_leader = |it: &mut Self| {
+                if matches!(result, Err(Unbound::NoLeader)) && it.cluster.is_status_fresh() {
                     let leaders = it.leaders();
                     result = attempt(it, &leaders);
                 }
                 !matches!(result, Err(Unbound::NoLeader))
-            })?;
+            };
+            self.await_service(&mut has_leader)?;
+            // A cluster that serves has a leader, although a busy machine delays its report.
+            let observed = self.cluster.observe(false);
+            if self.must_serve(&observed) {
+                self.until(self.limits.bound, has_leader)?;
+            }
         }
         result.map_err(|_| Break::Round)
     }
