@@ -11,6 +11,7 @@ use std::time::Duration;
 tests! {
     default_run_finishes_its_episodes_at_any_speed,
     target_without_a_leader_gets_every_required_theme,
+    single_node_gets_rounds_that_count,
     violation_names_the_episode_that_repeats_it,
     outage_is_a_violation_only_if_availability_is_declared,
     theme_runs_alone_by_name_or_from_a_file,
@@ -84,6 +85,13 @@ fn target_without_a_leader_gets_every_required_theme() {
             .iter()
             .any(|it| it["theme"] == "leader-churn")
     );
+}
+
+fn single_node_gets_rounds_that_count() {
+    let results = Results::new();
+    let plan = "nodes = 1\nconcurrency = 3\nreaders = 1";
+    assert_exit(&results.simulate_plan(Behavior::default(), plan), 0);
+    assert_finished(&results);
 }
 
 fn violation_names_the_episode_that_repeats_it() {
