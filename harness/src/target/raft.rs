@@ -202,7 +202,16 @@ impl Target for Raft {
     fn demand(&self, flags: &[String]) -> Option<Demand> {
         // Only Raft has admin commands. Without jitter, split votes may repeat indefinitely.
         let has_jitter = !flags.iter().any(|it| it == "--election-jitter=none");
-        (has_jitter && !self.orders(flags).is_empty()).then_some(Demand::CleanPartitions)
+        // A node that is partly cut off disrupts or blocks the others unless both of these are on.
+        let value = |flag| admin::flag_value(flags, flag);
+        let is_off = |flag| value(flag) == Some("off");
+        let lacks_pre_vote = is_off("--pre-vote") || value("--profile") == Some("source-defaults");
+        let demand = if lacks_pre_vote || is_off("--check-quorum") {
+            Demand::CleanPartitions
+        } else {
+            Demand::PartialPartitions
+        };
+        (has_jitter && !self.orders(flags).is_empty()).then_some(demand)
     }
 
     fn orders(&self, flags: &[String]) -> BTreeSet<AdminCommandKind> {

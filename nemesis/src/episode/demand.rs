@@ -79,7 +79,12 @@ pub(super) fn must_serve(
             (FaultAction::Member(change), _)
                 if active.len() == 1 && change.asked == CommandTarget::Leader =>
             {
-                served.retain(|node| !nodes.contains(node));
+                let named = fault.named();
+                // The nodes of a change at an isolated leader are those of its partition.
+                let is_partition = !edges.is_empty();
+                served.retain(|node| {
+                    !named.contains(node) && (is_partition || !nodes.contains(node))
+                });
             }
             _ => return false,
         }

@@ -2,6 +2,8 @@
 //!
 //! The player only decides. [`Cluster`] supplies the time, the observations and the faults.
 
+#[cfg(test)]
+mod tests;
 mod waiting;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -14,7 +16,7 @@ use super::{
     step::{EARLIER, Episode, RoundStep},
 };
 use crate::{
-    fault::{ClusterModel, FaultKind, FaultSpec},
+    fault::{ClusterModel, CommandTarget, FaultAction, FaultKind, FaultSpec},
     node::{Edge, Node},
     scenario::{Action, Heal, Observation, Step, Template, Workload, play::FaultRequest},
 };
@@ -259,8 +261,10 @@ impl Player<'_> {
                 Ok(())
             }
             RoundStep::Act(Step::Heal(Heal::All)) => {
+                let select = |it: &Open| it.round > 0 || round == 0;
                 self.await_owed_service()?;
-                self.heal(|it| it.round > 0 || round == 0)
+                self.restore_members(select)?;
+                self.heal(select)
             }
             RoundStep::Act(Step::Heal(Heal::Named(name))) if name == EARLIER => {
                 self.heal(|it| (1..round).contains(&it.round))
@@ -330,6 +334,30 @@ impl Player<'_> {
         };
         self.await_confirmation(id, limit)?;
         Ok((id, class))
+    }
+
+    /// Heals the faults that `select` accepts if one of them changed the members. Only the cluster
+    /// can undo such a fault, so it owes service meanwhile, whichever members it has.
+    fn restore_members(&mut self, select: impl Fn(&Open) -> bool) -> Flow {
+        let (mut ids, mut has_change) = (Vec::new(), false);
+        for open in self.open.iter_mut().filter(|it| select(it)) {
+            ids.push(open.id);
+            if let FaultAction::Member(change) = &mut open.fault.action {
+                // Healing reconnects an isolated leader at once.
+                (change.asked, has_change) = (CommandTarget::Leader, true);
+            }
+        }
+        if !has_change {
+            return Ok(());
+        }
+        self.cluster.perform(Action::Heal(ids.clone()));
+        let have_ended =
+            |it: &mut Self| ids.iter().all(|id| it.cluster.fault(*id).healed.is_some());
+        while !have_ended(self) {
+            self.tick()?;
+            self.await_service(have_ended)?;
+        }
+        Ok(())
     }
 
     /// Heals the faults that `select` accepts, all at once.

@@ -40,7 +40,7 @@ impl Player<'_> {
         self.answered_at_mark = total(&self.cluster.observe(false));
     }
 
-    fn tick(&mut self) -> Flow {
+    pub(super) fn tick(&mut self) -> Flow {
         self.cluster
             .tick()
             .then_some(())
@@ -244,7 +244,7 @@ impl Player<'_> {
     }
 
     /// Waits until `is_done` or the deadline.
-    fn await_service(&mut self, mut is_done: impl FnMut(&mut Self) -> bool) -> Flow {
+    pub(super) fn await_service(&mut self, mut is_done: impl FnMut(&mut Self) -> bool) -> Flow {
         let (start, before) = (self.cluster.now(), total(&self.cluster.observe(false)));
         // Nothing has changed since the last wait gave up.
         let patience = self.patience() * (!self.has_given_up).into();

@@ -1,0 +1,131 @@
+//! Tests of situations that the harness's simulated cluster cannot produce.
+
+use super::*;
+use crate::{episode::step::Round, scenario::NodeObservation, topology::Topology};
+
+const TICK: Duration = Duration::from_millis(10);
+const BOUND: Duration = Duration::from_secs(15);
+
+/// Three nodes whose faults have no effect, except as the fields say.
+#[derive(Default)]
+struct Fake {
+    now: Duration,
+    answered: u64,
+    /// The time before which no node reports that it leads.
+    leader_at: Duration,
+    /// The time after a request to heal at which the heal fails, if it does.
+    heal_fails_after: Option<Duration>,
+    /// Whether the cluster stops serving at the first request to heal.
+    stalls: bool,
+    heal_requested: Option<Duration>,
+    injected: Vec<String>,
+}
+
+impl Cluster for Fake {
+    fn now(&mut self) -> Now {
+        Now {
+            time_ns: self.now.as_nanos().try_into().unwrap(),
+            worked: self.now,
+        }
+    }
+
+    fn tick(&mut self) -> bool {
+        self.now += TICK;
+        self.answered += u64::from(!self.stalls || self.heal_requested.is_none());
+        true
+    }
+
+    fn observe(&mut self, _: bool) -> Observation {
+        let node = NodeObservation {
+            runs: true,
+            ok: self.answered,
+            ..NodeObservation::default()
+        };
+        Observation {
+            leaders: Vec::from_iter((self.now >= self.leader_at).then_some(Node(1))),
+            nodes: vec![node; 3],
+            ..Observation::default()
+        }
+    }
+
+    fn is_status_fresh(&mut self) -> bool {
+        true
+    }
+
+    fn inject(&mut self, request: FaultRequest) {
+        self.injected.push(request.fault.to_string());
+    }
+
+    fn perform(&mut self, action: Action) {
+        if matches!(action, Action::Heal(_)) {
+            self.heal_requested.get_or_insert(self.now);
+        }
+    }
+
+    fn fault(&mut self, _: u32) -> FaultStatus {
+        let delay = self.heal_fails_after.unwrap_or_default();
+        let end = self.heal_requested.filter(|it| self.now >= *it + delay);
+        FaultStatus {
+            is_confirmed: true,
+            healed: end.map(|_| self.heal_fails_after.is_none()),
+            ..FaultStatus::default()
+        }
+    }
+
+    fn revive(&mut self) -> bool {
+        true
+    }
+
+    fn mark(&mut self) {}
+    fn want_answers(&mut self, _: bool) {}
+    fn begin(&mut self, _: &Episode) {}
+    fn end(&mut self, _: &EpisodeRecord) {}
+}
+
+fn play_round(cluster: &mut Fake, steps: &[&str]) -> EpisodeRecord {
+    let mut model = ClusterModel::new(Topology::uniform(3));
+    model.admin = crate::backend::AdminCommandKind::ALL.into();
+    model.topology.roles[0].reports_leader = true;
+    let limits = Limits {
+        election: Duration::from_secs(3),
+        bound: BOUND,
+        demand: Demand::CleanPartitions,
+        delay_max: Duration::ZERO,
+        served: Node::first(3).collect(),
+        repeats: false,
+    };
+    let steps = steps.iter().map(|it| it.parse().unwrap()).collect();
+    let episode = Episode {
+        rounds: vec![Round { steps }],
+        ..Episode::default()
+    };
+    play(&[episode], (&model, &limits), 1, cluster).remove(0)
+}
+
+#[test]
+fn silence_while_members_are_restored_is_an_outage() {
+    for change in ["inject shrink n3", "inject shrink n2 n3: isolated"] {
+        for stalls in [false, true] {
+            let mut cluster = Fake {
+                heal_fails_after: Some(2 * BOUND),
+                stalls,
+                ..Fake::default()
+            };
+            let record = play_round(&mut cluster, &[change, "heal all"]);
+            assert_eq!(record.outage.is_some(), stalls, "{change}");
+            assert_eq!(record.halt, Some(Halt::Unhealed), "{change}");
+        }
+    }
+}
+
+#[test]
+fn round_waits_for_the_leader_of_a_serving_cluster() {
+    for (leader_at, injected) in [(BOUND / 2, &["kill n1"][..]), (2 * BOUND, &[])] {
+        let mut cluster = Fake {
+            leader_at,
+            ..Fake::default()
+        };
+        play_round(&mut cluster, &["inject kill $leader"]);
+        assert_eq!(cluster.injected, injected);
+    }
+}
