@@ -40,6 +40,20 @@ struct UncommittedChange {
     reason: String,
 }
 
+/// The end of a leader's log when it was first asked. Where a change takes effect only once it is
+/// applied, one from an earlier command may wait in that log without showing in the status.
+#[derive(Default)]
+struct Backlog(Option<((Node, u64), u64)>);
+
+impl Backlog {
+    /// Returns true if `leader` has applied its backlog, or does not report what it has applied.
+    fn is_applied(&mut self, leader: Node, status: &NodeStatus) -> bool {
+        self.0.take_if(|(of, _)| *of != (leader, status.term));
+        let (_, last) = self.0.get_or_insert(((leader, status.term), status.last));
+        status.applied == 0 || status.applied >= *last
+    }
+}
+
 impl Injection<'_> {
     pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultResult {
         let (new, asked) = (&fault.joining(), fault.asked);
@@ -215,9 +229,12 @@ impl Injection<'_> {
         let mut strategy = ChangeStrategy::default();
         let mut may_have_begun = false;
         let mut reason = "no leader was found".to_owned();
+        let mut backlog = Backlog::default();
         loop {
             match self.leader_status(admin) {
-                Ok((leader, status)) if status.is_settled => {
+                Ok((leader, status))
+                    if backlog.is_applied(leader, &status) && status.is_settled =>
+                {
                     let Some(command) = strategy.next((leader, &status), wanted, admin) else {
                         return Ok(members_of(leader, &status));
                     };
@@ -272,5 +289,30 @@ fn members_of(leader: Node, status: &NodeStatus) -> Members {
         leader,
         term: status.term,
         index: status.members_index,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_leader_must_apply_the_log_that_it_had_at_first() {
+        let mut backlog = Backlog::default();
+        for (term, last, applied, expected) in [
+            (1, 10, 9, false),
+            (1, 14, 10, true),
+            (2, 15, 14, false),
+            (2, 18, 16, true),
+            (3, 20, 0, true),
+        ] {
+            let status = NodeStatus {
+                term,
+                last,
+                applied,
+                ..NodeStatus::default()
+            };
+            assert_eq!(backlog.is_applied(Node(1), &status), expected, "{status:?}");
+        }
     }
 }
