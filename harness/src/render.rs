@@ -62,7 +62,7 @@ impl Display for CrashPointCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let tested = self.points.iter().filter(|one| !one.faults.is_empty());
         let seen = counted(self.points.len(), "crash point");
-        write!(f, "{} of the {seen} seen were tested", tested.count())
+        write!(f, "{seen} seen, {} tested", tested.count())
     }
 }
 

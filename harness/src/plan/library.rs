@@ -3,15 +3,17 @@
 use super::{Draft, PlanError, draft};
 use std::path::Path;
 
-/// Pairs each scenario name with the contents of its file.
-macro_rules! scenarios {
-    ($($name:literal,)*) => {
-        &[$(($name, include_str!(concat!("../../scenarios/", $name, ".toml"))),)*]
+/// Pairs each name with the contents of its TOML file in a directory of this package.
+macro_rules! embedded {
+    ($directory:literal: $($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("../../", $directory, "/", $name, ".toml"))),)*]
     };
 }
+pub(super) use embedded;
 
 /// The name and source of each built-in scenario, in the order of `ordeal list`.
-pub(crate) const SCENARIOS: &[(&str, &str)] = scenarios![
+pub(crate) const SCENARIOS: &[(&str, &str)] = embedded![
+    "scenarios":
     "s01-split-vote",
     "s02-leader-crash",
     "s03-old-leader-returns",

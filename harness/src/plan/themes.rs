@@ -2,19 +2,14 @@
 
 use super::draft::read_text;
 use super::error::PlanError;
+use super::library::embedded;
 use crate::names;
 use ordeal_nemesis::internal::Theme;
 use std::path::Path;
 
-/// Pairs each theme name with the contents of its file.
-macro_rules! themes {
-    ($($name:literal,)*) => {
-        &[$(($name, include_str!(concat!("../../themes/", $name, ".toml"))),)*]
-    };
-}
-
 /// The name and source of each built-in theme, most valuable first.
-pub(crate) const THEMES: &[(&str, &str)] = themes![
+pub(crate) const THEMES: &[(&str, &str)] = embedded![
+    "themes":
     "leader-churn",
     "deposed-leader",
     "blackout",

@@ -65,7 +65,7 @@ impl Draft {
         if !has_bound {
             plan.allow_for_tcp_backoff(*RECOVERY.end());
         }
-        if has_random_flags && plan.schedule.classes().contains(&FaultKind::Memory) {
+        if has_random_flags && plan.faults().classes().contains(&FaultKind::Memory) {
             plan.node_flags.retain(|flag| !target.saves_memory(flag));
         }
         Ok(plan)

@@ -13,7 +13,7 @@ tests! {
     test_commands_run_in_order_under_faults: Cluster(7),
     failed_commands_and_assertions_are_violations: Cluster(3),
     commands_wait_for_setup_complete_and_must_end: Cluster(7),
-    three_etcd_services_pass_default_runs: SlowAlone("six default runs of etcd"),
+    three_etcd_services_pass_default_runs: Slow("six default runs of etcd"),
 }
 
 const NEW: &str = "target new new --from compose.yaml";

@@ -20,7 +20,7 @@ tests! {
     mounts_and_seccomp_faults_reach_the_container: Cluster(3),
     power_loss_is_unconfirmed_with_data_outside_the_volumes: Cluster(8),
     etcd_image_confirms_every_fault: Slow("takes 50 s"),
-    etcd_image_passes_default_runs: SlowAlone("six default runs of etcd"),
+    etcd_image_passes_default_runs: Slow("six default runs of etcd"),
 }
 
 /// A shell command that sends Antithesis's `setup_complete`.

@@ -312,7 +312,7 @@ impl<'a> Injection<'a> {
     /// Emits the `healing` event and ends the fault's active window.
     pub(crate) fn healing(&mut self) {
         let reason = if self.driver.stop.is_requested() {
-            "the run was stopped"
+            "healing was requested"
         } else {
             "duration elapsed"
         };
