@@ -357,6 +357,14 @@ impl Player<'_> {
             self.tick()?;
             self.await_service(have_ended)?;
         }
+        // A heal can give up before the bound has passed.
+        if ids
+            .iter()
+            .any(|id| self.cluster.fault(*id).healed == Some(false))
+        {
+            self.mark();
+            self.await_owed_service()?;
+        }
         Ok(())
     }
 

@@ -105,9 +105,9 @@ fn play_round(cluster: &mut Fake, steps: &[&str]) -> EpisodeRecord {
 #[test]
 fn silence_while_members_are_restored_is_an_outage() {
     for change in ["inject shrink n3", "inject shrink n2 n3: isolated"] {
-        for stalls in [false, true] {
+        for (stalls, time) in [(false, 2 * BOUND), (true, 2 * BOUND), (true, BOUND / 2)] {
             let mut cluster = Fake {
-                heal_fails_after: Some(2 * BOUND),
+                heal_fails_after: Some(time),
                 stalls,
                 ..Fake::default()
             };
