@@ -62,6 +62,7 @@ pub(crate) mod edn;
 mod jepsen;
 mod json;
 mod line;
+mod plain;
 mod reading;
 pub(crate) mod steps;
 mod survey;

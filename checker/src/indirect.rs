@@ -89,13 +89,6 @@ impl<K, V> Default for IndirectMap<K, V> {
 }
 
 impl<K: Ord + Hash, V> IndirectMap<K, V> {
-    /// Returns the keys in ascending order.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
-        let mut keys = Vec::from_iter(self.indices.keys());
-        keys.sort_indirectly(|key| *key);
-        keys.into_iter()
-    }
-
     pub(crate) fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,

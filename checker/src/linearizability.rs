@@ -57,6 +57,7 @@
 //! To check a history while it is being recorded, use [`Monitor`].
 
 mod backjumps;
+mod backtrack;
 mod class;
 mod compact_frontier;
 mod counter;

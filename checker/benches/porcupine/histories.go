@@ -1,4 +1,4 @@
-// Generates histories and writes them as JSON Lines.
+// Generates histories and writes them as JSON Lines or EDN.
 package main
 
 import (
@@ -40,6 +40,9 @@ type operation struct {
 
 // The value of a register that has not been written.
 const nothing = -1
+
+// The length of a step of the generator in an EDN file, which gives its times a realistic size.
+const tickNanoseconds = 104729
 
 // The state of one key.
 type object struct {
@@ -164,43 +167,71 @@ func (w workload) staleRead(count int, now int64) []operation {
 	return []operation{at(0, first, result{}), at(1, second, result{}), at(2, read, seen)}
 }
 
-// write writes one event per line in order of time, as docs/reference/run-directory.md describes.
-func (w workload) write(out *bufio.Writer, operations []operation) {
+// texts returns the argument and the result of op. A pair has separator between its elements.
+func (op operation) texts(null, separator string) (argument, returned string) {
+	q, r := op.request, op.result
+	argument, returned = null, null
+	switch q.f {
+	case "read":
+		if r.value != nothing {
+			returned = fmt.Sprint(r.value)
+		}
+	case "get":
+		returned = fmt.Sprintf("%q", r.text)
+	case "write":
+		argument = fmt.Sprint(q.value)
+	case "cas":
+		argument, returned = fmt.Sprintf("[%d%s%d]", q.value, separator, q.with), fmt.Sprint(r.swapped)
+	default:
+		argument = fmt.Sprintf("%q", q.text)
+	}
+	return argument, returned
+}
+
+// jsonLines returns the two events of op, as docs/reference/run-directory.md describes them. Each
+// has a placeholder for its index.
+func (w workload) jsonLines(op operation) (invocation, completion string) {
+	line := func(at int64, kind, value string) string {
+		if w.keys > 0 {
+			value += fmt.Sprintf(`,"key":"k%d"`, op.request.key)
+		}
+		return fmt.Sprintf(`{"index":%%d,"process":%d,"type":"%s","f":"%s","time":%d,"value":%s}`,
+			op.process, kind, op.request.f, at, value)
+	}
+	argument, returned := op.texts("null", ",")
+	return line(op.invoked, "invoke", argument), line(op.completed, "ok", returned)
+}
+
+// ednLines is like jsonLines, for the history.edn of a Jepsen test of independent registers.
+func (w workload) ednLines(op operation) (invocation, completion string) {
+	line := func(at int64, kind, value string) string {
+		return fmt.Sprintf("{:index %%d, :time %d, :type :%s, :process %d, :f :%s, :value [%d %s]}",
+			at*tickNanoseconds, kind, op.process, op.request.f, op.request.key, value)
+	}
+	argument, returned := op.texts("nil", " ")
+	kind := "ok"
+	if op.request.f != "read" {
+		returned = argument
+	}
+	if op.request.f == "cas" && !op.result.swapped {
+		kind = "fail"
+	}
+	return line(op.invoked, "invoke", argument), line(op.completed, kind, returned)
+}
+
+// write writes one event per line in order of time.
+func write(out *bufio.Writer, operations []operation, lines func(operation) (string, string)) {
 	type event struct {
 		at   int64
 		line string
 	}
 	events := make([]event, 0, 2*len(operations))
-	add := func(op operation, at int64, kind, value string) {
-		line := fmt.Sprintf(`"process":%d,"type":"%s","f":"%s","time":%d,"value":%s`,
-			op.process, kind, op.request.f, at, value)
-		if w.keys > 0 {
-			line += fmt.Sprintf(`,"key":"k%d"`, op.request.key)
-		}
-		events = append(events, event{at, line})
-	}
 	for _, op := range operations {
-		q, r := op.request, op.result
-		argument, returned := "null", "null"
-		switch q.f {
-		case "read":
-			if r.value != nothing {
-				returned = fmt.Sprint(r.value)
-			}
-		case "get":
-			returned = fmt.Sprintf("%q", r.text)
-		case "write":
-			argument = fmt.Sprint(q.value)
-		case "cas":
-			argument, returned = fmt.Sprintf("[%d,%d]", q.value, q.with), fmt.Sprint(r.swapped)
-		default:
-			argument = fmt.Sprintf("%q", q.text)
-		}
-		add(op, op.invoked, "invoke", argument)
-		add(op, op.completed, "ok", returned)
+		invocation, completion := lines(op)
+		events = append(events, event{op.invoked, invocation}, event{op.completed, completion})
 	}
 	sort.Slice(events, func(i, j int) bool { return events[i].at < events[j].at })
 	for index, event := range events {
-		fmt.Fprintf(out, "{\"index\":%d,%s}\n", index, event.line)
+		fmt.Fprintf(out, event.line+"\n", index)
 	}
 }

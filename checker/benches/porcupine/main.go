@@ -1,7 +1,7 @@
 // Gives the same generated histories to two checkers, and prints their CPU time and peak memory.
 //
-//	compare keys|cells PEER ORDEAL
-//	compare write KIND KEYS CLIENTS OPERATIONS valid|invalid FILE
+//	compare keys|edn|cells PEER ORDEAL
+//	compare write KIND KEYS CLIENTS OPERATIONS valid|invalid FILE.jsonl|FILE.edn
 //
 // ../README.md describes the interface of PEER.
 package main
@@ -205,13 +205,19 @@ func number(text string) int {
 
 func main() {
 	arguments := os.Args[1:]
-	tables := map[string]func(*comparison){"keys": (*comparison).keys, "cells": (*comparison).cells}
+	tables := map[string]func(*comparison){
+		"keys": (*comparison).keys, "edn": (*comparison).keys, "cells": (*comparison).cells,
+	}
 	switch {
 	case len(arguments) == 3 && tables[arguments[0]] != nil:
+		extension := "jsonl"
+		if arguments[0] == "edn" {
+			extension = "edn"
+		}
 		c := comparison{
 			peer:   []string{arguments[1]},
 			ordeal: []string{arguments[2], "check"},
-			path:   filepath.Join(os.TempDir(), fmt.Sprintf("history-%d.jsonl", os.Getpid())),
+			path:   filepath.Join(os.TempDir(), fmt.Sprintf("history-%d.%s", os.Getpid(), extension)),
 		}
 		tables[arguments[0]](&c)
 		exitOn(os.Remove(c.path))
@@ -222,11 +228,15 @@ func main() {
 		w := workload{kind: arguments[1], keys: number(arguments[2])}
 		file, err := os.Create(arguments[6])
 		exitOn(err)
-		out := bufio.NewWriter(file)
-		w.write(out, w.generate(number(arguments[3]), number(arguments[4]), arguments[5] == "invalid"))
+		out, lines := bufio.NewWriter(file), w.jsonLines
+		if filepath.Ext(arguments[6]) == ".edn" {
+			lines = w.ednLines
+		}
+		isInvalid := arguments[5] == "invalid"
+		write(out, w.generate(number(arguments[3]), number(arguments[4]), isInvalid), lines)
 		exitOn(out.Flush())
 		exitOn(file.Close())
 	default:
-		exitOn(fmt.Errorf("usage: compare keys|cells PEER ORDEAL"))
+		exitOn(fmt.Errorf("usage: compare keys|edn|cells PEER ORDEAL"))
 	}
 }

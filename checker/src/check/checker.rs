@@ -58,6 +58,8 @@ pub struct Checker {
     model: ModelName,
     pub(super) file: FileState,
     pub(super) keys: ObjectKeys,
+    /// The memory for an event whose key is moved out of its value.
+    spare: Event,
     /// True if some operation completed with `ok`.
     has_completion: bool,
     /// True if some `ok` completion has a usable result.
@@ -128,6 +130,7 @@ impl Checker {
             model,
             file,
             keys: ObjectKeys::new(true),
+            spare: Event::blank(),
             has_completion: false,
             has_result: false,
             unanswered_reads: Some(0),
@@ -151,8 +154,7 @@ impl Checker {
     /// If the model has no such operation, or the event cannot follow the previous event of its
     /// process.
     pub fn record(&mut self, line: usize, event: &Event) -> Result<(), EventError> {
-        let event = &mut Cow::Borrowed(event);
-        self.keys.lift(self.model, event);
+        let event = &mut Cow::Borrowed(self.keys.lift(self.model, event, &mut self.spare));
         if self.model.has_steps() {
             steps::normalize(event);
         }

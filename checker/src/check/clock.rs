@@ -77,7 +77,7 @@ impl FileClock {
         }
         self.is_timed = true;
         self.is_constant &= time == self.first;
-        while !time.is_multiple_of(self.resolution) {
+        while self.resolution > 1 && !time.is_multiple_of(self.resolution) {
             self.resolution /= 10;
         }
         let (latest, at) = self.latest;

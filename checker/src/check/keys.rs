@@ -126,20 +126,33 @@ impl ObjectKeys {
         is_in_flight.then_some(key)
     }
 
-    /// Moves the key of `event` out of its value, if it is there.
-    pub(super) fn lift(&self, model: ModelName, event: &mut Cow<'_, Event>) {
-        if !self.has_key_in_value(model, event) {
-            return;
+    /// Returns `event` with its key outside of its value. If that takes a copy, it is in `spare`,
+    /// whose memory is reused.
+    #[inline]
+    pub(super) fn lift<'e>(
+        &self,
+        model: ModelName,
+        event: &'e Event,
+        spare: &'e mut Event,
+    ) -> &'e Event {
+        let parts = event.value.as_array().and_then(|all| all.split_first());
+        let Some((key, rest)) = parts.filter(|_| self.has_key_in_value(model, event)) else {
+            return event;
+        };
+        (spare.index, spare.process) = (event.index, event.process);
+        (spare.kind, spare.time) = (event.kind, event.time);
+        (spare.term, spare.log_index) = (event.term, event.log_index);
+        spare.f.clone_from(&event.f);
+        spare.node.clone_from(&event.node);
+        spare.error.clone_from(&event.error);
+        spare.phase.clone_from(&event.phase);
+        overwrite(spare.key.get_or_insert_default(), key);
+        match rest {
+            [] => spare.value = Value::Null,
+            [value] => overwrite(&mut spare.value, value),
+            values => spare.value = values.into(),
         }
-        let event = event.to_mut();
-        if let Value::Array(pair) = event.value.take() {
-            let mut pair = pair.into_iter();
-            event.key = pair.next();
-            event.value = match pair.len() {
-                0 | 1 => pair.next().unwrap_or_default(),
-                _ => pair.collect(),
-            };
-        }
+        spare
     }
 
     fn has_key_in_value(&self, model: ModelName, event: &Event) -> bool {
@@ -192,21 +205,29 @@ impl ObjectKeys {
     /// Remembers the key of an invocation until its process completes the operation. Call this
     /// after [`Self::lift`] has set `event.key` and the sink has accepted the event.
     pub(super) fn track(&mut self, event: &Event) {
-        let invoked = event
-            .key
-            .as_ref()
-            .filter(|_| event.kind == EventKind::Invoke);
-        match (invoked, self.last.get_mut(&event.process)) {
-            (Some(Value::String(key)), Some((Value::String(last), is_in_flight))) => {
-                last.clone_from(key);
+        match &event.key {
+            Some(key) if event.kind == EventKind::Invoke => {
+                let (last, is_in_flight) = self.last.entry(event.process).or_default();
+                overwrite(last, key);
                 *is_in_flight = true;
             }
-            (Some(key), _) => {
-                self.last.insert(event.process, (key.clone(), true));
+            _ => {
+                if let Some((_, is_in_flight)) = self.last.get_mut(&event.process) {
+                    *is_in_flight = false;
+                }
             }
-            (None, Some((_, is_in_flight))) => *is_in_flight = false,
-            (None, None) => {}
         }
+    }
+}
+
+/// Copies `source` to `target`, reusing its memory, which [`Value::clone_from`] does not.
+#[inline(always)]
+fn overwrite(target: &mut Value, source: &Value) {
+    match (target, source) {
+        (Value::Number(target), Value::Number(source)) => target.clone_from(source),
+        (Value::String(target), Value::String(source)) => target.clone_from(source),
+        (Value::Array(target), Value::Array(source)) => target.clone_from(source),
+        (target, source) => *target = source.clone(),
     }
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use rustc_hash::FxHashMap;
-use serde_json::Value;
 
 use super::FileError;
 use super::feed::{LOOK_AHEAD, StampedEvent};
@@ -18,20 +17,7 @@ use crate::indirect::SortIndirectly;
 /// Reads the next event.
 #[inline(always)] // Avoids copying the 200-byte event on return.
 fn next_event(lines: &mut EventReader) -> Result<Option<StampedEvent>, FormatError> {
-    let mut event = Event {
-        index: 0,
-        process: Process(0),
-        kind: EventKind::Invoke,
-        f: String::new(),
-        key: None,
-        value: Value::Null,
-        time: Time(0),
-        node: None,
-        term: None,
-        log_index: None,
-        error: None,
-        phase: None,
-    };
+    let mut event = Event::blank();
     let line = lines.read_into(&mut event)?;
     let stamp = lines.stamp();
     Ok(line.map(|line| StampedEvent { line, event, stamp }))
@@ -76,16 +62,15 @@ pub(super) fn events_of_lines(
         }
         false
     };
-    let mut spare = buffered.first().map(|first| first.event.clone());
+    let mut event = Event::blank();
     let mut buffered = buffered.into_iter();
     std::iter::from_fn(move || {
         if let Some(next) = buffered.find(|next| is_kept(next.line, &next.event)) {
             return Some(next);
         }
-        let event = spare.as_mut()?;
         loop {
-            let line = lines.read_into(event).ok()??;
-            if is_kept(line, event) {
+            let line = lines.read_into(&mut event).ok()??;
+            if is_kept(line, &event) {
                 let (event, stamp) = (event.clone(), lines.stamp());
                 return Some(StampedEvent { line, event, stamp });
             }

@@ -10,16 +10,16 @@ mod sequential;
 mod view;
 
 use std::hash::BuildHasher;
-use std::mem::take;
 
-use rustc_hash::FxBuildHasher;
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use serde_json::Value;
 
 use super::facts::DuplicateElements;
 use super::file_state::FileState;
 use super::initial::Initial;
 use super::level::Level;
 use super::models::{ErasedModel, ParseError, Request};
-use super::reading::{ANOTHER_KEY, InputError, event_error, has_name, key_of};
+use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
 use super::source::SourcePosition;
 use super::{CheckResult, EventError, EventSink};
 use crate::budget::Budget;
@@ -29,7 +29,7 @@ use crate::indirect::IndirectMap;
 use crate::linearizability::facts::CitedOperation;
 use failed::FailedOperations;
 use packed::{Invocation, PackedOperations};
-use record::ObjectRecord;
+use record::{ObjectRecord, PackedKey};
 
 /// The maximum number of duplicate elements to report for one read.
 const DUPLICATES_MAX: usize = 3;
@@ -39,7 +39,8 @@ const DUPLICATES_MAX: usize = 3;
 struct Pending {
     /// A hash of the function name, which avoids copying the string.
     function: u64,
-    key: String,
+    /// An index into [`Keys::all`].
+    key: usize,
     process: Process,
     request: Request,
     at: SourcePosition,
@@ -74,10 +75,41 @@ struct DuplicateRead {
     count: usize,
 }
 
+/// The keys that have appeared so far, with their operations.
+#[derive(Default)]
+struct Keys {
+    all: Vec<PackedKey>,
+    /// The index in `all` of each key as the file has it, which avoids formatting its name.
+    by_number: FxHashMap<u64, usize>,
+    by_value: FxHashMap<Option<Value>, usize>,
+}
+
+impl Keys {
+    /// Returns the index of the key of `event`, and adds the key if it is new.
+    fn index(&mut self, event: &Event) -> usize {
+        let mut add = || {
+            self.all.push((key_of(event), PackedOperations::default()));
+            self.all.len() - 1
+        };
+        let key = &event.key;
+        if let Some(number) = key.as_ref().and_then(Value::as_u64) {
+            return *self.by_number.entry(number).or_insert_with(add);
+        }
+        let known = self.by_value.get(key).copied();
+        known.unwrap_or_else(|| *self.by_value.entry(key.clone()).or_insert(add()))
+    }
+
+    /// Returns the keys that have operations.
+    fn used(&self) -> impl Iterator<Item = &String> {
+        let used = self.all.iter().filter(|(_, packed)| packed.len() > 0);
+        used.map(|(name, _)| name)
+    }
+}
+
 /// The operations of a history that have been read so far.
 pub(super) struct ObjectSink {
     model: &'static dyn ErasedModel,
-    keys: IndirectMap<String, PackedOperations>,
+    keys: Keys,
     failed: FailedOperations,
     pending: IndirectMap<Process, Pending>,
     duplicate_reads: Vec<DuplicateRead>,
@@ -97,7 +129,11 @@ impl EventSink for ObjectSink {
         if event.kind == EventKind::Invoke {
             return self.invoke(file, line, event);
         }
-        let mut pending = self.pending.remove(&event.process);
+        // The slot of a process that continues is kept for its next operation.
+        let mut pending = match event.kind {
+            EventKind::Info => self.pending.remove(&event.process),
+            _ => self.pending.slot(event.process).take(),
+        };
         let has_result = match &mut pending {
             Some(pending) => self.parse_result(file, pending, event),
             None => Ok(false),
@@ -106,7 +142,7 @@ impl EventSink for ObjectSink {
             has_result.map_err(|error| event_error(line, event, &error.message(file, event)))?;
         file.clients.complete(line, event)?;
         let at = file.source.read(line, event);
-        let Some(mut pending) = pending else {
+        let Some(pending) = &pending else {
             return Ok(());
         };
         match event.kind {
@@ -114,15 +150,13 @@ impl EventSink for ObjectSink {
                 if pending.is_final || is_final(event) {
                     self.finals.push(pending.at.event);
                 }
-                self.record_duplicates(&pending, event, at);
+                self.record_duplicates(pending, event, at);
                 self.store(file, pending, has_result.then_some(at));
             }
             EventKind::Info => self.store(file, pending, None),
             _ if pending.request.is_read => {}
             // Keep a failed write, in case a later read shows that it took effect.
-            _ => self
-                .failed
-                .push(take(&mut pending.key), pending.invocation(), at),
+            _ => (self.failed).push(&self.keys.all[pending.key].0, pending.invocation(), at),
         }
         Ok(())
     }
@@ -135,13 +169,13 @@ impl EventSink for ObjectSink {
     }
 
     fn unused_keys(&self, initial: &Initial) -> Vec<String> {
-        initial.unused_keys(self.keys.keys())
+        initial.unused_keys(self.keys.used())
     }
 
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
         // Operations that never completed are indeterminate.
         for (_, pending) in self.pending.take_all() {
-            self.store(file, pending, None);
+            self.store(file, &pending, None);
         }
         if self.model.has_owners() {
             file.initial.resolve_holders(&mut file.names);
@@ -154,8 +188,11 @@ impl EventSink for ObjectSink {
             is_final || level != Some(Level::Eventual)
         });
         let duplicates = reads.map(|read| self.anomaly(file, read)).collect();
+        let mut keys = self.keys.all;
+        keys.retain(|(_, packed)| packed.len() > 0);
+        keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let record = ObjectRecord {
-            keys: self.keys.take_all(),
+            keys,
             model: self.model,
             failed: self.failed,
             file,
@@ -169,7 +206,7 @@ impl ObjectSink {
     pub(super) fn boxed(model: &'static dyn ErasedModel) -> Box<dyn EventSink> {
         Box::new(ObjectSink {
             model,
-            keys: IndirectMap::default(),
+            keys: Keys::default(),
             failed: FailedOperations::default(),
             pending: IndirectMap::default(),
             duplicate_reads: Vec::new(),
@@ -197,7 +234,7 @@ impl ObjectSink {
         let at = file.source.read(line, event);
         *self.pending.slot(process) = Some(Pending {
             function: function_hash(event),
-            key: key_of(event),
+            key: self.keys.index(event),
             process,
             request,
             at,
@@ -212,7 +249,7 @@ impl ObjectSink {
     /// Checks that the completion `event` matches `pending`, and appends its result to the call.
     /// Returns false if it has none.
     fn parse_result(
-        &self,
+        &mut self,
         file: &FileState,
         pending: &mut Pending,
         event: &Event,
@@ -222,13 +259,13 @@ impl ObjectSink {
             let invoked = self.model.describe_request(call.bytes(), file.names());
             return Err(format!("the process's pending invocation is `{invoked}`").into());
         }
-        if (event.key.as_ref()).is_some_and(|key| !has_name(key, &pending.key)) {
+        if event.key.is_some() && self.keys.index(event) != pending.key {
             return Err(ANOTHER_KEY.to_owned().into());
         }
         Ok(event.kind == EventKind::Ok && self.model.complete(call, event, file.names())?)
     }
 
-    fn store(&mut self, file: &FileState, mut pending: Pending, end: Option<SourcePosition>) {
+    fn store(&mut self, file: &FileState, pending: &Pending, end: Option<SourcePosition>) {
         // An indeterminate read has no result and no effect. Nor has swapping a value for itself,
         // unless a stale replica can do it.
         let is_weak = |level: Level| !level.implies(Level::Sequential);
@@ -236,10 +273,7 @@ impl ObjectSink {
         if end.is_none() && pending.request.is_read && !may_rewrite() {
             return;
         }
-        let packed = self
-            .keys
-            .slot(take(&mut pending.key))
-            .get_or_insert_default();
+        let (_, packed) = &mut self.keys.all[pending.key];
         packed.push(pending.invocation(), end);
     }
 
@@ -264,8 +298,9 @@ impl ObjectSink {
             elements: one.elements.iter().map(|e| names.value(*e)).collect(),
             count: one.count,
         };
+        let key = (file.format_key)(&self.keys.all[one.read.key].0);
         let mut anomaly = Anomaly::new("duplicate-element", &facts)
-            .with_key((file.format_key)(&one.read.key).filter(|key| !key.is_empty()))
+            .with_key(key.filter(|key| !key.is_empty()))
             .with_events([invocation.at.index]);
         anomaly.lines = vec![invocation.at.line];
         anomaly

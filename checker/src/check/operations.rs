@@ -114,18 +114,18 @@ impl OperationCollector {
             self.lift(&invocation.event),
             completion.map(|e| self.lift(e)),
         );
-        let mut operation = Operation::new(&request, response.as_deref());
+        let mut operation = Operation::new(&request, response.as_ref());
         operation.process = names.process(request.process);
         self.found.insert(position(invocation), operation);
     }
 
-    fn lift<'e>(&mut self, event: &'e Event) -> Cow<'e, Event> {
-        let mut event = Cow::Borrowed(event);
-        self.keys.lift(self.model, &mut event);
+    fn lift(&mut self, event: &Event) -> Event {
+        let mut spare = Event::blank();
+        let mut event = Cow::Borrowed(self.keys.lift(self.model, event, &mut spare));
         self.keys.track(&event);
         if self.model == ModelName::Log {
             restore_pair(&mut event);
         }
-        event
+        event.into_owned()
     }
 }

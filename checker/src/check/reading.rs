@@ -20,14 +20,6 @@ pub(super) fn key_of(event: &Event) -> String {
     event.key.as_ref().map_or(String::new(), name_of)
 }
 
-/// Returns true if `name` equals [`name_of`] for `key`. It rarely allocates.
-pub(super) fn has_name(key: &Value, name: &str) -> bool {
-    match key {
-        Value::String(text) if !needs_quotes(text) => text == name,
-        other => name_of(other) == name,
-    }
-}
-
 /// Returns the display form of a key. An ambiguous string is quoted, because `"1"` and `1` are
 /// different keys. An EDN keyword is the same key as the string of its name.
 pub(super) fn name_of(key: &Value) -> String {

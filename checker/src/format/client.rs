@@ -76,13 +76,14 @@ impl ClientNumbers {
             ClientField::Missing => self.named("", kind)?,
             ClientField::Malformed(found) => return Err(PROCESS.error(Some(&found))),
         };
-        self.has_invocation |= number.is_some() && kind == EventKind::Invoke;
         Ok(number.map(|number| self.alias(number, kind)))
     }
 
     /// Returns the current number of `process`. Each `info` event adds [`Process::INCARNATION`] to
     /// the number that later events get.
+    #[inline]
     pub(super) fn alias(&mut self, process: u64, kind: EventKind) -> Process {
+        self.has_invocation |= kind == EventKind::Invoke;
         let alias = *self.aliases.get(&process).unwrap_or(&process);
         if kind == EventKind::Info {
             let next = alias.wrapping_add(Process::INCARNATION);

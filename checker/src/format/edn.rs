@@ -5,6 +5,7 @@
 //! tagged literal becomes its value. The elements of a set are sorted, so that equal sets compare
 //! equal. Nesting is limited, so that no input can overflow the stack.
 
+mod plain;
 mod text;
 mod token;
 mod writer;
@@ -13,9 +14,11 @@ use std::io::BufRead;
 
 use serde_json::{Map, Value};
 
+use super::decoded::Input;
 use super::diagnosis::{abbreviate, unexpected_end};
 use super::jepsen::{Field, Fields, Maps};
-use super::{EVENT_MAX, FormatError, too_long, too_many, values_max};
+use super::{EVENT_MAX, FormatError, Stamp, too_long, too_many, values_max};
+use crate::history::Event;
 use token::{ENDS_TOKEN, IS_SPACE, parse_token};
 
 pub use writer::{EdnLines, write_edn};
@@ -359,7 +362,20 @@ impl<R: BufRead> Forms<R> {
     }
 }
 
-impl<R: BufRead> Maps for Forms<R> {
+impl Maps for Forms<Input> {
+    #[inline]
+    fn next_plain(&mut self, event: &mut Event, is_timed: bool) -> Option<(usize, Stamp)> {
+        let buffered = self.input.buffer();
+        // An event that may exceed a limit is never passed in full.
+        let text = &buffered[..buffered.len().min(values_max(self.form_max))];
+        let parsed = plain::parse_event(text, event);
+        let (bytes, lines, stamp) = parsed.filter(|(.., stamp)| stamp.is_timed == is_timed)?;
+        self.input.consume(bytes);
+        self.line += lines;
+        self.ended = self.line;
+        Some((self.line, stamp))
+    }
+
     /// Fails if the next top-level form is not a map.
     fn next(&mut self, fields: &mut Fields) -> Result<Option<usize>, FormatError> {
         loop {

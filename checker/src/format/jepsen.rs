@@ -8,13 +8,19 @@ use super::steps::is_steps;
 use super::{FieldSurvey, FormatError, Line};
 use crate::history::{Event, EventKind, Time};
 use fields::Parsed;
-pub(super) use fields::{Field, Fields, is_no_time};
+pub(super) use fields::{Field, Fields, error_of, is_no_time};
 
 /// A source of operation maps.
 pub(super) trait Maps {
     /// Parses the next map into `fields`, and returns the line on which it ends. Returns `None` at
     /// the end of the file.
     fn next(&mut self, fields: &mut Fields) -> Result<Option<usize>, FormatError>;
+
+    /// Parses the next map into `event` and returns its line, if the format has a fast path for it
+    /// and `is_timed` says correctly whether it has a time. Otherwise consumes nothing.
+    fn next_plain(&mut self, _event: &mut Event, _is_timed: bool) -> Option<(usize, Stamp)> {
+        None
+    }
 }
 
 /// The ordering information that the most recent event carried.
@@ -188,5 +194,21 @@ impl<I: Maps> EventStream for MapEvents<I> {
             }
         }
         None
+    }
+
+    fn next_in_place(&mut self, reader: &mut Reader, event: &mut Event) -> Option<usize> {
+        if self.failed || reader.is_mixed || reader.survey.is_open() {
+            return None;
+        }
+        let (line, stamp) = self.maps.next_plain(event, reader.is_timed?)?;
+        if stamp.is_timed {
+            reader.latest = reader.latest.max(event.time.0);
+        } else {
+            event.time = Time(reader.index);
+        }
+        event.process = reader.clients.alias(event.process.0, event.kind);
+        (event.index, reader.stamp) = (reader.index, stamp);
+        reader.index += 1;
+        Some(line)
     }
 }

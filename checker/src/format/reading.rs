@@ -67,6 +67,7 @@ impl EventReader {
 
     /// Overwrites `event` with the next one and returns its line, or returns `None` at the end of
     /// the file. This is faster than [`Iterator::next`], because it reuses the event's memory.
+    #[inline]
     pub(crate) fn read_into(&mut self, event: &mut Event) -> Result<Option<usize>, FormatError> {
         if let Some(line) = self.events.next_in_place(&mut self.reader, event) {
             return Ok(Some(line));
@@ -105,6 +106,15 @@ impl EventReader {
     /// Returns the unknown fields of the first events.
     pub(crate) fn survey(&self) -> &FieldSurvey {
         &self.reader.survey
+    }
+
+    /// Ends the survey, during which the fast parsers are not used.
+    #[cfg(test)]
+    pub(super) fn end_survey(&mut self) {
+        while self.reader.survey.is_open() {
+            let kind = crate::history::EventKind::Ok;
+            self.reader.survey.record(kind, true, Vec::new());
+        }
     }
 
     /// Accepts a last line without a newline as complete, even in a console log, whose last value

@@ -38,15 +38,15 @@ impl Processes {
         at: Time,
         index: usize,
     ) -> Result<(), MalformedHistory> {
-        match self.0.get(&process) {
-            Some(ProcessState::Busy(..)) => return Err(MalformedHistory::StillOpen(process, at)),
-            Some(ProcessState::Retired) => return Err(MalformedHistory::Retired(process, at)),
-            Some(ProcessState::Idle(since)) if at < *since => {
-                return Err(MalformedHistory::Backwards(process, at, *since));
+        let state = self.0.entry(process).or_insert(ProcessState::Idle(at));
+        *state = match *state {
+            ProcessState::Busy(..) => Err(MalformedHistory::StillOpen(process, at)),
+            ProcessState::Retired => Err(MalformedHistory::Retired(process, at)),
+            ProcessState::Idle(since) if at < since => {
+                Err(MalformedHistory::Backwards(process, at, since))
             }
-            Some(ProcessState::Idle(_)) | None => {}
-        }
-        self.0.insert(process, ProcessState::Busy(at, index));
+            ProcessState::Idle(_) => Ok(ProcessState::Busy(at, index)),
+        }?;
         Ok(())
     }
 
@@ -61,18 +61,17 @@ impl Processes {
         at: Time,
         is_info: bool,
     ) -> Result<usize, MalformedHistory> {
-        let Some(ProcessState::Busy(since, index)) = self.0.get(&process).copied() else {
+        let Some(state @ &mut ProcessState::Busy(since, index)) = self.0.get_mut(&process) else {
             return Err(MalformedHistory::NotOpen(process, at));
         };
         if at < since {
             return Err(MalformedHistory::Backwards(process, at, since));
         }
-        let next = if is_info {
+        *state = if is_info {
             ProcessState::Retired
         } else {
             ProcessState::Idle(at)
         };
-        self.0.insert(process, next);
         Ok(index)
     }
 

@@ -68,6 +68,26 @@ pub struct Event {
     pub phase: Option<String>,
 }
 
+impl Event {
+    /// Returns an event without contents, to be overwritten.
+    pub(crate) fn blank() -> Event {
+        Event {
+            index: 0,
+            process: Process(0),
+            kind: EventKind::Invoke,
+            f: String::new(),
+            key: None,
+            value: Value::Null,
+            time: Time(0),
+            node: None,
+            term: None,
+            log_index: None,
+            error: None,
+            phase: None,
+        }
+    }
+}
+
 /// The location of an event in its file, in the form that is easiest for a reader to look up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]

@@ -21,7 +21,7 @@ use super::reachable::{impossible, reachable};
 use super::search::{DepthFirstSearch, Heuristics, SearchOutcome};
 use super::sum;
 use super::tighten::tightened;
-use super::{counter, queue, set, zone};
+use super::{backtrack, counter, queue, set, zone};
 use crate::budget::Budget;
 use crate::history::{History, HistoryBuilder, Operation, Process};
 use crate::model::Model;
@@ -91,6 +91,9 @@ where
 
     fn monitors(&mut self) {
         let problem = self.problem;
+        if let Some(order) = backtrack::search(problem, &mut meter()) {
+            self.order("backtracking", &order);
+        }
         for (name, outcome) in [
             ("zones", zone::decide(problem, &mut meter())),
             ("queue", queue::decide(problem, &mut meter())),
@@ -301,7 +304,8 @@ fn check_key<M: Model>(
 
 /// For a model and an algorithm, the minimum numbers of valid and invalid verdicts per 600
 /// histories. These guard against an algorithm that passes by never deciding.
-const EXPECTED: [(&str, &str, [u64; 2]); 17] = [
+const EXPECTED: [(&str, &str, [u64; 2]); 18] = [
+    ("registers_with_cas", "backtracking", [50, 0]),
     ("registers_with_cas", "compact frontier", [50, 20]),
     ("registers_with_cas", "second compact frontier", [50, 20]),
     ("counters", "sums", [50, 20]),

@@ -1,7 +1,7 @@
 //! Runs the algorithms, cheapest first, with growing slices of the budget until one decides.
 //!
 //! ```text
-//!   zones, queue, set, or bounds of a counter
+//!   backtracking, zones, queue, set, or bounds of a counter
 //!     └─▶ bounds on observed writes
 //!           └─▶ impossible results
 //!                 └─▶ compact frontier ─▶ ┌ sums, of a counter                 (both)    ┐
@@ -21,6 +21,7 @@
 //! Each algorithm is sound for the verdicts shown next to it. As a safeguard, an order that a
 //! search finds is replayed through the model before it is returned.
 
+use super::backtrack;
 use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
 use super::counter;
@@ -50,7 +51,13 @@ const WINDOWS: [usize; 5] = [16, 64, 256, 1024, 4096];
 
 /// Decides whether the operations of one key are linearizable.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
-    for monitor in [zone::decide, queue::decide, set::decide, counter::decide] {
+    for monitor in [
+        backtrack::decide,
+        zone::decide,
+        queue::decide,
+        set::decide,
+        counter::decide,
+    ] {
         match monitor(problem, meter) {
             MonitorOutcome::Order(order) => return Answer::Order(order),
             MonitorOutcome::Contradiction(core) => return Answer::refuted_by(core),

@@ -4,11 +4,13 @@
 //! A client that reports a timeout as a failure can record a failed write whose value is later
 //! read. Naming that write points the user to the bug in the client.
 
+use rustc_hash::FxHashMap;
+
 use super::packed::{Invocation, OrderBy, PackedOperations};
 use crate::check::models::Encoded;
 use crate::check::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId};
-use crate::indirect::{IndirectMap, SortIndirectly};
+use crate::indirect::SortIndirectly;
 
 /// The maximum number of failed operations to keep.
 const KEPT_MAX: usize = 100_000;
@@ -21,15 +23,13 @@ const TRIED_MAX: usize = 16;
 /// The failed operations that could have changed the state, by key.
 #[derive(Default)]
 pub(super) struct FailedOperations {
-    keys: IndirectMap<String, KeyFailures>,
+    keys: FxHashMap<String, KeyFailures>,
     count: usize,
 }
 
+/// The failed operations of one key, stored as if they had succeeded.
 #[derive(Default)]
-struct KeyFailures {
-    operations: PackedOperations,
-    spans: Vec<SourceSpan>,
-}
+struct KeyFailures(PackedOperations);
 
 /// A failed operation that would explain a violation, and its position in the file.
 type FailureWitness<'a> = (Encoded<'a>, SourceSpan);
@@ -39,14 +39,16 @@ type Search<'s> = dyn Fn(Vec<Encoded<'_>>) -> Option<Vec<OperationId>> + 's;
 
 impl FailedOperations {
     /// Stores an operation on `key` that failed at the position `end`.
-    pub(super) fn push(&mut self, key: String, invocation: Invocation<'_>, end: SourcePosition) {
+    pub(super) fn push(&mut self, key: &str, invocation: Invocation<'_>, end: SourcePosition) {
         if self.count == KEPT_MAX {
             return;
         }
         self.count += 1;
-        let key = self.keys.slot(key).get_or_insert_default();
-        key.operations.push(invocation, None);
-        key.spans.push(invocation.span(end));
+        let failures = match self.keys.get_mut(key) {
+            Some(failures) => failures,
+            None => self.keys.entry(key.to_owned()).or_default(),
+        };
+        failures.0.push(invocation, Some(end));
     }
 
     /// Returns the failed operations that resolve `contradiction`. If there are none, returns a
@@ -67,8 +69,11 @@ impl FailedOperations {
             return Vec::new();
         };
         let end = contradiction.iter().filter_map(Operation::returned).max();
-        let mut failures = failed.operations.delayed(by, delay);
+        let mut failures = failed.0.delayed(by, delay);
         failures.retain(|one| Some(one.invoked()) <= end);
+        for one in &mut failures {
+            *one = Operation::new(one.id(), one.process(), *one.op(), one.invoked(), None);
+        }
         let needed = failed.required(&failures, contradiction, search);
         if !needed.is_empty() {
             return needed;
@@ -110,7 +115,8 @@ impl KeyFailures {
         let order = search(operations.clone()).unwrap_or_default();
         let witnesses = order.into_iter().filter_map(|id| {
             let began = all[id.0].1?;
-            let span = *self.spans.iter().find(|span| span.begin.event == began)?;
+            let mut spans = self.0.spans(OrderBy::Position, 0).into_iter();
+            let span = spans.find(|span| span.begin.event == began)?;
             Some((operations[id.0].clone(), span))
         });
         witnesses.take(REPORTED_MAX).collect()

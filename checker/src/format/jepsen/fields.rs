@@ -257,7 +257,7 @@ fn into_string(value: Value) -> Option<String> {
 
 /// Parses the `error` field, which may be `[code message]`, a message, or any other value. Nil
 /// means that there is no error.
-fn error_of(error: Value) -> Option<EventError> {
+pub(in crate::format) fn error_of(error: Value) -> Option<EventError> {
     let (code, message) = match error {
         Value::Null => return None,
         Value::String(message) => (String::new(), message),

@@ -1,16 +1,12 @@
-//! Parses the most common lines of a JSON Lines history into an existing event.
-//!
-//! Parsing dominates the time for a file of many small keys. This parser reads straight from the
-//! input buffer and reuses the strings of the previous event. It accepts only known fields,
-//! integers, booleans, null, ASCII strings without escapes, and arrays of those. Every other line,
-//! including every invalid one, is left to `serde_json`.
+//! Parses the most common lines of a JSON Lines history with the
+//! [fast tokens](crate::format::plain).
 
 use serde_json::Value;
 
+use crate::format::plain::Rest;
 use crate::history::{Event, EventKind};
 
-/// The maximum nesting of arrays, which is enough for the reads of a keyed transaction.
-const DEPTH_MAX: u32 = 4;
+type JsonRest<'t> = Rest<'t, false>;
 
 // One bit for each field.
 const INDEX: u16 = 1;
@@ -29,7 +25,7 @@ const REQUIRED: u16 = INDEX | PROCESS | TYPE | F | TIME;
 /// Parses the line at the start of `text` into `event`, and returns its length including the
 /// newline. Returns `None` if the line is not plain; `event` then has arbitrary contents.
 pub(super) fn parse_line(text: &[u8], event: &mut Event) -> Option<usize> {
-    let mut rest = Rest(text);
+    let mut rest: JsonRest<'_> = Rest(text);
     rest.expect(b"{")?;
     let mut found = 0;
     loop {
@@ -38,7 +34,7 @@ pub(super) fn parse_line(text: &[u8], event: &mut Event) -> Option<usize> {
             return None;
         }
         found |= field;
-        if rest.separator(b",").is_none() {
+        if rest.comma().is_none() {
             break;
         }
     }
@@ -56,16 +52,7 @@ pub(super) fn parse_line(text: &[u8], event: &mut Event) -> Option<usize> {
     (found & REQUIRED == REQUIRED).then(|| text.len() - rest.0.len())
 }
 
-/// The input that has not been parsed yet.
-struct Rest<'t>(&'t [u8]);
-
-impl Rest<'_> {
-    #[inline]
-    fn expect<const N: usize>(&mut self, expected: &[u8; N]) -> Option<()> {
-        let (first, rest) = self.0.split_first_chunk()?;
-        (first == expected).then(|| self.0 = rest)
-    }
-
+impl JsonRest<'_> {
     /// Consumes `expected` and an optional space.
     #[inline]
     fn separator<const N: usize>(&mut self, expected: &[u8; N]) -> Option<()> {
@@ -143,87 +130,12 @@ impl Rest<'_> {
             .or_else(|| self.expect(b"\"fail\"").map(|()| EventKind::Fail))
             .or_else(|| self.expect(b"\"info\"").map(|()| EventKind::Info))
     }
-
-    /// Parses an integer without a leading zero. A fraction or an exponent remains in the input,
-    /// where it is no separator.
-    #[inline]
-    fn unsigned(&mut self) -> Option<u64> {
-        let (mut number, mut length) = (0_u64, 0);
-        while let Some(digit @ b'0'..=b'9') = self.0.get(length) {
-            number = number
-                .checked_mul(10)?
-                .checked_add(u64::from(digit - b'0'))?;
-            length += 1;
-        }
-        let is_valid = length == 1 || length > 1 && self.0[0] != b'0';
-        self.0 = &self.0[length..];
-        is_valid.then_some(number)
-    }
-
-    #[inline]
-    fn string(&mut self, string: &mut String) -> Option<()> {
-        self.expect(b"\"")?;
-        string.clear();
-        loop {
-            let (byte, rest) = self.0.split_first()?;
-            self.0 = rest;
-            match *byte {
-                b'"' => return Some(()),
-                byte @ b' '..=b'~' if byte != b'\\' => string.push(char::from(byte)),
-                _ => return None,
-            }
-        }
-    }
-
-    fn value(&mut self, value: &mut Value, depth: u32) -> Option<()> {
-        *value = match (self.0.first()?, &mut *value) {
-            (b'n', _) => self.expect(b"null").map(|()| Value::Null)?,
-            (b't', _) => self.expect(b"true").map(|()| Value::Bool(true))?,
-            (b'f', _) => self.expect(b"false").map(|()| Value::Bool(false))?,
-            (b'"', Value::String(string)) => return self.string(string),
-            (b'"', _) => {
-                let mut string = String::new();
-                self.string(&mut string)?;
-                Value::String(string)
-            }
-            (b'[', Value::Array(items)) => return self.array(items, depth),
-            (b'[', _) => {
-                let mut items = Vec::new();
-                self.array(&mut items, depth)?;
-                Value::Array(items)
-            }
-            (b'-', _) => {
-                self.expect(b"-");
-                // `-0` is a floating-point number.
-                let magnitude = self.unsigned().filter(|magnitude| *magnitude > 0)?;
-                Value::from(-i64::try_from(magnitude).ok()?)
-            }
-            _ => Value::from(self.unsigned()?),
-        };
-        Some(())
-    }
-
-    fn array(&mut self, items: &mut Vec<Value>, depth: u32) -> Option<()> {
-        self.expect(b"[").filter(|()| depth < DEPTH_MAX)?;
-        let mut count = 0;
-        while self.expect(b"]").is_none() {
-            if count > 0 {
-                self.separator(b",")?;
-            }
-            if count == items.len() {
-                items.push(Value::Null);
-            }
-            self.value(&mut items[count], depth + 1)?;
-            count += 1;
-        }
-        items.truncate(count);
-        Some(())
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::plain::for_each_mutation;
 
     const LINES: [&str; 4] = [
         r#"{"index":0,"process":1,"type":"invoke","f":"read","time":18446744073709551615}"#,
@@ -244,7 +156,7 @@ mod tests {
     /// Asserts that `line` is either declined, or parsed as `serde_json` does, whatever the event
     /// held before. Returns true if it is parsed.
     fn agrees(line: &[u8], previous: &[Event]) -> bool {
-        let text = [line, b"\n{"].concat();
+        let text = [line, b"\n{\"index\":"].concat();
         previous.iter().all(|event| {
             let mut event = event.clone();
             let Some(length) = parse_line(&text, &mut event) else {
@@ -265,15 +177,7 @@ mod tests {
         let previous = LINES.map(|line| serde_json::from_str::<Event>(line).unwrap());
         for line in LINES.map(str::as_bytes) {
             assert!(agrees(line, &previous));
-            for at in 0..line.len() {
-                let (before, after) = line.split_at(at);
-                agrees(before, &previous);
-                agrees(&[before, &after[1..]].concat(), &previous);
-                for byte in b"09-.e\"\\,[]} \r\n\xff" {
-                    agrees(&[before, &[*byte], after].concat(), &previous);
-                    agrees(&[before, &[*byte], &after[1..]].concat(), &previous);
-                }
-            }
+            for_each_mutation(line, |line| _ = agrees(line, &previous));
         }
         let repeated = LINES[0].replace("\"f\"", "\"index\":1,\"f\"");
         assert!(!agrees(repeated.as_bytes(), &previous));
