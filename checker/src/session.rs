@@ -29,7 +29,7 @@
 //! only if it holds for all of them, and the history is valid only if one choice for every read
 //! has been verified.
 
-mod clock;
+pub(crate) mod clock;
 mod rule;
 mod sweep;
 

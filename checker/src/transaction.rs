@@ -51,43 +51,20 @@
 //!
 //! # Anomalies
 //!
-//! | kind | cycle | weakest level violated |
-//! |---|---|---|
-//! | G0 | only write dependencies (`ww`) | read uncommitted |
-//! | G1c | also read dependencies (`wr`) | read committed |
-//! | G-single | one `wr` edge and one anti-dependency (`rw`): fractured read | read atomic |
-//! | G-single | any other cycle with exactly one `rw` edge: read skew | snapshot isolation |
-//! | G-nonadjacent | several `rw` edges, no two adjacent: long fork | snapshot isolation |
-//! | G2-item | several `rw` edges: write skew | repeatable read |
+//! `docs/levels.md` defines the anomalies, and lists those that each level forbids. An anomaly that
+//! violates a level also violates all levels that [imply](Level::implies) it.
 //!
-//! An anomaly that violates a level also violates all levels that [imply](Level::implies) it. The
-//! suffix `-process` marks a cycle that needs the order of the transactions within a process, and
-//! `-realtime` one that needs real-time order. Such cycles violate only the strong session variant
-//! and the strong variant of the level, respectively. An acknowledged append that no read contains
-//! is ordered after the longest read, so a later read that misses it yields G-single-realtime. Real
-//! time orders the writes of a register only if reads cannot be stale, so a cycle that needs this
-//! inference violates no level below strong snapshot isolation.
+//! An acknowledged append that no read contains is ordered after the longest read, so a later read
+//! that misses it yields G-single-realtime. Real time orders the writes of a register only if reads
+//! cannot be stale, so a cycle that needs this inference violates no level below strong snapshot
+//! isolation.
 //!
-//! These anomalies need no cycle:
-//!
-//! | kind | observation | weakest level violated |
-//! |---|---|---|
-//! | G1a | a read of a failed transaction's write | read committed |
-//! | dirty-update | a write on top of a failed transaction's write | read committed |
-//! | G1b | a read of a transaction's non-final write to a key | read committed |
-//! | lost-update | two transactions read one version, and both update it | snapshot isolation |
-//! | internal | a read contradicts the transaction's earlier read | read atomic |
-//! | fractured-read | a transaction observes only some writes of another | read atomic |
-//! | internal | a read contradicts the transaction's own writes | read uncommitted |
-//! | incompatible-order | one list is read in two orders | read uncommitted |
-//! | duplicate-elements | a list contains an element twice | read uncommitted |
-//! | garbage-read | a value is neither written nor a possible initial value | read uncommitted |
-//!
-//! A finding lists the anomalies that violate its level: the first 16 of each of these kinds, and
-//! the most severe cycle of each strongly connected component, for up to 16 components. It counts
+//! A finding lists the anomalies that violate its level: the most severe cycle of each strongly
+//! connected component, for up to 16 components, and the first 16 of each other kind. It counts
 //! the other violations, and the anomalies that the level permits. A cycle between the two
 //! transactions of a lost update is omitted. The test of a level stops at its first violation, so
-//! `fractured-read` is reported at most once, and only if nothing else violates read atomic.
+//! a kind such as `fractured-read` is reported at most once, and only if nothing else violates its
+//! level.
 //!
 //! # Example
 //!
@@ -127,6 +104,7 @@ mod edges;
 mod effort;
 mod elements;
 pub(crate) mod facts;
+mod forbidden;
 mod graph;
 mod initial_contents;
 mod initial_value;

@@ -9,7 +9,7 @@ use ordeal_checker::check::Level;
 use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::WorkloadName;
 use ordeal_workloads::internal::{
-    Levels, closest_level, levels_of, needs_sessions, respects_real_time,
+    Levels, closest_level, levels_of, meaning, needs_sessions, respects_real_time,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ fn levels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Levels, D::Error
     let levels = BTreeMap::<LevelKey, Level>::deserialize(deserializer)?;
     Ok(levels
         .into_iter()
-        .map(|(key, level)| (key.0, level))
+        .map(|(key, level)| (key.0, meaning(key.0, level)))
         .collect())
 }
 
@@ -126,6 +126,7 @@ impl Guarantees {
             let closest = |name: &WorkloadName| Some((*name, closest_level(*name, level)?));
             match named {
                 Some(name) => {
+                    let level = meaning(name, level);
                     check_level(name, level)?;
                     applied.extend(workloads.contains(&name).then_some((name, level)));
                 }
@@ -226,7 +227,11 @@ mod tests {
     fn level_applies_to_the_workloads_of_its_kind() {
         let all = "register set append bank lock";
         for (levels, expected) in [
-            ("causal", "causal (register), eventual (set)"),
+            (
+                "causal",
+                "causal (register), eventual (set), strong-session-causal (append, bank)",
+            ),
+            ("append=causal", "strong-session-causal (append)"),
             ("serializable", "serializable (append, bank)"),
             (
                 "bank=serializable,read-committed",
@@ -236,6 +241,10 @@ mod tests {
             assert_eq!(requested(levels, all).unwrap().unwrap(), expected);
         }
         assert_eq!(requested("linearizable", all), Ok(None));
+        assert_eq!(
+            table("txn = 'causal'"),
+            table("txn = 'strong-session-causal'")
+        );
         let of_campaign = requested("sequential,txn=read-atomic,serializable", "append");
         assert_eq!(of_campaign.unwrap().unwrap(), "serializable (append)");
     }

@@ -18,9 +18,9 @@ const ELLE_NAMES: [(&str, &str, &str); 12] = [
     (
         "snapshot-isolation",
         "PL-SI",
-        "causal-cerone consistent-view cursor-stability forward-consistent-view \
-         monotonic-snapshot-read monotonic-view parallel-snapshot-isolation prefix ROLA PL-2+ \
-         PL-2L PL-CS PL-FCV PL-MSR",
+        "consistent-view cursor-stability forward-consistent-view monotonic-snapshot-read \
+         monotonic-view parallel-snapshot-isolation prefix update-atomic ROLA PL-2+ PL-2L PL-CS \
+         PL-FCV PL-MSR",
     ),
     ("repeatable-read", "PL-2.99", ""),
     (
@@ -92,7 +92,11 @@ fn expand(prefix: &str) -> Result<&'static str, UnknownName> {
     names::meant("level", prefix, level_names()).or_else(|error| {
         let isolation = transaction::Level::ALL.map(|(name, _)| name);
         let released = ["linearizable", "sequential"].into_iter().chain(isolation);
-        names::meant("level", prefix, released).or(Err(error))
+        let later = level_names().filter(|name| *name != "causal-cerone");
+        let meant = names::meant("level", prefix, released);
+        meant
+            .or_else(|_| names::meant("level", prefix, later))
+            .or(Err(error))
     })
 }
 
@@ -185,6 +189,7 @@ mod tests {
             ("pl-si", "snapshot-isolation"),
             (":serializable", "serializable"),
             ("strong", "strong-session-serializable"),
+            ("caus", "causal"),
             ("strong-sn", "strong-snapshot-isolation"),
             ("seq, append = PL-2", "sequential,append=read-committed"),
         ] {

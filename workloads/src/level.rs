@@ -58,7 +58,7 @@ fn scale(workload: &str) -> Option<Scale> {
 /// workload that has a single guarantee, such as `lock`.
 pub fn levels_of(workload: WorkloadName) -> Vec<Level> {
     let fits = |level: &Level| match scale(workload.as_str()) {
-        Some(Scale::Model(model, _)) => level.fits(model),
+        Some(Scale::Model(model, _)) => level.fits(model) && meaning(workload, *level) == *level,
         Some(Scale::FinalReads) => matches!(level, Level::Linearizable | Level::Eventual),
         Some(Scale::Snapshots(_)) => matches!(level, Level::Isolation(_)),
         None => false,
@@ -67,11 +67,26 @@ pub fn levels_of(workload: WorkloadName) -> Vec<Level> {
     all.filter(fits).collect()
 }
 
+/// Returns the level that `level` stands for in `workload`. Objects and transactions both have a
+/// level that is called `causal`.
+pub fn meaning(workload: WorkloadName, level: Level) -> Level {
+    match (scale(workload.as_str()), level) {
+        (
+            Some(
+                Scale::Model(ModelName::ListAppend | ModelName::RwRegister, _)
+                | Scale::Snapshots(_),
+            ),
+            Level::Causal,
+        ) => Level::Isolation(Isolation::StrongSessionCausal),
+        _ => level,
+    }
+}
+
 /// Returns the level at which to check `workload` for a system that guarantees `level`: that level
 /// if the workload has it, and otherwise eventual consistency. Returns `None` if the workload has
 /// no levels of this kind.
 pub fn closest_level(workload: WorkloadName, level: Level) -> Option<Level> {
-    let levels = levels_of(workload);
+    let (levels, level) = (levels_of(workload), meaning(workload, level));
     let is_for_objects = !matches!(level, Level::Isolation(_));
     let candidates = [Some(level), is_for_objects.then_some(Level::Eventual)];
     let mut candidates = candidates.into_iter().flatten();

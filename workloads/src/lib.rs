@@ -77,7 +77,8 @@ pub use request::Request;
 pub mod internal {
     pub use crate::declined::{DECLINED, is_declined};
     pub use crate::level::{
-        Levels, checks_at, closest_level, levels_of, monitor_at, needs_sessions, respects_real_time,
+        Levels, checks_at, closest_level, levels_of, meaning, monitor_at, needs_sessions,
+        respects_real_time,
     };
     pub use crate::mixed::{is_on_lists, mix_of_all};
     pub use crate::placeholder::{Placeholders, placeholder_note};

@@ -14,8 +14,17 @@ use crate::history::{Event, EventKind};
 
 /// The function names of all models.
 const KNOWN: &str = "acquire add append assign broadcast cas commit committed contains crash \
-    debug-topic-partitions dequeue drain enqueue generate get poll pop push put read read-log \
-    read-set release remove send subscribe transfer txn write";
+    debug-topic-partitions delete dequeue drain enqueue generate get poll pop push put read \
+    read-log read-set release remove send subscribe transfer txn write";
+
+/// The functions of the `log` model that identify it only if a history has no others.
+const AROUND_LOGS: [&str; 5] = [
+    "assign",
+    "commit",
+    "crash",
+    "debug-topic-partitions",
+    "subscribe",
+];
 
 /// Groups of models that share function names.
 const SIMILAR: [&[ModelName]; 6] = [
@@ -98,6 +107,7 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
     let has = |name: &str| names.contains(name);
     let is_set = ["read-set", "remove", "contains"].into_iter().any(has);
     Some(match () {
+        () if only(&AROUND_LOGS) && !names.is_empty() && steps.is_empty() => ModelName::Log,
         // An event without a result may have no steps, and then appears as a plain read or write.
         () if is_transaction && !only(&["read", "write"]) => return None,
         () if is_transaction && steps.contains("append") => ModelName::ListAppend,

@@ -227,6 +227,8 @@ fn overwrite(target: &mut Value, source: &Value) {
         (Value::Number(target), Value::Number(source)) => target.clone_from(source),
         (Value::String(target), Value::String(source)) => target.clone_from(source),
         (Value::Array(target), Value::Array(source)) => target.clone_from(source),
+        (target, Value::Null) => *target = Value::Null,
+        (target, Value::Number(source)) => *target = Value::Number(source.clone()),
         (target, source) => *target = source.clone(),
     }
 }

@@ -29,7 +29,8 @@ pub enum Level {
     /// client.
     Sequential,
     /// Causal consistency: a read reflects every write that precedes it through the order of each
-    /// process and the writes that reads observed.
+    /// process and the writes that reads observed. A transactional model is checked for
+    /// [`transaction::Level::StrongSessionCausal`].
     Causal,
     /// A read reflects the earlier writes of its process.
     ReadYourWrites,
@@ -81,7 +82,7 @@ impl Level {
         use ModelName::{Counter, Kv, Register, Set};
         let strict = Level::Isolation(transaction::Level::StrictSerializable);
         match (model.method(), self) {
-            (Method::Dependencies, Level::Isolation(_)) => true,
+            (Method::Dependencies, Level::Isolation(_) | Level::Causal) => true,
             (Method::Search, Level::Linearizable | Level::Sequential) => true,
             (_, Level::Isolation(_)) => model == ModelName::Registers && self == strict,
             (_, Level::Eventual) => matches!(model, Register | Set | Counter | Kv),

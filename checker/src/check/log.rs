@@ -32,6 +32,7 @@ use crate::anomaly::Scope;
 use crate::budget::Budget;
 use crate::finding::{Finding, Validity};
 use crate::history::{Event, EventKind};
+use crate::indirect::SortIndirectly;
 use analysis::{Analysis, Report};
 use history::Clock;
 use reading::LogReader;
@@ -104,6 +105,8 @@ impl LogSink {
             .statistics
             .extend([("violations".into(), json!(summary.violations))]);
         finding.anomalies = report.anomalies;
+        // Consumers that stop early also leave messages unseen, so certain anomalies come first.
+        (finding.anomalies).sort_indirectly(|anomaly| anomaly.kind == facts::UNSEEN);
         finding
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn sink_for(
     }
     let isolation = match level {
         Some(Level::Isolation(isolation)) => isolation,
+        Some(Level::Causal) => transaction::Level::StrongSessionCausal,
         _ => transaction::Level::StrictSerializable,
     };
     Ok(match model {

@@ -45,8 +45,13 @@ impl<'t, const IS_EDN: bool> Rest<'t, IS_EDN> {
     /// remains in the input, where it is no separator.
     #[inline(always)]
     pub(super) fn unsigned(&mut self) -> Option<u64> {
-        if !matches!(self.0.first_chunk()?, [b'1'..=b'9', _] | [b'0', ..b'0' | b':'..]) {
-            return None;
+        match *self.0 {
+            [digit @ b'0'..=b'9', ..b'0' | b':'.., ..] => {
+                self.0 = &self.0[1..];
+                return Some(u64::from(digit - b'0'));
+            }
+            [b'1'..=b'9', ..] => {}
+            _ => return None,
         }
         let mut number = 0_u64;
         loop {
@@ -90,19 +95,21 @@ impl<'t, const IS_EDN: bool> Rest<'t, IS_EDN> {
 
     #[inline(always)]
     pub(super) fn value(&mut self, value: &mut Value, depth: u32) -> Option<()> {
-        let scalar = match self.0.first()? {
-            b'0'..=b'9' => Value::from(self.unsigned()?),
-            b'n' if IS_EDN => self.expect(b"nil").map(|()| Value::Null)?,
-            b'n' => self.expect(b"null").map(|()| Value::Null)?,
-            _ => {
-                self.0 = Self(self.0).rare_or_nested(value, depth)?;
-                return Some(());
-            }
+        let is_null = if IS_EDN {
+            self.expect(b"nil")
+        } else {
+            self.expect(b"null")
         };
-        match (&mut *value, scalar) {
-            // This avoids a call to drop the old value.
-            (Value::Number(old), Value::Number(new)) => *old = new,
-            (_, scalar) => *value = scalar,
+        if is_null.is_some() {
+            *value = Value::Null;
+        } else if self.0.first()?.is_ascii_digit() {
+            match (self.unsigned()?, value) {
+                // This avoids a call to drop the old value.
+                (number, Value::Number(old)) => *old = number.into(),
+                (number, value) => *value = number.into(),
+            }
+        } else {
+            self.0 = Self(self.0).rare_or_nested(value, depth)?;
         }
         Some(())
     }

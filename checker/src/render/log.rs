@@ -28,6 +28,13 @@ impl Display for LogSummary {
             (Validity::Unknown, _) if self.unverified == 0 => {
                 f.write_str("no send was acknowledged, so there is nothing to check")
             }
+            (Validity::Unknown, _) if self.polls_without_result > 0 => write!(
+                f,
+                "{} of {written} may be lost or only unrecorded, because of {} without a result; \
+                 a history.txt beside the file may have the results",
+                grouped(self.unverified),
+                counted(self.polls_without_result, "successful poll")
+            ),
             (Validity::Unknown, _) => write!(
                 f,
                 "{} of {written} may be lost, because no final read of their key succeeded",

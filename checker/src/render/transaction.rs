@@ -47,6 +47,9 @@ fn title(kind: &str) -> String {
         "dirty-update" => "Dirty update",
         "lost-update" => "Lost update",
         "fractured-read" => "Fractured read",
+        "missed-own-write" => "Missed own write",
+        "causal-violation" => "Causality violation",
+        "future-read" => "Future read",
         "internal" => "Internal inconsistency",
         "incompatible-order" => "Incompatible order",
         "duplicate-elements" => "Duplicate element",
@@ -199,10 +202,9 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
             let earlier = earlier_steps(earlier_read.as_ref(), written.as_ref());
             format!("{t1} read {read} from key {key} after {earlier} in the same transaction")
         }
-        KeyAnomaly::OwnWritesContradicted { read } => format!(
-            "a read of key {key} returned {read}, which contradicts the order of the steps in a \
-             transaction of {t1}"
-        ),
+        KeyAnomaly::OwnWritesContradicted { read } => {
+            format!("a read of key {key} returned {read}, contrary to the order of {t1}'s steps")
+        }
         KeyAnomaly::IncompatibleReads { read, other, .. } => format!(
             "{t1} read {read} from key {key} and {t2} read {other}, but neither is a prefix of \
              the other"
@@ -236,6 +238,9 @@ fn key_headline(key: &str, anomaly: &KeyAnomaly, t1: &str, t2: &str) -> String {
              that transaction's write to key {}",
             key_name(observed_key)
         ),
+        KeyAnomaly::MissedPredecessor { read, missed } => {
+            format!("{t1} read {read} from key {key} and missed {t2}'s preceding write of {missed}")
+        }
         KeyAnomaly::LostUpdate { read } => format!(
             "{t1} and {t2} both read {read} from key {key} and then wrote to it, so neither saw \
              the other's write"

@@ -16,7 +16,7 @@ enum Node {
 
 /// A number for each process, initially 0. All clocks that are merged must have the same depth.
 #[derive(Clone, Default)]
-pub(super) struct Clock(Option<Rc<Node>>);
+pub(crate) struct Clock(Option<Rc<Node>>);
 
 /// Compares identities, which is enough to reuse a node.
 impl PartialEq for Clock {
@@ -31,15 +31,20 @@ fn digit(process: usize, depth: u32) -> usize {
 
 impl Clock {
     /// Returns the number of inner levels of a clock for `processes` processes.
-    pub(super) fn depth(processes: usize) -> u32 {
+    pub(crate) fn depth(processes: usize) -> u32 {
         processes.saturating_sub(1).max(1).ilog2() / BITS
+    }
+
+    /// Returns the memory that setting an entry of a shared clock takes, in bytes.
+    pub(crate) fn bytes(depth: u32) -> usize {
+        (depth as usize + 1) * size_of::<Node>()
     }
 
     fn address(&self) -> Option<*const Node> {
         self.0.as_ref().map(Rc::as_ptr)
     }
 
-    pub(super) fn get(&self, process: usize, depth: u32) -> usize {
+    pub(crate) fn get(&self, process: usize, depth: u32) -> usize {
         match self.0.as_deref() {
             None => 0,
             Some(Node::Leaf(entries)) => entries[digit(process, 0)],
@@ -47,7 +52,7 @@ impl Clock {
         }
     }
 
-    pub(super) fn set(&mut self, process: usize, depth: u32, entry: usize) {
+    pub(crate) fn set(&mut self, process: usize, depth: u32, entry: usize) {
         let node = self.0.get_or_insert_with(|| match depth {
             0 => Rc::new(Node::Leaf([0; WIDTH])),
             _ => Rc::new(Node::Inner(Default::default())),
@@ -59,7 +64,7 @@ impl Clock {
     }
 
     /// Returns the maximum of both clocks in every entry.
-    pub(super) fn merged(&self, other: &Clock) -> Clock {
+    pub(crate) fn merged(&self, other: &Clock) -> Clock {
         let node = match (self.0.as_deref(), other.0.as_deref()) {
             _ if self == other => return self.clone(),
             (Some(Node::Leaf(a)), Some(Node::Leaf(b))) => {

@@ -53,12 +53,12 @@ pub(super) fn find(
 ) -> Option<()> {
     let strict = Level::StrictSerializable;
     let all = graph.components(strict, effort)?;
-    let bytes = graph.node_count() * (size_of::<SearchNode>() + 6);
+    let bytes = graph.node_count() * (size_of::<SearchNode>() + 8);
     effort.reserve(bytes);
     let mut search = CycleSearch::new(graph, objects, effort);
     // These levels forbid the same cycles as read committed and serializability.
-    let is_redundant = |level| matches!(level, Level::ReadAtomic | Level::RepeatableRead);
-    let levels = Levels::ALL.filter(|level| level != strict && !is_redundant(level));
+    let redundant = [Base::ReadAtomic, Base::Causal, Base::RepeatableRead];
+    let levels = Levels::ALL.filter(|level| level != strict && !redundant.contains(&level.base()));
     let mut levels: Vec<Level> = levels.iter().collect();
     // The cycles that a requested level forbids come first, in case the time runs out.
     let is_permitted = |level: Level| (Levels::implying(level) & violations.requested).is_empty();
@@ -145,8 +145,14 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
             .collect();
         let indices: Vec<u32> = cycle.iter().map(|(index, _)| *index).collect();
         let (kind, mut weakest) = classify(&cycle);
-        // Read uncommitted orders only the transactions that are known to have committed.
-        let is_known = |index: &u32| self.objects.log.outcome(*index) == OutcomeKind::Ok;
+        // Read uncommitted orders only the transactions that are known to have committed, and does
+        // not order the branches of a list.
+        let log = self.objects.log;
+        let is_known = |index: &u32| {
+            let mut steps = log.logged_steps(*index).into_iter();
+            let is_forked = steps.any(|step| log.versions(step.object).is_forked());
+            log.outcome(*index) == OutcomeKind::Ok && !is_forked
+        };
         if violations.has_intermediate_read() || !indices.iter().all(is_known) {
             weakest = Level::of(
                 weakest.base().max(Base::ReadCommitted),

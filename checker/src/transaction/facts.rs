@@ -230,6 +230,8 @@ pub(crate) enum KeyAnomaly {
         missed: Value,
         observed_key: Value,
     },
+    /// T1's `read` is older than T2's write `missed`, although T1 must see T2.
+    MissedPredecessor { read: Contents, missed: Value },
     /// T1 and T2 both read the version `read`, and then both wrote to the key.
     LostUpdate { read: Contents },
 }

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use super::log::{OutcomeKind, TransactionLog};
-use super::object::{ExternalRead, ObjectHistories, ObjectHistory};
+use super::object::{ObjectHistories, ObjectHistory};
 use super::{Elements, Kind, Name, Step};
 
 /// A rule for choosing the write that an ambiguous read observed.
@@ -91,9 +91,8 @@ impl ObjectHistory<'_> {
     /// Returns true if a read returned nil or an unwritten value, which identifies the initial
     /// value.
     fn has_unwritten(&self) -> bool {
-        let rewritten = self.changed_reads.iter().map(|(_, value)| Some(*value));
-        let mut seen = self.reads.iter().map(ExternalRead::value).chain(rewritten);
-        seen.any(|seen| seen.is_none_or(|value| !self.is_written(value)))
+        let mut seen = self.register_reads();
+        seen.any(|(_, seen)| seen.is_none_or(|value| !self.is_written(value)))
     }
 
     fn is_written(&self, value: i64) -> bool {
@@ -149,8 +148,13 @@ impl ObjectHistory<'_> {
 
     /// Returns the reader and the value of each external read of this register that is not nil.
     fn values_read(&self) -> impl Iterator<Item = (u32, i64)> {
-        let reads = self.reads.iter();
-        let reads = reads.filter_map(|read| Some((read.reader, read.value()?)));
+        let reads = self.register_reads();
+        reads.filter_map(|(reader, seen)| Some((reader, seen?)))
+    }
+
+    /// Returns the reader and the result of each read that its reader's own steps do not explain.
+    pub(super) fn register_reads(&self) -> impl Iterator<Item = (u32, Option<i64>)> {
+        let reads = self.reads.iter().map(|read| (read.reader, read.value()));
         reads.chain(self.changed_reads.iter().copied())
     }
 }

@@ -120,7 +120,7 @@ impl LevelTests {
             u64::MAX
         };
         let result = effort.separately(states_max, || {
-            if level.base() <= Base::ReadAtomic {
+            if level.base() < Base::SnapshotIsolation {
                 weak_levels::find_violation(objects, violations.describer, level, effort)
             } else {
                 self.find_unordered(objects, strongest, effort)

@@ -5,13 +5,14 @@
 //!
 //!   read uncommitted         ●  ◀──  strong session …  ◀──  strong …
 //!   read committed           ●  ◀──  strong session …  ◀──  strong …
-//!   read atomic              ●
+//!   read atomic              ●  ◀──  strong session …
+//!   causal consistency       ●  ◀──  strong session …
 //!   snapshot isolation       ●  ◀──  strong session …  ◀──  strong …
 //!   repeatable read          ●
 //!   serializable             ●  ◀──  strong session …  ◀──  strict serializable
 //! ```
 //!
-//! A level implies those that are neither below it nor to its right. The names are Elle's.
+//! A level implies those that are neither below it nor to its right. The names follow Elle's.
 //!
 //! A level is defined by the anomalies that it forbids (Adya 1999) or, equivalently, by the
 //! execution that must exist (Crooks, Pu, Alvisi and Clement, "Seeing is Believing", PODC 2017).
@@ -69,6 +70,13 @@ pub enum Level {
     /// Strong session snapshot isolation in which a snapshot contains every transaction that
     /// completed before its transaction was invoked.
     StrongSnapshotIsolation,
+    /// Read atomic, in which a transaction also sees the earlier transactions of its process.
+    StrongSessionReadAtomic,
+    /// Read atomic, in which a transaction also sees what the transactions that it sees saw
+    /// (Cerone, Bernardi and Gotsman 2015). Processes do not matter.
+    CausalCerone,
+    /// Causal consistency in which a transaction also sees the earlier transactions of its process.
+    StrongSessionCausal,
 }
 
 /// The order of transactions that a level preserves. Each includes the previous one.
@@ -85,6 +93,7 @@ pub(crate) enum Base {
     ReadUncommitted,
     ReadCommitted,
     ReadAtomic,
+    Causal,
     SnapshotIsolation,
     RepeatableRead,
     Serializable,
@@ -106,6 +115,9 @@ impl Level {
         ),
         ("strong-read-committed", Level::StrongReadCommitted),
         ("read-atomic", Level::ReadAtomic),
+        ("strong-session-read-atomic", Level::StrongSessionReadAtomic),
+        ("causal-cerone", Level::CausalCerone),
+        ("strong-session-causal", Level::StrongSessionCausal),
         ("snapshot-isolation", Level::SnapshotIsolation),
         (
             "strong-session-snapshot-isolation",
@@ -166,6 +178,9 @@ impl Level {
             Level::StrongSessionReadCommitted => (Base::ReadCommitted, Process),
             Level::StrongReadCommitted => (Base::ReadCommitted, RealTime),
             Level::ReadAtomic => (Base::ReadAtomic, None),
+            Level::StrongSessionReadAtomic => (Base::ReadAtomic, Process),
+            Level::CausalCerone => (Base::Causal, None),
+            Level::StrongSessionCausal => (Base::Causal, Process),
             Level::SnapshotIsolation => (Base::SnapshotIsolation, None),
             Level::StrongSessionSnapshotIsolation => (Base::SnapshotIsolation, Process),
             Level::StrongSnapshotIsolation => (Base::SnapshotIsolation, RealTime),
@@ -176,30 +191,11 @@ impl Level {
         }
     }
 
-    /// Returns the weakest level in [`Level::ALL`] that an anomaly of this `kind` violates.
-    pub fn ruled_out_by(kind: &str) -> Level {
-        if kind.ends_with("-realtime") {
-            return Level::StrictSerializable;
-        }
-        if kind.ends_with("-process") {
-            return Level::StrongSessionSerializable;
-        }
-        match kind {
-            "G2-item" => Level::RepeatableRead,
-            "G-single" | "G-nonadjacent" | "lost-update" | "fractured-read" => {
-                Level::SnapshotIsolation
-            }
-            "G1a" | "G1b" | "G1c" | "dirty-update" => Level::ReadCommitted,
-            // No level allows versions that are unordered or were never written.
-            _ => Level::ReadUncommitted,
-        }
-    }
-
     /// Returns the edge types that constrain this level.
     pub(super) fn reasons(self) -> Reasons {
         let dependencies = match self.base() {
             Base::ReadUncommitted => Reasons::WW,
-            Base::ReadCommitted | Base::ReadAtomic => Reasons::WW.and(Reasons::WR),
+            Base::ReadCommitted | Base::ReadAtomic | Base::Causal => Reasons::WW.and(Reasons::WR),
             _ => Reasons::WW.and(Reasons::WR).and(Reasons::RW),
         };
         match self.precedence() {
@@ -226,21 +222,22 @@ impl PartialOrd for Level {
 
 impl fmt::Display for Level {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Level::ReadUncommitted => "read uncommitted",
-            Level::ReadCommitted => "read committed",
-            Level::SnapshotIsolation => "snapshot isolation",
-            Level::RepeatableRead => "repeatable read",
-            Level::Serializable => "serializability",
-            Level::StrongSessionSerializable => "strong session serializability",
-            Level::StrictSerializable => "strict serializability",
-            Level::ReadAtomic => "read atomic",
-            Level::StrongSessionReadUncommitted => "strong session read uncommitted",
-            Level::StrongReadUncommitted => "strong read uncommitted",
-            Level::StrongSessionReadCommitted => "strong session read committed",
-            Level::StrongReadCommitted => "strong read committed",
-            Level::StrongSessionSnapshotIsolation => "strong session snapshot isolation",
-            Level::StrongSnapshotIsolation => "strong snapshot isolation",
-        })
+        let prefix = match self.parts() {
+            (_, Precedence::None) => "",
+            (_, Precedence::Process) => "strong session ",
+            (Base::Serializable, Precedence::RealTime) => "strict ",
+            (_, Precedence::RealTime) => "strong ",
+        };
+        let base = match self.base() {
+            Base::ReadUncommitted => "read uncommitted",
+            Base::ReadCommitted => "read committed",
+            Base::ReadAtomic => "read atomic",
+            Base::Causal if prefix.is_empty() => "causal consistency without sessions",
+            Base::Causal => "causal consistency",
+            Base::SnapshotIsolation => "snapshot isolation",
+            Base::RepeatableRead => "repeatable read",
+            Base::Serializable => "serializability",
+        };
+        f.pad(&[prefix, base].concat())
     }
 }

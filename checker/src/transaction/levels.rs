@@ -6,7 +6,7 @@ use super::level::Level;
 
 /// A set of levels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Levels(u16);
+pub(crate) struct Levels(u32);
 
 impl Levels {
     /// The number of levels. `level as usize` is less than this.
@@ -14,7 +14,7 @@ impl Levels {
     pub(super) const ALL: Levels = Levels((1 << Levels::COUNT) - 1);
 
     pub(super) fn only(level: Level) -> Levels {
-        Levels(1 << level as u16)
+        Levels(1 << level as u32)
     }
 
     /// Returns `level` and the levels that imply it. They are all violated if it is.

@@ -67,8 +67,9 @@ pub(super) struct ObjectHistory<'h> {
     pub(super) declared: Option<&'h Elements>,
     /// The initial value of a register, if known: nil, or a value that was never written.
     pub(super) initial: Option<Option<i64>>,
-    /// The reader and value of each register read that differs from that reader's previous read.
-    pub(super) changed_reads: Vec<(u32, i64)>,
+    /// The reader and value of each register read that contradicts an earlier step of its reader,
+    /// and did not return an earlier write of that reader.
+    pub(super) changed_reads: Vec<(u32, Option<i64>)>,
     /// Whether the longest read contains a duplicate, in which case it implies no order.
     pub(super) has_duplicate: bool,
     own_accesses: OwnAccesses,
@@ -167,7 +168,7 @@ impl<'h> ObjectHistories<'h> {
                     ObservedValue::Value(value) => object.add_register_read(index, value),
                 };
                 if let Err(contradiction) = result {
-                    violations.push_at("internal", contradiction.level, |describer| {
+                    violations.push("internal", |describer| {
                         let anomaly = contradiction.describe(describer, number, seen);
                         (vec![index], object.evidence(anomaly))
                     });

@@ -67,7 +67,7 @@ pub(super) fn compare_reads(
         }
         committed[writer as usize] = true;
         if writer == reader {
-            violations.push("internal", |describer| {
+            violations.push("future-read", |describer| {
                 let value = describer.value(value);
                 (
                     vec![reader],
@@ -87,10 +87,8 @@ pub(super) fn compare_reads(
     }
     object.initial = declared.or(unwritten.keys().next().copied());
     lost_updates(object, violations);
-    let mut changed = object.changed_reads.iter();
-    let is_read = unwritten.keys().any(Option::is_some)
-        || changed.any(|(_, value)| object.write_of(*value).is_none());
-    declared.is_none() && is_read
+    let mut seen = object.register_reads().filter_map(|(_, seen)| seen);
+    declared.is_none() && seen.any(|value| object.write_of(value).is_none())
 }
 
 /// Reports the `unwritten` values that differ from the declared initial value, `first`.

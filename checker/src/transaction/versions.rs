@@ -122,6 +122,11 @@ impl Versions {
         Elements::from_bytes(bytes)
     }
 
+    /// Returns true if two versions are not prefixes of each other.
+    pub(super) fn is_forked(&self) -> bool {
+        self.branches.len() > 1
+    }
+
     /// Returns true if `version` is a prefix of `of`.
     pub(super) fn is_prefix(&self, version: Version, mut of: Version) -> bool {
         while of.branch != version.branch && of.end > version.end {

@@ -61,7 +61,7 @@ impl<'h> Violations<'h> {
         kind: &str,
         describe: impl FnOnce(Describer<'h>) -> (Vec<u32>, Evidence),
     ) {
-        self.push_at(kind, Level::ruled_out_by(kind), describe);
+        self.push_at(kind, Level::forbidding(kind), describe);
     }
 
     /// Like [`Violations::push`], but takes the weakest violated `level` instead of deriving it

@@ -7,19 +7,21 @@
 //! ```
 //!
 //! Every read matters at these levels, including a repeated read of an object, which may see more
-//! than the first. Read committed is PREREAD in Crooks et al. 2017: each read observes some state
-//! before its transaction. Adya 1999 defines it equivalently as the absence of G1. Read uncommitted
-//! orders only writes. For a list, that is the order of its elements, of which every read is a
-//! prefix. For a register, a transaction that read a version and then overwrote it follows the
-//! writer of that version ("writes follow reads" in Elle).
+//! than the first. As in Elle, they let a transaction miss its own writes. Read committed is the
+//! absence of G1 (Adya 1999): a read observes an earlier write of its transaction, or some state
+//! before that transaction. Read uncommitted orders only writes. For a list, that is the order of
+//! its longest read. For a register, a transaction that read a version and then overwrote it
+//! follows the writer of that version ("writes follow reads" in Elle).
 //!
 //! The strong session variants add the order of each process to the edges, and the strong variants
 //! also add real-time order. All are decided in linear time, because any topological order of the
-//! edges satisfies them. Read atomic adds a check to read committed ([`atomic`]).
+//! edges satisfies them. Read atomic and causal consistency add a check ([`atomic`]).
 
 mod atomic;
 mod list;
+mod observation;
 mod register;
+mod visibility;
 
 use std::collections::BTreeMap;
 
@@ -58,13 +60,12 @@ pub(super) fn find_violation(
     check.connect_in_order();
     match check.find_cycle(effort)? {
         Some(cycle) => Ok(Some(check.cycle_violation(cycle))),
-        None if level == Level::ReadAtomic => atomic::find_violation(objects, check, effort),
+        None if check.is_atomic() => atomic::find_violation(objects, check, effort),
         None => Ok(None),
     }
 }
 
-/// Returns the violation for a read that contradicts the writes of the transaction at `index`, if
-/// `kind` is `internal`, or otherwise for a read by that transaction that fits no version order.
+/// Returns a violation of this `kind` by a read that involves the transaction at `index`.
 fn invalid_read(
     describer: Describer<'_>,
     kind: &'static str,
@@ -74,7 +75,7 @@ fn invalid_read(
 ) -> LevelViolation {
     let read = describer.observed(object.number, seen);
     let anomaly = match kind {
-        "internal" => KeyAnomaly::OwnWritesContradicted { read },
+        "internal" | "future-read" => KeyAnomaly::OwnWritesContradicted { read },
         _ => KeyAnomaly::ImpossibleRead { read },
     };
     (kind, vec![index], Box::new(object.evidence(anomaly)))
@@ -132,6 +133,11 @@ impl<'h> WeakLevelCheck<'h> {
     /// Returns true if the level allows only reads of committed writes.
     fn is_read_committed(&self) -> bool {
         self.level.base() >= Base::ReadCommitted
+    }
+
+    /// Returns true if the level requires the steps of a transaction to take effect in order.
+    fn is_atomic(&self) -> bool {
+        self.level.base() >= Base::ReadAtomic
     }
 
     /// Returns true if the level requires the transaction at `index` to be ordered.

@@ -348,7 +348,7 @@ fn correct_histories_are_valid_at_their_level() {
 }
 
 #[test]
-#[ignore = "checks 280,000 histories"]
+#[ignore = "checks 340,000 histories"]
 fn ten_thousand_correct_histories_are_valid_at_each_level() {
     check_correct_histories(10_000, Level::NAMED);
 }
@@ -375,7 +375,7 @@ fn long_correct_histories_are_decided() {
 }
 
 #[test]
-#[ignore = "checks 28 histories of 20,000 transactions"]
+#[ignore = "checks 34 histories of 20,000 transactions"]
 fn very_long_correct_histories_are_decided() {
     check_long_histories(20_000);
 }

@@ -28,6 +28,7 @@ mod history_file;
 mod initial_values;
 mod isolation_levels;
 mod keys_in_values;
+mod known_levels;
 mod lock_clients;
 mod manual;
 mod models;

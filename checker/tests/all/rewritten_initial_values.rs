@@ -119,7 +119,7 @@ fn rewritten_initial_value_hides_no_other_anomaly() {
         let finding = check(&lost, initial);
         assert_eq!(finding.validity, Invalid, "{finding:?}");
         assert_eq!(finding.anomalies[0].kind, "lost-update");
-        assert_eq!(finding.details["strongest_level"], "read-atomic");
+        assert_eq!(finding.details["strongest_level"], "strong-session-causal");
         assert!(finding.details["weakest_undecided_level"].is_null());
     }
 }

@@ -96,10 +96,7 @@ fn invalid_diagrams_report_their_anomaly() {
             let scenarios = ["lost-append", "lost-half", "lost-write", "preloaded"];
             if !scenarios.contains(&name.as_str()) {
                 let first = kinds(&finding)[0];
-                let (name, _) = ["-blind", "-future", "-first"]
-                    .iter()
-                    .find_map(|suffix| Some((name.strip_suffix(suffix)?, suffix)))
-                    .unwrap_or((&name, &""));
+                let name = name.trim_end_matches("-blind").trim_end_matches("-first");
                 assert_eq!(first, name, "{directory}/{name}");
             }
             let messages: String = finding

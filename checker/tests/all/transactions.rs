@@ -129,13 +129,18 @@ fn permitted_cycles_hide_no_forbidden_cycle() {
 
 #[test]
 fn permitted_anomalies_hide_no_forbidden_one_of_their_kind() {
-    let mut all = vec![(1, 9, vec![append(1, 1)])];
-    all.extend((0..20).map(|_| (1, 9, vec![read(1, &[]), read(1, &[1])])));
-    all.push((1, 9, vec![append(2, 1), read(2, &[])]));
-    let finding = at_level(Level::ReadCommitted, &all);
-    assert_eq!(finding.anomalies[0].events, [21]);
-    assert_eq!(finding.statistics["violations"], json!({"internal": 1}));
-    assert_eq!(finding.statistics["permitted"], json!({"internal": 20}));
+    let mut all = Vec::new();
+    for key in 2..22 {
+        all.push((1, 9, vec![append(key, 1)]));
+        all.push((1, 9, vec![read(key, &[1]), append(-key, 1)]));
+        all.push((1, 9, vec![read(-key, &[1]), read(key, &[])]));
+    }
+    all.push((1, 9, vec![append(0, 1), append(1, 1)]));
+    all.push((1, 9, vec![read(0, &[1]), read(1, &[])]));
+    let finding = at_level(Level::ReadAtomic, &all);
+    assert_eq!(finding.anomalies[0].events, [61, 60]);
+    assert_eq!(finding.statistics["violations"], json!({"G-single": 1}));
+    assert_eq!(finding.statistics["permitted"], json!({"G-single": 20}));
 }
 
 #[test]

@@ -7,7 +7,9 @@ mod custom;
 mod run;
 mod text;
 
-use super::source::{foreign_format, history_in, incomplete_run_warning, unknown_format};
+use super::source::{
+    foreign_format, history_in, incomplete_run_warning, text_history, unknown_format,
+};
 use crate::args::{CheckArgs, Limit};
 use crate::checks::attach_operations;
 use crate::console::{exit_after_printing, print};
@@ -161,7 +163,7 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         let message = "--loss-window needs the faults of a finished run; pass its directory";
         return Err(Failure::in_file(path, message));
     }
-    let path = history_in(path)?;
+    let (argument, path) = (path, history_in(path)?);
     if let Some(workload) = custom::workload_of(&path, args)? {
         return custom::check(&path, &workload, args);
     }
@@ -176,7 +178,15 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         let reason = "only a run has workloads; give one level, such as --level serializable";
         return Err(invalid_level(&path, reason));
     }
-    let result = check_file(&path, &args.options())?;
+    let mut result = check_file(&path, &args.options())?;
+    // Some Maelstrom runs have the results of their last polls only in the text history.
+    if result.finding.details["polls_without_result"].as_u64() > Some(0)
+        && let Some(text) = text_history(argument, &path)
+        && let Ok(complete) = check_file(&text, &args.options())
+        && (complete.model, complete.events) == (result.model, result.events)
+    {
+        result = complete;
+    }
     let guesses = [
         (args.format.is_none(), "format"),
         (args.model.is_none(), "model"),
@@ -184,7 +194,7 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     Ok(CheckedFile {
         note: incomplete_run_warning(&path),
         notes: result.notes.iter().map(ToString::to_string).collect(),
-        path,
+        path: result.path,
         validity: result.finding.validity,
         format: result.format.to_string(),
         checked_as: result.model.to_string(),

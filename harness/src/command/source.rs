@@ -51,6 +51,15 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     })
 }
 
+/// Returns the `history.txt` beside `history`, if that was found in the directory `argument`.
+pub(super) fn text_history(argument: &Path, history: &Path) -> Option<PathBuf> {
+    let name = |suffix| history.with_file_name(format!("history.txt{suffix}"));
+    let mut files = COMPRESSION_SUFFIXES.map(name).into_iter();
+    let file = files.find(|file| file.is_file() && file != history)?;
+    confined::inside(argument, file.strip_prefix(argument).ok()?).ok()?;
+    Some(file)
+}
+
 /// Returns the subdirectories of `path` whose names start with a date, newest first. Copies and
 /// archives often lack the `latest` symlink.
 fn dated_directories(path: &Path) -> Vec<PathBuf> {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::fs;
 
 tests! {
-    long_fork_satisfies_only_read_atomic,
+    long_fork_satisfies_only_causal_consistency,
     lost_update_of_the_initial_value_is_detected,
     inferred_initial_values_are_reported_as_an_assumption,
     write_skew_satisfies_snapshot_isolation,
@@ -50,13 +50,13 @@ fn strongest_level(file: &Value) -> &Value {
     &file["findings"][0]["statistics"]["strongest_level"]
 }
 
-fn long_fork_satisfies_only_read_atomic() {
+fn long_fork_satisfies_only_causal_consistency() {
     let files = Files::new();
     let path = files.put("long-fork.edn", LONG_FORK);
     assert_eq!(anomaly_kinds(&files.json(&[path], 1)[0]), ["G-nonadjacent"]);
-    for (level, code) in [("snapshot-isolation", 1), ("read-committed", 0)] {
+    for (level, code) in [("snapshot-isolation", 1), ("causal", 0)] {
         let all = files.json(&["--level", level, path], code);
-        assert_eq!(strongest_level(&all[0]), "read-atomic");
+        assert_eq!(strongest_level(&all[0]), "strong-session-causal");
         files.check(&["--level", level, path], code);
     }
     insta::assert_snapshot!(files.transcript());

@@ -7,6 +7,7 @@ use std::os::unix::fs::symlink;
 tests! {
     initial_value_is_accepted_and_suggested,
     history_is_found_in_a_jepsen_store,
+    text_history_supplies_missing_results,
     export_uses_jepsens_operation_shapes,
     export_converts_values_and_client_names,
 }
@@ -61,6 +62,21 @@ fn history_is_found_in_a_jepsen_store() {
         "etcd/latest/history.edn"
     );
     assert!(stdout(&files.run(&["export", "etcd"], 0)).contains(":f :write"));
+}
+
+fn text_history_supplies_missing_results() {
+    let files = Files::new();
+    let edn = "{:process 0, :type :invoke, :f :send, :value [[:send 1 5]]}
+               {:process 0, :type :ok, :f :send, :value [[:send 1 [0 5]]]}
+               {:process 1, :type :invoke, :f :poll, :value [[:poll]]}
+               {:process 1, :type :ok, :f :poll, :value [[:poll]]}\n";
+    files.put("kafka/history.edn", edn);
+    files.json(&["kafka"], 2);
+    let text = "0\t:invoke\t:send\t[[:send 1 5]]\n0\t:ok\t:send\t[[:send 1 [0 5]]]\n\
+                1\t:invoke\t:poll\t[[:poll]]\n1\t:ok\t:poll\t[[:poll {1 [[0 5]]}]]\n";
+    let path = files.put("kafka/history.txt", text);
+    assert_eq!(files.json(&["kafka"], 0)[0]["path"], path);
+    files.json(&["kafka/history.edn"], 2);
 }
 
 fn export_uses_jepsens_operation_shapes() {

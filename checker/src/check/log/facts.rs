@@ -28,6 +28,8 @@ pub(crate) struct LogSummary {
     pub(crate) polled: u64,
     /// The number of messages and commits whose survival no read tested.
     pub(crate) unverified: u64,
+    /// The number of successful operations with a poll whose result was not recorded.
+    pub(crate) polls_without_result: u64,
     /// The number of jumps within an operation that a rebalance may explain.
     pub(crate) possibly_rebalanced: u64,
     /// The number of anomalies of each kind, including those that are not listed.

@@ -41,6 +41,8 @@ pub(super) struct Operation {
     pub(super) outcome: EventKind,
     /// True if the operation is in the final phase of a run.
     pub(super) is_final: bool,
+    /// True if the operation succeeded, but the result of one of its polls was not recorded.
+    pub(super) lacks_result: bool,
     pub(super) action: Action,
 }
 
@@ -154,6 +156,11 @@ impl Operation {
 
     pub(super) fn has_failed(&self) -> bool {
         self.outcome == EventKind::Fail
+    }
+
+    /// Returns true if the operation sends or polls in Jepsen's form.
+    pub(super) fn has_steps(&self) -> bool {
+        matches!(self.action, Action::Transfer { has_steps, .. } if has_steps)
     }
 }
 

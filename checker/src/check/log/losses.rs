@@ -7,7 +7,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::analysis::{Analysis, Report};
 use super::facts::LogViolation;
-use super::history::{Action, Id, Start};
+use super::history::{Id, Start};
 use crate::anomaly::Scope;
 use crate::indirect::SortIndirectly;
 
@@ -21,14 +21,10 @@ pub(super) fn find_lost(analysis: &Analysis<'_>, report: &mut Report<'_>) {
             Some((*record, fate.reader?)).filter(|_| fate.record == Some(*record))
         })
     }));
+    let blind = || history.all().filter(|(_, one)| one.lacks_result);
+    report.summary.polls_without_result = blind().count() as u64;
+    let last_blind_poll = blind().map(|(poll, _)| analysis.end(poll)).max();
     for (sender, operation) in history.all() {
-        let has_steps = matches!(
-            operation.action,
-            Action::Transfer {
-                has_steps: true,
-                ..
-            }
-        );
         // A message without an offset is before the operation's next message to the same key.
         let mut bounds = FxHashMap::default();
         for &message in history.sent_by(operation).iter().rev() {
@@ -42,12 +38,17 @@ pub(super) fn find_lost(analysis: &Analysis<'_>, report: &mut Report<'_>) {
             if !fate.is_committed || fate.is_in_final_read {
                 continue;
             }
-            if !has_steps {
+            if !operation.has_steps() {
                 let needs_final_read = report.summary.scope == Scope::Durability;
                 report.summary.unverified += u64::from(needs_final_read || fate.reader.is_none());
                 continue;
             }
             if fate.reader.is_some() {
+                continue;
+            }
+            // A poll without a result may have returned any message that was sent before it ended.
+            if last_blind_poll.is_some_and(|end| analysis.start(sender) <= end) {
+                report.summary.unverified += 1;
                 continue;
             }
             let is_before = |(later, _): &(Id, Id)| {

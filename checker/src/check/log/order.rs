@@ -68,12 +68,17 @@ impl OrderCheck<'_, '_> {
     fn polls(&mut self, id: Id, operation: &Operation, client: &mut ClientState) {
         let history = self.analysis.history;
         let mut reached = Positions::default();
+        // A poll without a result may have moved its consumer by any distance.
+        if operation.lacks_result {
+            client.polled.clear();
+        }
         for batch in history.batches_of(operation) {
             let (key, records) = (batch.key, history.records_of(batch));
             let (Some(&first), Some(&last)) = (records.first(), records.last()) else {
                 continue;
             };
             let mut previous = reached.insert(key, (last, id));
+            previous.take_if(|_| operation.lacks_result);
             match batch.start {
                 Start::Offset(start) => self.start(key, id, start, first),
                 Start::Complete => self.start(key, id, i64::MIN, first),
@@ -87,14 +92,7 @@ impl OrderCheck<'_, '_> {
             }
         }
         // A transaction that does not commit leaves its consumer at the old position.
-        let has_steps = matches!(
-            operation.action,
-            Action::Transfer {
-                has_steps: true,
-                ..
-            }
-        );
-        if operation.is_ok() && has_steps {
+        if operation.is_ok() && operation.has_steps() && !operation.lacks_result {
             client.polled.extend(reached);
         }
     }

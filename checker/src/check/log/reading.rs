@@ -40,6 +40,13 @@ pub(in crate::check) fn is_log_steps(value: &Value) -> bool {
     steps.is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
 
+/// Returns the number of poll steps in `steps` whose result satisfies `is_counted`.
+fn count_polls(steps: &Value, is_counted: fn(&Value) -> bool) -> usize {
+    let steps = steps.as_array().into_iter().flatten();
+    let polls = steps.filter(|step| step[0] == "poll" && is_counted(&step[1]));
+    polls.count()
+}
+
 /// Restores a list of two steps or two keys that was read as `[key value]`.
 pub(in crate::check) fn restore_pair(event: &mut Cow<'_, Event>) {
     let has_keys = matches!(event.f.as_str(), "assign" | "subscribe");
@@ -75,6 +82,8 @@ struct Pending {
     key: Option<Value>,
     /// The start of its batch, if it is a keyed poll.
     start: Option<Start>,
+    /// The number of its polls, if it has steps.
+    polls: usize,
 }
 
 /// Returns the id that the next item of `list` gets.
@@ -113,11 +122,16 @@ impl LogReader {
             completed: Moment::NEVER,
             outcome: EventKind::Info,
             is_final: event.phase.as_deref() == Some("final"),
+            lacks_result: false,
             action,
         });
-        let key = event.key.clone();
-        self.pending
-            .insert(event.process, Pending { id, key, start });
+        let pending = Pending {
+            id,
+            key: event.key.clone(),
+            start,
+            polls: count_polls(&event.value, |_| true),
+        };
+        self.pending.insert(event.process, pending);
         Ok(())
     }
 
@@ -190,10 +204,15 @@ impl LogReader {
             } => (sent.clone(), *has_steps),
             _ => return Ok(()),
         };
+        let lacks_result = match pending.start {
+            Some(_) => value.is_null(),
+            None => has_steps && count_polls(value, Value::is_object) < pending.polls,
+        };
+        operation.lacks_result = is_ok && lacks_result;
         let first = next_id(&self.history.batches)?;
         match pending.start {
             _ if has_steps => self.complete_steps(sent, value)?,
-            _ if !is_ok => {}
+            _ if !is_ok || lacks_result => {}
             Some(start) => {
                 let key = self.key(pending.key.as_ref())?;
                 self.batch(key, start, value)?;

@@ -59,7 +59,7 @@ const THREE: &str = "9 send [[:send 1 5] [:send 1 6] [:send 1 7]] → \
     9 poll [[:poll]] → [[:poll {1 [[0 5] [1 6] [3 7]]}]]";
 
 /// The only kind of anomaly in each history.
-const ANOMALIES: [(&str, &str); 26] = [
+const ANOMALIES: [(&str, &str); 27] = [
     (
         "lost_write",
         "1 send 5 → 0; 1 send 6 → 1; 2! read-log nil → [[1 6]]",
@@ -75,6 +75,7 @@ const ANOMALIES: [(&str, &str); 26] = [
     ),
     ("lost_write", "1 commit 3; 2! committed nil → nil"),
     ("unseen", "1 send [[:send \"a\" 5]] → [[:send \"a\" [0 5]]]"),
+    ("unseen", "2 poll [[:poll]]; 1 send [[:send 1 5]]"),
     (
         "stale_read",
         "1 send 5 → 0; 2! read-log nil → [[0 5]]; 3! read-log nil → []",
@@ -162,6 +163,8 @@ fn permitted_behavior_is_not_reported() {
     let [first, last] =
         ["0 5", "3 7"].map(|at| format!("poll [[:poll]] → [[:poll {{1 [[{at}]]}}]]"));
     let jump = "1 poll [[:poll] [:poll]] → [[:poll {1 [[0 5]]}] [:poll {1 [[3 7]]}]]";
+    let (blind, send) = ("1 poll [[:poll]]", "2 send [[:send 1 8]]");
+    let (sends, _) = THREE.split_once(';').unwrap();
     let mut wording = BTreeSet::new();
     for (expected, script) in [
         (
@@ -191,6 +194,12 @@ fn permitted_behavior_is_not_reported() {
         (Unknown, format!("{THREE}; 1 subscribe [1]; {jump}")),
         (Unknown, "1 send 5 → 0; 2:fail! read-log nil".to_owned()),
         (Unknown, "1 poll 0 → []".to_owned()),
+        (Unknown, "1 assign [1]".to_owned()),
+        (Valid, format!("{THREE}; 1 {first}; {blind}; 1 {last}")),
+        (Unknown, format!("{THREE}; {send}; {blind}")),
+        (Unknown, format!("{THREE}; {send}; {blind} → nil")),
+        (Unknown, format!("{sends}; 1 {first}; {blind}; 1 {last}")),
+        (Unknown, "1 send 5 → 0; 2! read-log nil".to_owned()),
     ] {
         let finding = check_script(&script).unwrap().finding;
         assert_eq!(
@@ -201,6 +210,14 @@ fn permitted_behavior_is_not_reported() {
         wording.insert(finding.details.to_string());
     }
     insta::assert_snapshot!(Vec::from_iter(wording).join("\n"));
+}
+
+#[test]
+fn certain_anomaly_precedes_an_unseen_message() {
+    let script = "1 send [[:send 1 5] [:send 2 6]]; 2 poll [[:poll]] → [[:poll {2 [[0 6] [1 6]]}]]";
+    let anomalies = check_script(script).unwrap().finding.anomalies;
+    let kinds = Vec::from_iter(anomalies.iter().map(|anomaly| &anomaly.kind));
+    assert_eq!(kinds, ["duplicate", "unseen"]);
 }
 
 #[test]

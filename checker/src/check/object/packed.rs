@@ -15,8 +15,8 @@ use crate::check::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::{SortIndirectly, sort_nearly_sorted};
 
-/// A size that is nearly always enough for the encoding of an operation without its call.
-const POSITIONS_BYTES: usize = 28;
+/// The encoding of an operation without its call, which has at most nine numbers, and its length.
+struct Head([u8; 90], usize);
 
 /// An operation and the position of its invocation in the file.
 #[derive(Clone, Copy)]
@@ -55,25 +55,27 @@ impl PackedOperations {
         let Invocation { process, call, at } = invocation;
         let last = std::mem::replace(&mut self.last, at);
         self.count += 1;
-        let bytes = &mut self.bytes;
-        let size = call.len() + POSITIONS_BYTES;
+        let head = &mut Head([0; _], 0);
+        put(head, 2 * call.len() as u64 + u64::from(end.is_some()));
+        put(head, process.0);
+        let event = put_step(head, last, at);
+        put_signed(head, at.index.wrapping_sub(last.index).wrapping_sub(event));
+        if let Some(end) = end {
+            put_step(head, at, end);
+        }
+        let (bytes, size) = (&mut self.bytes, head.1 + call.len());
         if bytes.capacity() - bytes.len() < size {
             // Grow by an eighth, because doubling could leave half of the memory unused.
             bytes.reserve_exact(size.max(bytes.len() / 8));
         }
-        put(bytes, 2 * call.len() as u64 + u64::from(end.is_some()));
-        put(bytes, process.0);
-        let event = put_step(bytes, last, at);
-        put_signed(bytes, at.index.wrapping_sub(last.index).wrapping_sub(event));
-        if let Some(end) = end {
-            put_step(bytes, at, end);
-        }
+        bytes.extend_from_slice(&head.0[..head.1]);
         bytes.extend_from_slice(call);
     }
 }
 
 /// Appends the step from `from` to `to`, except for the index. Returns the number of events in it.
-fn put_step(bytes: &mut Vec<u8>, from: SourcePosition, to: SourcePosition) -> u64 {
+#[inline(always)]
+fn put_step(bytes: &mut Head, from: SourcePosition, to: SourcePosition) -> u64 {
     let (line, event) = (
         to.line.wrapping_sub(from.line),
         to.event.wrapping_sub(from.event),
@@ -99,12 +101,13 @@ fn get_step(bytes: &mut &[u8], from: SourcePosition) -> SourcePosition {
 }
 
 /// Appends `number` in LEB128. postcard does the same, but calls `memcpy` for each number.
-fn put(bytes: &mut Vec<u8>, mut number: u64) {
+fn put(bytes: &mut Head, mut number: u64) {
     while number > 0x7F {
-        bytes.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
+        bytes.0[bytes.1] = number.to_le_bytes()[0] | 0x80;
+        (bytes.1, number) = (bytes.1 + 1, number >> 7);
     }
-    bytes.push(number.to_le_bytes()[0]);
+    bytes.0[bytes.1] = number.to_le_bytes()[0];
+    bytes.1 += 1;
 }
 
 fn get(bytes: &mut &[u8]) -> u64 {
@@ -120,7 +123,7 @@ fn get(bytes: &mut &[u8]) -> u64 {
 }
 
 /// Appends a wrapped difference in zigzag encoding, in which small negative ones are short too.
-fn put_signed(bytes: &mut Vec<u8>, difference: u64) {
+fn put_signed(bytes: &mut Head, difference: u64) {
     put(bytes, (difference << 1) ^ (difference >> 63).wrapping_neg());
 }
 

@@ -21,23 +21,33 @@ pub(super) fn classify(cycle: &Cycle) -> (String, Level) {
     let is_rw = |edge: &Reasons| edge.intersects(Reasons::ANTI_DEPENDENCY);
     let mut pairs = cycle.iter().zip(cycle.iter().cycle().skip(1));
     let has_adjacent_rw = pairs.any(|((_, edge), (_, next))| is_rw(edge) && is_rw(next));
-    let (kind, mut base) = match (count(Reasons::ANTI_DEPENDENCY), count(Reasons::WR)) {
-        (0, 0) => ("G0", Base::ReadUncommitted),
-        (0, _) => ("G1c", Base::ReadCommitted),
-        (1, 1) if cycle.len() == 2 => ("G-single", Base::ReadAtomic),
-        (1, _) => ("G-single", Base::SnapshotIsolation),
-        _ if has_adjacent_rw => ("G2-item", Base::RepeatableRead),
-        _ => ("G-nonadjacent", Base::SnapshotIsolation),
+    let missed = count(Reasons::ANTI_DEPENDENCY);
+    let (reads, sessions) = (count(Reasons::WR), count(Reasons::PROCESS));
+    let kind = match (missed, reads) {
+        (0, 0) => "G0",
+        (0, _) => "G1c",
+        (1, _) => "G-single",
+        _ if has_adjacent_rw => "G2-item",
+        _ => "G-nonadjacent",
     };
+    // A transaction that misses a write that it must see also violates a weaker level.
+    let is_visible = missed == 1 && reads + sessions + 1 == cycle.len();
+    let mut base = Level::forbidding(match (reads, sessions) {
+        _ if !is_visible => kind,
+        (1, 0) => "fractured-read",
+        (0, _) => "missed-own-write",
+        _ => "causal-violation",
+    })
+    .base();
     if count(Reasons::OVERWRITTEN) > 0 {
         base = base.max(Base::SnapshotIsolation);
     }
-    let (order, precedence) = match (count(Reasons::REAL_TIME), count(Reasons::PROCESS)) {
-        (0, 0) => ("", Precedence::None),
-        (0, _) => ("-process", Precedence::Process),
-        _ => ("-realtime", Precedence::RealTime),
+    let order = match (count(Reasons::REAL_TIME), sessions) {
+        (0, 0) => Precedence::None,
+        (0, _) => Precedence::Process,
+        _ => Precedence::RealTime,
     };
-    (format!("{kind}{order}"), Level::of(base, precedence))
+    ([kind, order.suffix()].concat(), Level::of(base, order))
 }
 
 /// Returns the edges of `cycle`. Of a long cycle, returns the first few and the one that closes it.

@@ -59,7 +59,9 @@ impl<'h> ListAnomalies<'_, 'h> {
                 (vec![read.reader, other_reader], object.evidence(anomaly))
             });
             let seen = object.seen(read);
-            for value in seen.iter() {
+            let declared = object.declared.iter().flat_map(|declared| declared.iter());
+            let initial = declared.zip(seen.iter()).take_while(|(a, b)| a == b);
+            for value in seen.iter().skip(initial.count()) {
                 self.aborted_or_garbage_read(value, || read, violations);
                 if let Some(write) = object.write_of(value) {
                     committed[object.writer(write) as usize] = true;
@@ -219,7 +221,7 @@ impl<'h> ListAnomalies<'_, 'h> {
             if !is_reversed || pair[0].writer != pair[1].writer {
                 continue;
             }
-            violations.push("incompatible-order", |describer| {
+            violations.push("internal", |describer| {
                 let anomaly = KeyAnomaly::ReorderedAppends {
                     first: describer.value(pair[0].value),
                     second: describer.value(pair[1].value),
@@ -240,7 +242,7 @@ impl<'h> ListAnomalies<'_, 'h> {
             // An unread element has the position `NONE`, which is past the end of every read.
             let is_ahead = |read: &&ExternalRead| read.length != NONE && at < read.length;
             if read.filter(is_ahead).is_some() {
-                violations.push("internal", |describer| {
+                violations.push("future-read", |describer| {
                     let value = describer.value(write.value);
                     (
                         vec![write.writer],

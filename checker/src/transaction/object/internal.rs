@@ -8,7 +8,6 @@
 use super::super::Elements;
 use super::super::describe::Describer;
 use super::super::facts::{Difference, KeyAnomaly};
-use super::super::level::Level;
 use super::super::log::ObservedValue;
 use super::super::versions::Version;
 use super::{ExternalRead, NONE, ObjectHistory};
@@ -28,8 +27,6 @@ pub(super) struct OwnAccesses {
 pub(super) struct Contradiction {
     earlier_read: Option<ObservedValue>,
     written: Vec<i64>,
-    /// The weakest level that forbids the contradiction.
-    pub(super) level: Level,
 }
 
 impl Contradiction {
@@ -121,16 +118,9 @@ impl ObjectHistory<'_> {
         if base.chain(written.iter().copied()).eq(seen.iter()) {
             return Ok(());
         }
-        // Below read atomic, a transaction may see concurrent appends next to its own.
-        let sees_own_appends = written.iter().all(|own| seen.iter().any(|one| one == *own));
         Err(Contradiction {
             earlier_read: earlier_read.map(ObservedValue::List),
             written: written.to_vec(),
-            level: if sees_own_appends {
-                Level::ReadAtomic
-            } else {
-                Level::ReadUncommitted
-            },
         })
     }
 
@@ -143,28 +133,24 @@ impl ObjectHistory<'_> {
         let own = self.own_accesses_of(index);
         let written = own.written.last().copied();
         own.written.clear();
-        match (written, own.read.replace(ObservedValue::Value(seen))) {
-            (Some(written), _) if Some(written) == seen => Ok(()),
-            (Some(written), _) => Err(Contradiction {
-                earlier_read: None,
-                written: vec![written],
-                level: Level::ReadUncommitted,
-            }),
-            (None, Some(ObservedValue::Value(before))) if before == seen => Ok(()),
-            (None, earlier_read @ Some(ObservedValue::Value(_))) => {
-                self.changed_reads.extend(seen.map(|value| (index, value)));
-                Err(Contradiction {
-                    earlier_read,
-                    written: Vec::new(),
-                    level: Level::ReadAtomic,
-                })
-            }
-            (None, _) => {
-                let value = seen.unwrap_or_default().to_le_bytes();
-                self.push_external_read(index, 0, u32::from(seen.is_some()), value);
-                Ok(())
-            }
+        let earlier_read = own.read.replace(ObservedValue::Value(seen));
+        let earlier_read = earlier_read.filter(|_| written.is_none());
+        let written_value = written.map(|value| ObservedValue::Value(Some(value)));
+        let Some(expected) = written_value.or(earlier_read) else {
+            let value = seen.unwrap_or_default().to_le_bytes();
+            self.push_external_read(index, 0, u32::from(seen.is_some()), value);
+            return Ok(());
+        };
+        if expected == ObservedValue::Value(seen) {
+            return Ok(());
         }
+        if !self.writes_of(index).any(|it| Some(self.value(it)) == seen) {
+            self.changed_reads.push((index, seen));
+        }
+        Err(Contradiction {
+            earlier_read,
+            written: Vec::from_iter(written),
+        })
     }
 
     fn push_external_read(&mut self, reader: u32, own: usize, length: u32, seen: [u8; 8]) {

@@ -1,8 +1,9 @@
 //! Checks every read of a list at read uncommitted or read committed.
 //!
-//! The longest read gives the observed order of a list. Every other read must be a prefix of it,
-//! and must contain all of the reader's earlier appends and none of its later ones. Elements that
-//! no read contains come last.
+//! The longest read gives the observed order of a list, and elements that no read contains come
+//! last. At read committed, every other read must be a prefix of it, and must contain none of the
+//! reader's later appends. At read uncommitted, reads may diverge, as after a rollback; the
+//! elements that the longest read lacks are then unordered.
 
 use super::super::Elements;
 use super::super::effort::Effort;
@@ -24,6 +25,8 @@ struct ListOrder<'o, 'h> {
     positions: Vec<u32>,
     /// The number of elements in each prefix, indexed by its length in bytes.
     counts: Vec<u32>,
+    /// Whether some read is not a prefix of the longest.
+    is_forked: bool,
 }
 
 /// Adds the edges that the reads of lists imply. Fails if a read fits no order.
@@ -34,11 +37,17 @@ pub(super) fn check_reads(
 ) -> Result<(), LevelViolation> {
     // The longest read of each list, and its reader.
     let mut longest: Vec<Option<(Version, u32)>> = vec![None; objects.log.names().len()];
-    check.for_each_object(effort, &mut |_, reader, number, ops| {
+    check.for_each_object(effort, &mut |check, reader, number, ops| {
+        let versions = check.log.versions(number);
+        // Elements differ in size, so sizes are comparable only along one branch.
+        let length = |version: Version| {
+            let elements = versions.is_forked().then(|| versions.elements(version));
+            elements.map_or(version.size(), |elements| elements.len())
+        };
         for op in ops {
             if let MicroOp::Read(ObservedValue::List(version)) = op {
                 let longest = &mut longest[number as usize];
-                if longest.is_none_or(|(longest, _)| version.size() > longest.size()) {
+                if longest.is_none_or(|(longest, _)| length(*version) > length(longest)) {
                     *longest = Some((*version, reader));
                 }
             }
@@ -52,16 +61,12 @@ pub(super) fn check_reads(
             _ => None,
         });
     }
-    for list in lists.iter().flatten() {
-        list.connect_appends(check)?;
-    }
-    check.for_each_object(
-        effort,
-        &mut |check, reader, number, ops| match &lists[number as usize] {
-            Some(list) => list.check_transaction(check, reader, ops),
-            None => Ok(()),
-        },
-    )
+    check.for_each_object(effort, &mut |check, reader, number, ops| {
+        let list = lists[number as usize].as_mut();
+        list.map_or(Ok(()), |list| list.check_transaction(check, reader, ops))
+    })?;
+    let mut lists = lists.iter().flatten();
+    lists.try_for_each(|list| list.connect_appends(check))
 }
 
 fn order_of<'o, 'h>(
@@ -121,12 +126,13 @@ fn order_of<'o, 'h>(
         initial_len,
         positions,
         counts: elements.counts(),
+        is_forked: false,
     })
 }
 
 impl ListOrder<'_, '_> {
-    /// Adds an edge between the writers of consecutive appends.
-    fn connect_appends(&self, check: &mut WeakLevelCheck<'_>) -> Result<(), LevelViolation> {
+    /// Checks that the list has the appends of each transaction in their order, without a gap.
+    fn check_own_order(&self, check: &WeakLevelCheck<'_>) -> Result<(), LevelViolation> {
         let object = self.object;
         // The current writer, the position of its last observed append, and whether one of its
         // earlier appends was never read.
@@ -136,8 +142,7 @@ impl ListOrder<'_, '_> {
                 (index, last, is_missed) = (write.writer, 0, false);
             }
             if *at == NONE {
-                // A transaction that did not commit may have had only its later appends applied.
-                is_missed = check.is_ordered(index);
+                is_missed = true;
             } else if *at < last || is_missed {
                 let seen = ObservedValue::List(self.longest);
                 return Err(invalid_read(
@@ -151,6 +156,15 @@ impl ListOrder<'_, '_> {
                 last = *at;
             }
         }
+        Ok(())
+    }
+
+    /// Adds an edge between the writers of consecutive appends.
+    fn connect_appends(&self, check: &mut WeakLevelCheck<'_>) -> Result<(), LevelViolation> {
+        let object = self.object;
+        if check.is_atomic() {
+            self.check_own_order(check)?;
+        }
         let appended = self.order[self.initial_len as usize..].iter();
         let indices = appended.map(|write| object.writer(*write));
         let indices = indices.filter(|index| check.is_ordered(*index));
@@ -158,7 +172,7 @@ impl ListOrder<'_, '_> {
         indices
             .windows(2)
             .for_each(|pair| check.connect(pair[0], pair[1]));
-        let Some(last) = indices.last() else {
+        let Some(last) = indices.last().filter(|_| !self.is_forked) else {
             return Ok(());
         };
         let unread_writers = object.writes.iter().zip(&self.positions);
@@ -171,7 +185,7 @@ impl ListOrder<'_, '_> {
     }
 
     fn check_transaction(
-        &self,
+        &mut self,
         check: &mut WeakLevelCheck<'_>,
         reader: u32,
         ops: &[MicroOp],
@@ -191,18 +205,26 @@ impl ListOrder<'_, '_> {
             let (describer, read) = (check.describer, ObservedValue::List(version));
             let invalid = |kind| Err(invalid_read(describer, kind, object, reader, read));
             if !object.versions().is_prefix(version, self.longest) {
-                return invalid("incompatible-order");
+                if check.is_read_committed() {
+                    return invalid("incompatible-order");
+                }
+                // Only one version can be the initial one.
+                if object.is_preloaded() {
+                    return invalid("garbage-read");
+                }
+                order_of(check, object, (version, reader))?;
+                self.is_forked = true;
+                continue;
             }
             let length = self.counts[version.size()];
             if length < self.initial_len {
                 return invalid("garbage-read");
             }
             let is_seen = |write: &u32| self.positions[*write as usize] < length;
-            let (before, later) = own.split_at(appended);
-            if !before.iter().all(is_seen) || later.iter().any(is_seen) {
-                return invalid("internal");
-            }
             if check.is_read_committed() {
+                if own[appended..].iter().any(is_seen) {
+                    return invalid("future-read");
+                }
                 let seen = &self.order[self.initial_len as usize..length as usize];
                 self.check_committed(check, reader, seen)?;
             }
@@ -222,14 +244,13 @@ impl ListOrder<'_, '_> {
         if let Some(write) = seen.iter().find(|write| object.has_failed(**write)) {
             return Err(dirty_read(check.describer, object, *write, reader));
         }
-        let Some(last) = seen.last().copied() else {
+        let Some(&last) = seen.iter().rfind(|write| object.writer(**write) != reader) else {
             return Ok(());
         };
-        let writer = object.writer(last);
-        if writer != reader && !object.is_last(last) {
+        if !object.is_last(last) {
             return Err(dirty_read(check.describer, object, last, reader));
         }
-        check.connect(writer, reader);
+        check.connect(object.writer(last), reader);
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::effort::Effort;
-use super::super::log::{MicroOp, ObservedValue, OutcomeKind};
+use super::super::log::{MicroOp, ObservedValue};
 use super::super::object::ObjectHistories;
 use super::{LevelViolation, WeakLevelCheck, dirty_read, invalid_read};
 
@@ -20,11 +20,11 @@ pub(super) fn check_reads(
             return Ok(());
         };
         let writes = ops.iter().any(|op| matches!(op, MicroOp::Write(_)));
-        let mut own = None;
+        let mut own = Vec::new();
         for op in ops {
             let seen = match *op {
                 MicroOp::Write(value) => {
-                    own = Some(value);
+                    own.push(Some(value));
                     continue;
                 }
                 MicroOp::Read(ObservedValue::Value(seen)) => seen,
@@ -32,10 +32,7 @@ pub(super) fn check_reads(
             };
             let (describer, read) = (check.describer, ObservedValue::Value(seen));
             let invalid = |kind| Err(invalid_read(describer, kind, object, reader, read));
-            if own.is_some() {
-                if own != seen {
-                    return invalid("internal");
-                }
+            if own.contains(&seen) {
                 continue;
             }
             let Some(write) = seen.and_then(|value| object.write_of(value)) else {
@@ -46,16 +43,16 @@ pub(super) fn check_reads(
                 continue;
             };
             let writer = object.writer(write);
-            if writer == reader {
-                return invalid("internal");
-            }
             let is_last = object.is_last(write);
             if check.is_read_committed() {
+                if writer == reader {
+                    return invalid("future-read");
+                }
                 if object.has_failed(write) || !is_last {
                     return Err(dirty_read(describer, object, write, reader));
                 }
                 check.connect(writer, reader);
-            } else if writes && is_last && check.log.outcome(writer) == OutcomeKind::Ok {
+            } else if writes && own.is_empty() && is_last && check.is_ordered(writer) {
                 check.connect(writer, reader);
             }
         }

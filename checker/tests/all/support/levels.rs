@@ -9,12 +9,12 @@
 //! |---|---|
 //! | serializable | the immediately preceding state |
 //! | snapshot isolation | one earlier state, after which no other transaction wrote the same keys |
-//! | read atomic | versions that are at least as recent as the writes of each observed writer |
-//! | read committed | any earlier state, chosen separately for each read |
-//! | read uncommitted | any write |
+//! | read atomic | versions that are at least as recent as the writes of each visible transaction |
 //!
 //! The paper does not cover lists. Here, an append extends the list in the state that immediately
-//! precedes its transaction. Read uncommitted orders only writes; see [`Uncommitted`].
+//! precedes its transaction. The writers that a transaction observed are visible to it. Causal
+//! consistency makes that transitive (Cerone, Bernardi and Gotsman 2015). The weaker levels are
+//! defined by their [`dependencies`](super::dependencies).
 //!
 //! In the strong session variant of a level, the execution and each snapshot have the earlier
 //! transactions of the same process first. In the strong variant, they also have every transaction
@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ordeal_checker::history::{Operation, Outcome};
 use ordeal_checker::transaction::{Kind, Level, Name, Step};
 
+use super::dependencies::{Predecessors, predecessors};
 use super::serial::Transactions;
 use super::starts::starts;
 
@@ -33,11 +34,12 @@ pub(crate) type Transaction = Operation<Vec<Step>, Vec<Step>>;
 pub(crate) type State = BTreeMap<Name, Vec<i64>>;
 
 /// The commit test of a level.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]
 pub(crate) enum Isolation {
     Uncommitted,
     Committed,
     Atomic,
+    Causal,
     Snapshot,
     Serializable,
 }
@@ -60,6 +62,9 @@ pub(crate) fn parts(level: Level) -> (Isolation, Order) {
         Level::StrongSessionReadCommitted => (Isolation::Committed, Order::Process),
         Level::StrongReadCommitted => (Isolation::Committed, Order::RealTime),
         Level::ReadAtomic => (Isolation::Atomic, Order::Any),
+        Level::StrongSessionReadAtomic => (Isolation::Atomic, Order::Process),
+        Level::CausalCerone => (Isolation::Causal, Order::Any),
+        Level::StrongSessionCausal => (Isolation::Causal, Order::Process),
         Level::SnapshotIsolation => (Isolation::Snapshot, Order::Any),
         Level::StrongSessionSnapshotIsolation => (Isolation::Snapshot, Order::Process),
         Level::StrongSnapshotIsolation => (Isolation::Snapshot, Order::RealTime),
@@ -88,19 +93,19 @@ pub(crate) fn satisfies_from(
     level: Level,
 ) -> bool {
     let all = history.operations();
-    let uncommitted = match parts(level).0 {
-        Isolation::Uncommitted => match Uncommitted::of(kind, all, &start) {
-            Some(uncommitted) => Some(uncommitted),
-            None => return false,
-        },
-        _ => None,
+    let before = match parts(level).0 {
+        Isolation::Uncommitted => predecessors(kind, all, &start, false),
+        Isolation::Committed => predecessors(kind, all, &start, true),
+        _ => Some(Vec::new()),
     };
+    let Some(before) = before else { return false };
     let mut execution = Execution {
         level,
         all,
         order: Vec::new(),
         states: vec![start],
-        uncommitted,
+        visible: vec![Visible::new()],
+        before,
     };
     execution.extend()
 }
@@ -117,7 +122,7 @@ pub(crate) fn name(step: &Step) -> &Name {
     }
 }
 
-fn contents(state: &State, name: &Name) -> Vec<i64> {
+pub(crate) fn contents(state: &State, name: &Name) -> Vec<i64> {
     state.get(name).cloned().unwrap_or_default()
 }
 
@@ -143,13 +148,18 @@ fn reads_match(state: &State, steps: &[Step]) -> bool {
     })
 }
 
+/// Transactions, identified by the states that they produced.
+type Visible = BTreeSet<usize>;
+
 /// A partial order of transactions, and the states before, between and after them.
 struct Execution<'h> {
     level: Level,
     all: &'h [Transaction],
     order: Vec<usize>,
     states: Vec<State>,
-    uncommitted: Option<Uncommitted>,
+    /// For each state, the earlier ones whose transactions are visible to its own.
+    visible: Vec<Visible>,
+    before: Predecessors,
 }
 
 impl Execution<'_> {
@@ -164,16 +174,21 @@ impl Execution<'_> {
             let next = &self.all[*at];
             let is_blocked = matches!(next.outcome(), Outcome::Fail(_))
                 || left.iter().any(|other| self.must_precede(*other, *at));
-            if is_blocked || !self.commits(*at) {
+            if is_blocked {
                 return false;
             }
+            let views = self.views(*at);
             let mut state = self.states[self.order.len()].clone();
             steps_of(next)
                 .iter()
                 .for_each(|step| apply(&mut state, step));
             self.order.push(*at);
             self.states.push(state);
-            let is_found = self.extend();
+            let is_found = views.into_iter().any(|visible| {
+                self.visible.truncate(self.order.len());
+                self.visible.push(visible);
+                self.extend()
+            });
             self.order.pop();
             self.states.pop();
             is_found
@@ -192,24 +207,23 @@ impl Execution<'_> {
         }
     }
 
-    /// Returns true if the transaction at `at` passes the commit test as the next in the execution.
-    fn commits(&self, at: usize) -> bool {
-        let steps = self.all[at].outcome().ok().map_or(&[][..], Vec::as_slice);
-        let parent = self
-            .states
-            .last()
-            .expect("the initial state is always present");
-        match parts(self.level).0 {
-            Isolation::Uncommitted => {
-                let uncommitted = self
-                    .uncommitted
-                    .as_ref()
-                    .expect("`satisfies_from` sets this for the level");
-                uncommitted.commits(self.all, &self.order, at)
+    /// Returns each set of visible transactions with which the one at `at` passes the commit test
+    /// as the next in the execution. The set is empty at the levels that do not need it.
+    fn views(&self, at: usize) -> BTreeSet<Visible> {
+        let result = self.all[at].outcome().ok();
+        let steps = result.map_or(&[][..], Vec::as_slice);
+        let parent = &self.states[self.order.len()];
+        let mut views = BTreeSet::new();
+        let commits = match parts(self.level).0 {
+            isolation @ (Isolation::Uncommitted | Isolation::Committed) => {
+                let is_ordered = result.is_some() || isolation == Isolation::Committed;
+                is_ordered && self.before[at].iter().all(|one| self.order.contains(one))
             }
-            Isolation::Committed => self.reads_committed(steps, parent),
-            Isolation::Atomic => {
-                self.reads_committed(steps, parent) && self.reads_atomic(steps, &mut Vec::new())
+            Isolation::Atomic | Isolation::Causal => {
+                if reads_own_writes(steps, parent) {
+                    self.atomic_views(at, steps, &mut Vec::new(), &mut views);
+                }
+                false
             }
             Isolation::Snapshot => {
                 let written: BTreeSet<&Name> = writes(steps_of(&self.all[at])).collect();
@@ -223,224 +237,66 @@ impl Execution<'_> {
                 states.any(|(since, state)| is_free(since) && reads_match(state, steps))
             }
             Isolation::Serializable => reads_match(parent, steps),
-        }
+        };
+        views.extend(commits.then(Visible::new));
+        views
     }
 
-    /// Returns true if `chosen` can be extended to one version for each key that `steps` read, such
-    /// that no writer of one of them wrote a later version of another. A version is identified by
-    /// the first state that has it.
-    fn reads_atomic<'s>(&self, steps: &'s [Step], chosen: &mut Vec<(&'s Name, usize)>) -> bool {
+    /// Extends `chosen` in every way to one version for each key that `steps` read, and adds the
+    /// visible transactions to `views` if none of them wrote a later version. A version is
+    /// identified by the first state that has it.
+    fn atomic_views<'s>(
+        &self,
+        reader: usize,
+        steps: &'s [Step],
+        chosen: &mut Vec<(&'s Name, usize)>,
+        views: &mut BTreeSet<Visible>,
+    ) {
         let is_version = |name: &Name, state: usize| {
             state == 0 || writes(steps_of(&self.all[self.order[state - 1]])).any(|one| one == name)
         };
         let reads = steps.iter().filter(|step| matches!(step, Step::Read(..)));
-        let mut open = reads
-            .map(name)
-            .filter(|name| chosen.iter().all(|(other, _)| other != name));
-        let Some(name) = open.next() else {
-            let versions = chosen.iter();
-            let state =
-                versions.map(|(name, at)| ((*name).clone(), contents(&self.states[*at], name)));
-            let is_current = |(name, at): &(&Name, usize)| {
-                chosen
-                    .iter()
-                    .all(|(_, other)| other <= at || !is_version(name, *other))
-            };
-            return reads_match(&state.collect(), steps) && chosen.iter().all(is_current);
-        };
-        (0..self.states.len())
-            .filter(|at| is_version(name, *at))
-            .any(|at| {
+        let mut names = reads.map(name);
+        if let Some(name) = names.find(|name| chosen.iter().all(|(other, _)| other != name)) {
+            for at in (0..self.states.len()).filter(|at| is_version(name, *at)) {
                 chosen.push((name, at));
-                let is_found = self.reads_atomic(steps, chosen);
+                self.atomic_views(reader, steps, chosen, views);
                 chosen.pop();
-                is_found
-            })
-    }
-
-    /// Returns true if each read observes some earlier state, or the transaction's own writes.
-    fn reads_committed(&self, steps: &[Step], parent: &State) -> bool {
-        let mut own = parent.clone();
-        let mut written: BTreeSet<&Name> = BTreeSet::new();
-        steps.iter().all(|step| {
-            apply(&mut own, step);
-            match step {
-                Step::Read(name, Some(seen)) if written.contains(name) => {
-                    seen.iter().eq(contents(&own, name))
-                }
-                Step::Read(name, Some(seen)) => {
-                    let mut states = self.states.iter();
-                    states.any(|state| seen.iter().eq(contents(state, name)))
-                }
-                Step::Read(_, None) => true,
-                Step::Append(name, _) | Step::Write(name, _) => {
-                    written.insert(name);
-                    true
-                }
             }
-        })
+            return;
+        }
+        let is_in_session = |state: &usize| self.must_precede(self.order[state - 1], reader);
+        let mut visible = Visible::from_iter((1..self.states.len()).filter(is_in_session));
+        visible.extend(chosen.iter().map(|(_, at)| *at));
+        if parts(self.level).0 == Isolation::Causal {
+            visible.extend(visible.clone().iter().flat_map(|at| &self.visible[*at]));
+        }
+        let versions = chosen.iter();
+        let state = versions.map(|(name, at)| ((*name).clone(), contents(&self.states[*at], name)));
+        let is_current = |(name, at): &(&Name, usize)| {
+            (visible.range(at + 1..)).all(|other| !is_version(name, *other))
+        };
+        if reads_match(&state.collect(), steps) && chosen.iter().all(is_current) {
+            views.insert(visible);
+        }
     }
+}
+
+/// Returns true if each read of a key that `steps` have written returns `parent` with those writes.
+fn reads_own_writes(steps: &[Step], parent: &State) -> bool {
+    let mut own = parent.clone();
+    steps.iter().enumerate().all(|(at, step)| {
+        apply(&mut own, step);
+        match step {
+            Step::Read(name, Some(seen)) if writes(&steps[..at]).any(|one| one == name) => {
+                seen.iter().eq(contents(&own, name))
+            }
+            _ => true,
+        }
+    })
 }
 
 fn writes(steps: &[Step]) -> impl Iterator<Item = &Name> {
     let writes = steps.iter().filter(|step| !matches!(step, Step::Read(..)));
     writes.map(name)
-}
-
-/// The constraints of read uncommitted on reads and on the order of writes.
-///
-/// A list has a single order of elements, including uncommitted ones. Every read is a prefix of it
-/// that contains the reader's earlier appends and none of its later ones. A read of a register
-/// returns the reader's own write if there is one, and otherwise any written value or the initial
-/// value. A transaction that reads another's final write and then overwrites it follows that
-/// writer.
-struct Uncommitted {
-    /// The elements that acknowledged transactions appended to each list, in the order of its
-    /// longest read.
-    lists: BTreeMap<Name, Vec<i64>>,
-    /// The predecessors of each transaction.
-    before: Vec<BTreeSet<usize>>,
-}
-
-impl Uncommitted {
-    fn of(kind: Kind, all: &[Transaction], start: &State) -> Option<Self> {
-        let mut uncommitted = Uncommitted {
-            lists: BTreeMap::new(),
-            before: vec![BTreeSet::new(); all.len()],
-        };
-        match kind {
-            Kind::ListAppend => uncommitted.lists(all, start)?,
-            Kind::RwRegister => uncommitted.registers(all, start)?,
-        }
-        Some(uncommitted)
-    }
-
-    fn lists(&mut self, all: &[Transaction], start: &State) -> Option<()> {
-        let mut longest: BTreeMap<&Name, Vec<i64>> = BTreeMap::new();
-        let results = || all.iter().filter_map(|one| one.outcome().ok());
-        for step in results().flatten() {
-            if let Step::Read(name, Some(seen)) = step {
-                let longest = longest.entry(name).or_default();
-                if seen.len() > longest.len() {
-                    *longest = seen.iter().collect();
-                }
-            }
-        }
-        for (list, order) in &longest {
-            let appended = |one: &Transaction| -> Vec<i64> {
-                let steps = steps_of(one).iter();
-                let values = steps.filter_map(|step| match step {
-                    Step::Append(name, value) if name == *list => Some(*value),
-                    _ => None,
-                });
-                values.collect()
-            };
-            // An initial element may be appended again.
-            let order = order.strip_prefix(contents(start, list).as_slice())?;
-            let distinct: BTreeSet<&i64> = order.iter().collect();
-            let by_all: BTreeSet<i64> = all.iter().flat_map(appended).collect();
-            if distinct.len() < order.len() || order.iter().any(|value| !by_all.contains(value)) {
-                return None;
-            }
-            for one in all {
-                let position = |value: &i64| order.iter().position(|other| other == value);
-                let positions: Vec<usize> = appended(one).iter().filter_map(position).collect();
-                if !positions.is_sorted() {
-                    return None;
-                }
-            }
-            let known = all.iter().filter(|one| one.outcome().ok().is_some());
-            let known: BTreeSet<i64> = known.flat_map(appended).collect();
-            let left = order.iter().filter(|value| known.contains(value));
-            self.lists.insert((*list).clone(), left.copied().collect());
-        }
-        let is_valid = |steps: &Vec<Step>| {
-            (0..steps.len()).all(|at| {
-                let Step::Read(list, Some(seen)) = &steps[at] else {
-                    return true;
-                };
-                let seen: Vec<i64> = seen.iter().collect();
-                let Some(later) = seen.strip_prefix(contents(start, list).as_slice()) else {
-                    return false;
-                };
-                let is_own = |step: &Step| match step {
-                    Step::Append(name, value) if name == list => Some(later.contains(value)),
-                    _ => None,
-                };
-                longest[list].starts_with(&seen)
-                    && steps[..at].iter().filter_map(is_own).all(|is_seen| is_seen)
-                    && !steps[at..].iter().filter_map(is_own).any(|is_seen| is_seen)
-            })
-        };
-        results().all(is_valid).then_some(())
-    }
-
-    fn registers(&mut self, all: &[Transaction], start: &State) -> Option<()> {
-        for (reader, one) in all.iter().enumerate() {
-            let mut own: BTreeMap<&Name, i64> = BTreeMap::new();
-            let steps = one.outcome().ok().map_or(&[][..], Vec::as_slice);
-            for step in steps {
-                match step {
-                    Step::Write(name, value) => {
-                        own.insert(name, *value);
-                    }
-                    Step::Read(name, Some(seen)) => {
-                        let seen = seen.iter().next();
-                        if let Some(own) = own.get(name) {
-                            if seen != Some(*own) {
-                                return None;
-                            }
-                            continue;
-                        }
-                        if seen == contents(start, name).first().copied() {
-                            continue;
-                        }
-                        let write = Step::Write(name.clone(), seen?);
-                        let writers =
-                            (0..all.len()).filter(|at| steps_of(&all[*at]).contains(&write));
-                        let writers: Vec<usize> = writers.collect();
-                        if writers.is_empty() || writers == [reader] {
-                            return None;
-                        }
-                        let is_overwritten = writes(steps).any(|written| written == name);
-                        let left = |writer: &usize| {
-                            let mut steps = steps_of(&all[*writer]).iter().rev();
-                            let last = steps.find(
-                                |step| matches!(step, Step::Write(written, _) if written == name),
-                            );
-                            last == Some(&write) && all[*writer].outcome().ok().is_some()
-                        };
-                        if is_overwritten {
-                            self.before[reader].extend(writers.iter().filter(|at| left(at)));
-                        }
-                    }
-                    _ => {}
-                }
-            }
-        }
-        Some(())
-    }
-
-    /// Returns true if the transaction at `at` was acknowledged and can follow those in `order`.
-    fn commits(&self, all: &[Transaction], order: &[usize], at: usize) -> bool {
-        if all[at].outcome().ok().is_none() {
-            return false;
-        }
-        let mut appended = State::new();
-        for before in order {
-            steps_of(&all[*before])
-                .iter()
-                .for_each(|step| apply(&mut appended, step));
-        }
-        self.before[at].iter().all(|before| order.contains(before))
-            && steps_of(&all[at]).iter().all(|step| {
-                let Step::Append(list, value) = step else {
-                    return true;
-                };
-                let position = contents(&appended, list).len();
-                apply(&mut appended, step);
-                let seen = self.lists.get(list).and_then(|seen| seen.get(position));
-                seen.is_none_or(|seen| seen == value)
-            })
-    }
 }

@@ -1,5 +1,6 @@
 //! Shared test support: a parser for history diagrams, and exhaustive search as an oracle.
 
+mod dependencies;
 pub(crate) mod files;
 pub(crate) mod generator;
 pub(crate) mod isolated;

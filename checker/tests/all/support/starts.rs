@@ -61,15 +61,14 @@ fn may_be_initial(all: &[Transaction], name: &Name, value: i64) -> bool {
 
 /// Returns the values that `reader` read from `name` and had not written itself.
 fn external_values(reader: &Transaction, name: &Name) -> Vec<i64> {
-    let (mut own, mut external_values) = (0, Vec::new());
-    for step in steps_of(reader) {
-        match step {
-            Step::Read(of, Some(seen)) if of == name => {
-                external_values.extend(seen.iter().take(seen.len().saturating_sub(own)));
-            }
-            Step::Write(of, _) if of == name => own += 1,
-            _ => {}
-        }
-    }
-    external_values
+    let steps = steps_of(reader);
+    let reads = steps
+        .iter()
+        .enumerate()
+        .filter_map(|(at, step)| match step {
+            Step::Read(of, Some(seen)) if of == name => Some((at, seen.iter().next()?)),
+            _ => None,
+        });
+    let is_own = |at: usize, value| steps[..at].contains(&Step::Write(name.clone(), value));
+    Vec::from_iter(reads.filter_map(|(at, value)| (!is_own(at, value)).then_some(value)))
 }

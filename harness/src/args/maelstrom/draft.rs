@@ -7,6 +7,7 @@ use crate::maelstrom::{MaelstromWorkload, Settings, describe};
 use crate::plan::Draft;
 use crate::span::Span;
 use ordeal_checker::check::Level;
+use ordeal_workloads::internal::meaning;
 use std::time::Duration;
 
 /// The time that a client waits for a reply.
@@ -88,7 +89,9 @@ fn level(args: &MaelstromArgs) -> Result<Option<Level>, Failure> {
     if !workload.is_transactional() {
         return Ok(workload.is_eventual().then_some(Level::Eventual));
     }
-    let levels = || args.consistency_models.0.iter().map(|(_, level)| *level);
+    let txn = "txn".parse().expect("the workload exists");
+    let models = || args.consistency_models.0.iter();
+    let levels = || models().map(|(_, level)| meaning(txn, *level));
     let strongest = levels().find(|one| levels().all(|other| one.implies(other)));
     strongest.map(Some).ok_or_else(|| {
         Failure::usage(format!(
