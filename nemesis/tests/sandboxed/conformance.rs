@@ -6,7 +6,7 @@
 //!
 //! 1. Write a function that takes the sandbox and panics unless the fault has its documented
 //!    effect. Measure network faults on a [`support::line::Line`], and others on a
-//!    [`fixture::Fixture`], which injects faults into small [`probe`] processes.
+//!    [`support::cluster::Cluster`], which injects faults into small [`probe`] processes.
 //! 2. Add it to the list, or to the `rows` of its module, with the fault, the backend and the
 //!    expected observation as they should appear in the table. List backends that need netem after
 //!    the keyword `netem`.
@@ -16,11 +16,9 @@
 //! A measurement that this machine does not support is reported as ignored.
 //! `.ci/netem` runs those that need netem (`--netem`) on a kernel that has it.
 
-mod backend;
 #[cfg(target_arch = "x86_64")]
 mod clock;
 mod disk;
-mod fixture;
 mod packets;
 mod partition;
 mod power;
@@ -32,8 +30,11 @@ mod table;
 
 use ordeal_nemesis::sandbox::Sandbox;
 
-use crate::{cases, runner::Case, support};
-use backend::{Iptables, IptablesLegacy, Packet, Tun};
+use crate::{
+    cases,
+    runner::Case,
+    support::{self, backend::Backend},
+};
 use probe::probe;
 use process::lifecycle_node;
 use seccomp::syscall_server;
@@ -101,11 +102,11 @@ macro_rules! on_networks {
         $module:ident::$test:ident, $backend:ident, $netem:literal) => {
         Measured {
             fault: $fault,
-            backend: <$backend as backend::Backend>::NAME,
+            backend: Backend::$backend.name(),
             expectation: $expectation,
             test: concat!(stringify!($test), "_on_", stringify!($backend)),
             netem: $netem,
-            body: $module::$test::<$backend>,
+            body: |sandbox| $module::$test(sandbox, Backend::$backend),
         }
     };
 }
@@ -235,9 +236,9 @@ fn network_rows() -> Vec<Measured> {
 }
 
 fn rejects_corrupt_deliver_with_nft(sandbox: &Sandbox) {
-    packets::rejects_corrupt_deliver::<Iptables>(sandbox);
+    packets::rejects_corrupt_deliver(sandbox, Backend::Iptables);
 }
 
 fn rejects_corrupt_deliver_with_legacy(sandbox: &Sandbox) {
-    packets::rejects_corrupt_deliver::<IptablesLegacy>(sandbox);
+    packets::rejects_corrupt_deliver(sandbox, Backend::IptablesLegacy);
 }

@@ -15,7 +15,7 @@ mod special;
 use std::{
     collections::BTreeMap,
     fs::{self, File, OpenOptions},
-    io::{self, Read, Seek, SeekFrom, Write},
+    io::{self, BufRead, Seek, SeekFrom, Write},
     os::{
         fd::AsRawFd,
         unix::fs::{FileExt, OpenOptionsExt, symlink},
@@ -25,31 +25,26 @@ use std::{
     time::{Duration, Instant},
 };
 
-use damage::{
-    bit_flips_can_be_repaired, repaired_disk_keeps_writes_whose_fsync_failed,
-    restore_rolls_back_to_the_checkpoint, truncation_can_be_repaired,
-    wiped_disk_is_empty_and_writable,
-};
+use damage::*;
 use differential::model_keeps_what_ext4_keeps;
 use durable::{node_sync_calls_make_data_durable, only_fsync_variants_make_data_durable};
 use filesystem::simulated_disk_behaves_like_tmpfs;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
 use ordeal_nemesis::{
-    DiskFaultKind, Keep, Node,
-    disk::{Directories, DiskError, Disks, FuseDisks},
+    DiskFaultKind, Keep,
+    disk::{Directories, DiskError, DiskFaultId, Disks, FuseDisks},
+    proof::Lost,
     sandbox::Sandbox,
 };
-use real::{
-    killed_sandbox_releases_its_loop_device, mounts_ext4_and_waits,
-    real_file_systems_lose_power_and_fail_fsyncs,
-};
-use special::{
-    capacity_is_configurable, failed_fsync_is_reported_to_every_descriptor,
-    supports_sockets_fifos_attributes_and_unnamed_files,
-};
+use real::*;
+use special::*;
 use tempfile::TempDir;
 
-use crate::{cases, runner::Case, support};
+use crate::{
+    cases,
+    runner::Case,
+    support::{self, N1},
+};
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
@@ -87,8 +82,6 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-const N1: Node = Node(1);
-
 struct Fixture {
     disks: FuseDisks,
     path: PathBuf,
@@ -123,6 +116,25 @@ impl Fixture {
         file
     }
 
+    fn read(&self, name: &str) -> Vec<u8> {
+        fs::read(self.at(name)).unwrap()
+    }
+
+    /// Cuts the power, and keeps nothing that is not durable.
+    fn lose_power(&self) -> Lost {
+        self.disks.lose_power(N1, Keep::Nothing, 0).unwrap()
+    }
+
+    /// Makes fsyncs outlast the test, unless they are healed.
+    fn stall_fsyncs(&self) -> DiskFaultId {
+        let slowest = DiskFaultKind::SlowFsync(10 * support::TIMEOUT);
+        self.disks.install(N1, slowest).unwrap()
+    }
+
+    fn await_hit(&self, id: DiskFaultId) {
+        support::eventually("the fault is hit", || self.disks.met(id).unwrap() == 1);
+    }
+
     fn names(&self) -> Vec<String> {
         let mut names: Vec<String> = fs::read_dir(&self.path)
             .unwrap()
@@ -154,14 +166,8 @@ fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
     let map = unsafe {
         let protection = libc::PROT_READ | libc::PROT_WRITE;
         let fd = file.as_raw_fd();
-        let map = libc::mmap(
-            std::ptr::null_mut(),
-            8192,
-            protection,
-            libc::MAP_SHARED,
-            fd,
-            0,
-        );
+        let null = std::ptr::null_mut();
+        let map = libc::mmap(null, 8192, protection, libc::MAP_SHARED, fd, 0);
         assert_ne!(map, libc::MAP_FAILED, "{}", io::Error::last_os_error());
         std::slice::from_raw_parts_mut(map.cast::<u8>(), 8192)
     };
@@ -192,8 +198,8 @@ fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
     drop(lock);
     drop(direct);
     // Data written through a mapping is durable after an fsync.
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(fixture.at("db")).unwrap()[5000], 42);
+    fixture.lose_power();
+    assert_eq!(fixture.read("db")[5000], 42);
 }
 
 // ---------------------------------------------------------------- power
@@ -204,11 +210,11 @@ fn power_loss_drops_exactly_the_unsynced_bytes(sandbox: &Sandbox) {
     file.write_all(b" unsynced").unwrap();
     fs::write(fixture.at("new"), "never synced").unwrap();
     drop(file);
-    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    let lost = fixture.lose_power();
     assert_eq!(fixture.names(), ["log"]);
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
+    assert_eq!(fixture.read("log"), b"synced");
     assert_eq!((lost.files, lost.bytes, lost.names), (2, 9 + 12, 1));
-    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    let lost = fixture.lose_power();
     assert_eq!((lost.files, lost.bytes, lost.names), (0, 0, 0));
 }
 
@@ -217,24 +223,24 @@ fn rename_survives_only_after_a_sync(sandbox: &Sandbox) {
     fixture.synced("old", b"old");
     fixture.synced("new", b"new");
     fs::rename(fixture.at("new"), fixture.at("old")).unwrap();
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     assert_eq!(fixture.names(), ["new", "old"]);
-    assert_eq!(fs::read(fixture.at("old")).unwrap(), b"old");
+    assert_eq!(fixture.read("old"), b"old");
     fs::rename(fixture.at("new"), fixture.at("old")).unwrap();
     File::open(&fixture.path).unwrap().sync_all().unwrap();
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     assert_eq!(fixture.names(), ["old"]);
-    assert_eq!(fs::read(fixture.at("old")).unwrap(), b"new");
+    assert_eq!(fixture.read("old"), b"new");
 }
 
 fn strict_mode_loses_unsynced_directory_entries(sandbox: &Sandbox) {
     let fixture = fixture_with(sandbox, Directories::Strict);
     fixture.synced("lost", b"bytes");
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     assert_eq!(fixture.names(), [""; 0]);
     fixture.synced("kept", b"bytes");
     File::open(&fixture.path).unwrap().sync_all().unwrap();
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     assert_eq!(fixture.names(), ["kept"]);
 }
 
@@ -255,7 +261,7 @@ fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
         file.write_all_at(&y, 4096).unwrap();
         drop(file);
         let _ = fixture.disks.lose_power(N1, keep, seed).unwrap();
-        let read = fs::read(fixture.at("log")).unwrap();
+        let read = fixture.read("log");
         assert_eq!(read.len(), 8192);
         let letter = |sector: &[u8]| {
             assert!(
@@ -289,10 +295,10 @@ fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
 fn open_file_returns_eio_after_a_power_loss(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     let mut file = fixture.synced("log", b"synced");
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     assert_eq!(errno(file.write_all(b"late")), Some(libc::EIO));
     assert_eq!(errno(file.sync_all()), Some(libc::EIO));
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
+    assert_eq!(fixture.read("log"), b"synced");
 }
 
 // ---------------------------------------------------------------- disk faults
@@ -314,7 +320,7 @@ fn reads_fail_until_healed(sandbox: &Sandbox) {
     let fixture = fixture(sandbox);
     let _open = fixture.synced("log", b"bytes");
     assert_eq!(
-        fs::read(fixture.at("log")).unwrap(),
+        fixture.read("log"),
         b"bytes",
         "this read fills the page cache"
     );
@@ -323,7 +329,7 @@ fn reads_fail_until_healed(sandbox: &Sandbox) {
         fs::write(fixture.at("other"), "can be written").unwrap();
     });
     assert!(hits > 0);
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
+    assert_eq!(fixture.read("log"), b"bytes");
 }
 
 fn writes_fail_until_healed(sandbox: &Sandbox) {
@@ -333,9 +339,9 @@ fn writes_fail_until_healed(sandbox: &Sandbox) {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::EIO));
     });
     assert!(hits > 0);
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes");
+    assert_eq!(fixture.read("log"), b"bytes");
     file.write_all(b" more").unwrap();
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"bytes more");
+    assert_eq!(fixture.read("log"), b"bytes more");
 }
 
 fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
@@ -351,7 +357,7 @@ fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
     assert_eq!(hits, 3);
     file.seek(SeekFrom::End(0)).unwrap();
     file.write_all(b" more").unwrap();
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"BYTES more");
+    assert_eq!(fixture.read("log"), b"BYTES more");
 }
 
 fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
@@ -368,15 +374,10 @@ fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
     });
     assert_eq!(hits, 3);
     // The heal releases an fsync that would otherwise outlast the test.
-    let id = fixture
-        .disks
-        .install(N1, DiskFaultKind::SlowFsync(10 * support::TIMEOUT))
-        .unwrap();
+    let id = fixture.stall_fsyncs();
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| file.sync_all().unwrap());
-        support::eventually("the fsync is delayed", || {
-            fixture.disks.met(id).unwrap() == 1
-        });
+        fixture.await_hit(id);
         fixture.disks.heal(id).unwrap();
         waits.join().unwrap();
     });
@@ -389,18 +390,15 @@ fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
             .synced("log", b"synced")
             .write_all(b" and more")
             .unwrap();
-        let slow = DiskFaultKind::SlowFsync(10 * support::TIMEOUT);
-        let id = fixture.disks.install(N1, slow).unwrap();
+        let id = fixture.stall_fsyncs();
         let mut sync = Command::new("sync").arg(fixture.at("log")).spawn().unwrap();
-        support::eventually("the fsync is delayed", || {
-            fixture.disks.met(id).unwrap() == 1
-        });
+        fixture.await_hit(id);
         if is_killed {
             sync.kill().unwrap();
         }
         fixture.disks.heal(id).unwrap();
         sync.wait().unwrap();
-        fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+        fixture.lose_power();
         assert_eq!(fs::read_to_string(fixture.at("log")).unwrap(), left);
     }
 }
@@ -414,17 +412,15 @@ fn lying_fsync_persists_nothing(sandbox: &Sandbox) {
     });
     assert_eq!(hits, 1);
     drop(file);
-    let lost = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced");
+    let lost = fixture.lose_power();
+    assert_eq!(fixture.read("log"), b"synced");
     assert_eq!(lost.bytes, 5);
-    let mut file = OpenOptions::new()
-        .append(true)
-        .open(fixture.at("log"))
-        .unwrap();
+    let file = OpenOptions::new().append(true).open(fixture.at("log"));
+    let mut file = file.unwrap();
     file.write_all(b" honest").unwrap();
     file.sync_all().unwrap();
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced honest");
+    fixture.lose_power();
+    assert_eq!(fixture.read("log"), b"synced honest");
 }
 
 // ---------------------------------------------------------------- mounts
@@ -438,8 +434,7 @@ fn mount_fails_without_a_fuse_device(sandbox: &Sandbox) {
     // The device can be opened but is not FUSE, so the mount call fails.
     let result = FuseDisks::mount(sandbox, paths.clone(), Directories::Journalled);
     assert!(matches!(result, Err(DiskError::Call { call: "mount", .. })));
-    let flags = MsFlags::empty();
-    mount(Some("tmpfs"), "/dev", Some("tmpfs"), flags, none).unwrap();
+    support::mount_tmpfs("/dev");
     let result = FuseDisks::mount(sandbox, paths, Directories::Journalled);
     let Err(DiskError::Fuse { source, .. }) = result else {
         panic!("expected DiskError::Fuse")
@@ -457,17 +452,15 @@ fn unload_copies_files_to_the_real_directory(sandbox: &Sandbox) {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap();
     assert!(!mounts.contains("ordeal"), "{mounts}");
     assert_eq!(fixture.names(), ["b", "d", "s"]);
-    assert_eq!(fs::read(fixture.at("d/a")).unwrap(), b"synced");
-    assert_eq!(fs::read(fixture.at("s")).unwrap(), b"not synced");
+    assert_eq!(fixture.read("d/a"), b"synced");
+    assert_eq!(fixture.read("s"), b"not synced");
 }
 
 /// Mounts a disk, prints `mounted`, and keeps writing to it until killed.
-fn mounts_and_waits(_: &[String]) {
+fn mounts_and_waits(args: &[String]) {
     let sandbox = &ordeal_nemesis::sandbox::enter().unwrap();
-    if !support::has_disks(sandbox) {
-        return;
-    }
-    let directory = PathBuf::from(std::env::var("ORDEAL_TEST_DIRECTORY").unwrap());
+    support::require_disks(sandbox);
+    let directory = PathBuf::from(&args[0]);
     let paths = BTreeMap::from([(N1, directory.clone())]);
     let _disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).unwrap();
     fs::write(directory.join("inside"), "seen by the sandbox only").unwrap();
@@ -484,25 +477,18 @@ fn mount_is_invisible_to_the_host() {
     let directory = tempfile::tempdir().unwrap();
     let before = fs::read_to_string("/proc/self/mounts").unwrap();
     let mut child = support::case("mounts_and_waits")
-        .env("ORDEAL_TEST_DIRECTORY", directory.path())
+        .arg(directory.path())
         .stdout(std::process::Stdio::piped())
         .spawn()
         .unwrap();
-    let mut prefix = [0; 8];
-    child
-        .stdout
-        .as_mut()
-        .unwrap()
-        .read_exact(&mut prefix)
-        .unwrap();
-    if &prefix == b"lacking:" {
-        let mut why = String::new();
-        let mut rest = child.stdout.take().unwrap();
-        rest.read_to_string(&mut why).unwrap();
+    let mut output = io::BufReader::new(child.stdout.take().unwrap());
+    let mut line = String::new();
+    output.read_line(&mut line).unwrap();
+    if let Some(why) = line.strip_prefix("lacking:") {
         child.wait().unwrap();
         return support::lacks("fuse", why.trim());
     }
-    assert_eq!(&prefix, b"mounted\n");
+    assert_eq!(line, "mounted\n");
     assert_eq!(
         fs::read_dir(directory.path()).unwrap().count(),
         0,

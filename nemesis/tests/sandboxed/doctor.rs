@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    io::{ErrorKind, Read},
+    io::ErrorKind,
     process::{Child, Stdio},
 };
 
@@ -55,12 +55,10 @@ fn probes_every_class_and_cleans_up(sandbox: &Sandbox) {
     let packet_row = rows.iter().find(|row| row.fault == FaultClass::Packet);
     assert_reports_each_effect(packet_row.unwrap());
     // The probes have left no network and no process behind.
-    let switch = Switch::create(sandbox, 3, &SwitchOptions::default()).unwrap();
+    let switch = support::switch(sandbox, 3);
     assert_eq!((switch.cuts(), switch.shapings()), (vec![], vec![]));
     support::eventually("only init and this process are left", || {
-        let pids = std::fs::read_dir("/proc").unwrap().flatten();
-        let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        pids.eq([1, 2])
+        support::pids() == [1, 2]
     });
     assert_eq!(examine(sandbox, &[].into()), []);
     if let Some(row) = without_disks {
@@ -85,12 +83,10 @@ fn print_unavailable(_: &[String]) {
 /// Concurrent probes must not share files, and must not mistake a slow machine for a missing
 /// feature.
 fn concurrent_probes_agree_on_a_busy_machine() {
-    let captured = |mut child: Child| {
-        let mut captured = String::new();
-        let mut output = child.stdout.take().unwrap();
-        output.read_to_string(&mut captured).unwrap();
-        assert!(child.wait().unwrap().success());
-        captured
+    let captured = |child: Child| {
+        let output = child.wait_with_output().unwrap();
+        assert!(output.status.success());
+        String::from_utf8(output.stdout).unwrap()
     };
     let start = || {
         let mut command = support::case("print_unavailable");
@@ -171,15 +167,7 @@ fn assert_reports_backoff(row: &Row) {
 }
 
 fn falls_back_to_packet_sockets_without_tun(sandbox: &Sandbox) {
-    let none = None::<&str>;
-    mount(
-        Some("tmpfs"),
-        "/dev/net",
-        Some("tmpfs"),
-        MsFlags::empty(),
-        none,
-    )
-    .unwrap();
+    support::mount_tmpfs("/dev/net");
     let rows = examine(sandbox, &[FaultClass::Kill, FaultClass::Packet].into());
     assert!(rows.iter().all(Row::is_available), "{rows:?}");
     let options = SwitchOptions {
@@ -194,9 +182,7 @@ fn falls_back_to_packet_sockets_without_tun(sandbox: &Sandbox) {
 }
 
 fn schedule(fault: &str) -> Schedule {
-    let text = format!("[[fault]]\nid = 1\nat_ms = 0\nfor_ms = 1\nfault = \"{fault}\"");
-    let mut table: toml::Table = text.parse().unwrap();
-    table.remove("fault").unwrap().try_into().unwrap()
+    support::run::schedule(&[&format!("0+1 {fault}")])
 }
 
 fn falls_back_to_seccomp_without_fuse(sandbox: &Sandbox) {

@@ -4,11 +4,10 @@
 mod tree;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fs,
     io::ErrorKind,
     net::TcpListener,
-    path::Path,
     sync::mpsc,
     time::{Duration, Instant},
 };
@@ -16,19 +15,15 @@ use std::{
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use ordeal_nemesis::{
     Node,
-    network::{Switch, SwitchOptions},
-    process::{
-        Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State, UnexpectedExit,
-    },
+    process::{Lifecycle, NodeCommand, ProcessError, SpawnOptions, State},
     sandbox::Sandbox,
 };
-use tempfile::TempDir;
 use tree::*;
 
 use crate::{
     cases,
     runner::Case,
-    support::{self, TIMEOUT},
+    support::{self, N1, TIMEOUT, case, exists, node_command, single::Single, thread_states},
 };
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -122,7 +117,7 @@ fn panics(_: &[String]) {
 }
 
 fn has_a_child(args: &[String]) {
-    let mut child = support::case("sleeps").spawn().unwrap();
+    let mut child = case("sleeps").spawn().unwrap();
     println!("child {}", child.id());
     sleeps(args);
     child.wait().unwrap();
@@ -138,10 +133,7 @@ fn has_detached_children(args: &[String]) {
         command
     };
     let mut child = shell("exec $PROGRAM --case works").spawn().unwrap();
-    let orphan = shell("$PROGRAM --case works & true")
-        .spawn()
-        .unwrap()
-        .wait();
+    let orphan = shell("$PROGRAM --case works & true").status();
     assert!(orphan.unwrap().success());
     sleeps(args);
     child.wait().unwrap();
@@ -158,19 +150,11 @@ fn prints_its_environment(args: &[String]) {
     println!("args {args:?}");
     println!("env {:?}", std::env::var("ORDEAL_TEST").unwrap());
     println!("cwd {}", std::env::current_dir().unwrap().display());
-    println!(
-        "mask {:?}",
-        SigSet::thread_get_mask()
-            .unwrap()
-            .iter()
-            .collect::<Vec<_>>()
-    );
+    let mask = SigSet::thread_get_mask().unwrap();
+    println!("mask {:?}", Vec::from_iter(&mask));
     let status = fs::read_to_string("/proc/self/status").unwrap();
-    let ignored = status
-        .lines()
-        .find_map(|line| line.strip_prefix("SigIgn:\t"))
-        .unwrap();
-    let ignored = u64::from_str_radix(ignored, 16).unwrap();
+    let (_, ignored) = status.split_once("SigIgn:\t").unwrap();
+    let ignored = u64::from_str_radix(ignored.lines().next().unwrap(), 16).unwrap();
     // Signals 32 and 33 are reserved by the C library and cannot be changed.
     let known = (1..=64).filter(|number| !(32..=33).contains(number));
     let ignored: Vec<u32> = known
@@ -182,181 +166,77 @@ fn prints_its_environment(args: &[String]) {
     sleeps(&[]);
 }
 
-// ---------------------------------------------------------------- one node
-
-const N1: Node = Node(1);
-
-struct Fixture {
-    processes: Processes,
-    exits: mpsc::Receiver<UnexpectedExit>,
-    directory: TempDir,
-    _switch: Switch,
-}
-
-impl Fixture {
-    fn new(sandbox: &Sandbox, program: &str) -> Self {
-        Self::with(sandbox, |directory| command(directory, program))
-    }
-
-    fn with(sandbox: &Sandbox, command: impl FnOnce(&Path) -> NodeCommand) -> Self {
-        Self::with_options(sandbox, &SpawnOptions::default(), command)
-    }
-
-    fn with_options(
-        sandbox: &Sandbox,
-        options: &SpawnOptions,
-        command: impl FnOnce(&Path) -> NodeCommand,
-    ) -> Self {
-        let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
-        let directory = tempfile::tempdir().unwrap();
-        let commands = BTreeMap::from([(N1, command(directory.path()))]);
-        let (sender, exits) = mpsc::channel();
-        let on_exit = move |exit| sender.send(exit).unwrap();
-        let processes = Processes::with_options(&switch, commands, on_exit, options);
-        Self {
-            processes,
-            exits,
-            directory,
-            _switch: switch,
-        }
-    }
-
-    /// Starts the node and waits until it prints `ready`.
-    fn start(&self) -> u32 {
-        let before = self.log().matches("ready").count();
-        let pid = self.processes.start(N1).unwrap();
-        support::eventually("ready", || self.log().matches("ready").count() > before);
-        pid
-    }
-
-    fn log(&self) -> String {
-        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
-    }
-
-    fn assert_no_deaths(&self) {
-        assert_eq!(self.exits.try_recv(), Err(mpsc::TryRecvError::Empty));
-    }
-}
-
-fn command(directory: &Path, program: &str) -> NodeCommand {
-    NodeCommand {
-        program: std::env::current_exe().unwrap(),
-        args: vec!["--case".into(), program.into()],
-        env: Vec::new(),
-        cwd: directory.to_owned(),
-        log: directory.join("log"),
-    }
-}
-
-/// Returns the state letters of a process's threads, independently of the code under test.
-fn thread_states(pid: u32) -> String {
-    let Ok(tasks) = fs::read_dir(format!("/proc/{pid}/task")) else {
-        return String::new();
-    };
-    // Skip threads that have exited since the listing.
-    let statuses =
-        tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join("status")).ok());
-    statuses
-        .map(|status| {
-            let line = status
-                .lines()
-                .find(|line| line.starts_with("State:"))
-                .unwrap();
-            line.trim_start_matches("State:")
-                .trim()
-                .chars()
-                .next()
-                .unwrap()
-        })
-        .collect()
-}
-
-fn exists(pid: u32) -> bool {
-    Path::new(&format!("/proc/{pid}")).exists()
-}
-
 // ---------------------------------------------------------------- tests
 
 fn kill_reaps_and_restart_gets_a_new_pid(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "sleeps");
-    let pid = fixture.start();
+    let node = Single::new(sandbox, &case("sleeps"));
+    let pid = node.start();
     assert!(exists(pid));
-    let killed = fixture.processes.kill(N1).unwrap();
+    let killed = node.processes.kill(N1).unwrap();
     assert_eq!(killed.pid, pid);
     assert!(!exists(pid), "the process was reaped");
-    assert_eq!(fixture.processes.state(N1), State::Ended { pid });
-    let again = fixture.start();
+    assert_eq!(node.processes.state(N1), State::Ended { pid });
+    let again = node.start();
     assert_ne!(again, pid);
-    assert_eq!(fixture.processes.state(N1), State::Running { pid: again });
-    assert_eq!(fixture.log(), "ready\nready\n", "the log is appended to");
-    fixture.assert_no_deaths();
+    assert_eq!(node.processes.state(N1), State::Running { pid: again });
+    assert_eq!(node.log(), "ready\nready\n", "the log is appended to");
+    node.assert_no_deaths();
 }
 
 fn pause_and_resume_affect_every_thread(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "has_threads");
-    let pid = fixture.start();
+    let node = Single::new(sandbox, &case("has_threads"));
+    let pid = node.start();
     support::eventually("five threads", || thread_states(pid).len() == 5);
     for _ in 0..20 {
-        let paused = fixture.processes.pause(N1).unwrap();
+        let paused = node.processes.pause(N1).unwrap();
         assert_eq!((paused.pid, paused.threads), (pid, 5));
         assert_eq!(thread_states(pid), "TTTTT");
-        assert_eq!(fixture.processes.state(N1), State::Paused { pid });
-        assert_eq!(fixture.processes.resume(N1).unwrap(), pid);
+        assert_eq!(node.processes.state(N1), State::Paused { pid });
+        assert_eq!(node.processes.resume(N1).unwrap(), pid);
         assert!(!thread_states(pid).contains('T'));
-        assert_eq!(fixture.processes.state(N1), State::Running { pid });
+        assert_eq!(node.processes.state(N1), State::Running { pid });
     }
-    fixture.assert_no_deaths();
+    node.assert_no_deaths();
 }
 
 fn paused_process_can_be_killed(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "sleeps");
-    let pid = fixture.start();
-    let _ = fixture.processes.pause(N1).unwrap();
-    assert_eq!(fixture.processes.kill(N1).unwrap().pid, pid);
+    let node = Single::new(sandbox, &case("sleeps"));
+    let pid = node.start();
+    node.processes.pause(N1).unwrap();
+    assert_eq!(node.processes.kill(N1).unwrap().pid, pid);
     assert!(!exists(pid));
-    fixture.start();
-    assert!(
-        matches!(fixture.processes.state(N1), State::Running { .. }),
-        "the new process is not paused"
-    );
-    fixture.assert_no_deaths();
+    let pid = node.start();
+    assert_eq!(node.processes.state(N1), State::Running { pid });
+    node.assert_no_deaths();
 }
 
 fn stop_allows_a_graceful_exit(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "exits_on_sigterm");
-    fixture.start();
-    let _ = fixture.processes.pause(N1).unwrap();
-    let status = fixture.processes.stop(N1, TIMEOUT).unwrap();
+    let node = Single::new(sandbox, &case("exits_on_sigterm"));
+    node.start();
+    node.processes.pause(N1).unwrap();
+    let status = node.processes.stop(N1, TIMEOUT).unwrap();
     assert!(status.success(), "{status}");
-    assert!(fixture.log().ends_with("goodbye\n"));
-    fixture.assert_no_deaths();
+    assert!(node.log().ends_with("goodbye\n"));
+    node.assert_no_deaths();
 }
 
 fn stop_kills_a_process_that_ignores_sigterm(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "ignores_sigterm");
-    let pid = fixture.start();
-    let began = Instant::now();
-    let status = fixture
-        .processes
-        .stop(N1, Duration::from_millis(100))
-        .unwrap();
+    let node = Single::new(sandbox, &case("ignores_sigterm"));
+    let pid = node.start();
+    let (began, timeout) = (Instant::now(), Duration::from_millis(100));
+    let status = node.processes.stop(N1, timeout).unwrap();
     assert_eq!(status.to_string(), "signal: 9 (SIGKILL)");
-    assert!(
-        began.elapsed() >= Duration::from_millis(100),
-        "SIGKILL is sent only after the timeout"
-    );
+    assert!(began.elapsed() >= timeout, "SIGKILL follows the timeout");
     assert!(!exists(pid));
-    fixture.assert_no_deaths();
+    node.assert_no_deaths();
 }
 
 fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "panics");
-    let pid = fixture.processes.start(N1).unwrap();
-    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
-    assert_eq!(
-        (exit.node, exit.pid, exit.status.as_str()),
-        (N1, pid, "exit status: 101")
-    );
+    let node = Single::new(sandbox, &case("panics"));
+    let pid = node.processes.start(N1).unwrap();
+    let exit = node.await_exit();
+    assert_eq!((exit.node, exit.pid), (N1, pid));
+    assert_eq!(exit.status, "exit status: 101");
     let tail = exit.log_tail.join("\n");
     assert!(
         tail.starts_with("about to fail") && tail.contains("the log is corrupt"),
@@ -368,104 +248,78 @@ fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
         "{panic}"
     );
     assert_eq!(exit.exit_message(), Some(panic));
-    assert_eq!(fixture.processes.state(N1), State::Died(exit));
+    assert_eq!(node.processes.state(N1), State::Died(exit));
 }
 
 fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "aborts_on_sigterm");
-    fixture.start();
-    let error = fixture.processes.stop(N1, TIMEOUT).unwrap_err();
+    let node = Single::new(sandbox, &case("aborts_on_sigterm"));
+    node.start();
+    let error = node.processes.stop(N1, TIMEOUT).unwrap_err();
     assert!(
         matches!(error, ProcessError::State { node: N1, .. }),
         "{error}"
     );
-    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
-    assert!(
-        exit.status.starts_with("signal: 6 (SIGABRT)"),
-        "{}",
-        exit.status
-    );
+    let status = node.await_exit().status;
+    assert!(status.starts_with("signal: 6 (SIGABRT)"), "{status}");
 }
 
 fn kill_includes_child_processes(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "has_a_child");
-    fixture.start();
+    let node = Single::new(sandbox, &case("has_a_child"));
+    node.start();
     // Wait until both the parent and the child have written to the log.
-    support::eventually("the child runs too", || {
-        fixture.log().matches("ready").count() == 2
-    });
-    let log = fixture.log();
-    let child = log.lines().find_map(|line| line.strip_prefix("child "));
-    let child = child.unwrap().parse().unwrap();
+    node.await_count("ready", 2);
+    let child = node.logged("child ")[0];
     assert!(exists(child));
-    let _ = fixture.processes.pause(N1).unwrap();
+    node.processes.pause(N1).unwrap();
     support::eventually("the child is stopped too", || thread_states(child) == "T");
-    let _ = fixture.processes.kill(N1).unwrap();
+    node.processes.kill(N1).unwrap();
     support::eventually("the child is gone too", || !exists(child));
 }
 
 fn faults_reach_detached_descendants(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "has_detached_children");
-    let first = fixture.start();
-    support::eventually("both workers run", || {
-        fixture.log().matches("worker ").count() == 2
-    });
-    let log = fixture.log();
-    let workers = log.lines().filter_map(|line| line.strip_prefix("worker "));
-    let workers: Vec<u32> = workers.map(|pid| pid.parse().unwrap()).collect();
-    let all_states = || {
-        [
-            thread_states(first),
-            thread_states(workers[0]),
-            thread_states(workers[1]),
-        ]
-    };
-    let paused = fixture.processes.pause(N1).unwrap();
+    let node = Single::new(sandbox, &case("has_detached_children"));
+    let first = node.start();
+    node.await_count("worker ", 2);
+    let workers = node.logged("worker ");
+    let all_states = || [first, workers[0], workers[1]].map(thread_states);
+    let paused = node.processes.pause(N1).unwrap();
     assert_eq!(all_states(), ["T", "T", "T"]);
     assert_eq!(
         (paused.pid, paused.processes, paused.threads),
         (first, 3, 3)
     );
-    fixture.processes.resume(N1).unwrap();
+    node.processes.resume(N1).unwrap();
     assert!(!all_states().concat().contains('T'), "all processes resume");
-    fixture.processes.slow(N1, 20).unwrap();
+    node.processes.slow(N1, 20).unwrap();
     support::eventually("all processes are stopped periodically", || {
         all_states() == ["T", "T", "T"]
     });
     support::eventually("stops are counted", || {
-        fixture
-            .processes
-            .slowed(N1)
-            .is_some_and(|slowed| slowed.stops > 2 && slowed.cpu_us > 0)
+        let slowed = node.processes.slowed(N1);
+        slowed.is_some_and(|slowed| slowed.stops > 2 && slowed.cpu_us > 0)
     });
-    let slowed = fixture.processes.hasten(N1).unwrap();
+    let slowed = node.processes.hasten(N1).unwrap();
     assert!(
         slowed.cpu_us > 0,
         "the workers' CPU time is counted: {slowed:?}"
     );
     assert!(!all_states().concat().contains('T'), "all processes resume");
-    let _ = fixture.processes.pause(N1).unwrap();
-    let _ = fixture.processes.kill(N1).unwrap();
+    node.processes.pause(N1).unwrap();
+    node.processes.kill(N1).unwrap();
     for pid in workers {
         support::eventually("the workers are gone too", || !exists(pid));
     }
-    fixture.assert_no_deaths();
+    node.assert_no_deaths();
 }
 
 fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
     // The node must not inherit the harness's blocked or ignored signals.
-    SigSet::all()
-        .thread_swap_mask(SigmaskHow::SIG_BLOCK)
-        .unwrap();
-    let fixture = Fixture::with(sandbox, |directory| {
-        let mut command = command(directory, "prints_its_environment");
-        command.args.push("--flag=1 2".into());
-        command.env.push(("ORDEAL_TEST".into(), "yes".into()));
-        command
-    });
-    fixture.start();
-    let output = fixture.log();
-    let cwd = format!("cwd {}", fixture.directory.path().display());
+    SigSet::all().thread_block().unwrap();
+    let mut command = case("prints_its_environment");
+    let node = Single::new(sandbox, command.arg("--flag=1 2").env("ORDEAL_TEST", "yes"));
+    let pid = node.start();
+    let output = node.log();
+    let cwd = format!("cwd {}", node.directory.path().display());
     for line in [
         "args [\"--flag=1 2\"]",
         "env \"yes\"",
@@ -481,14 +335,9 @@ fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
         );
     }
     // The node must not inherit the harness's namespaces, devices, pidfds or epoll descriptors.
-    let State::Running { pid } = fixture.processes.state(N1) else {
-        panic!("the node is not running")
-    };
     for entry in fs::read_dir(format!("/proc/{pid}/fd")).unwrap() {
-        let target = fs::read_link(entry.unwrap().path())
-            .unwrap()
-            .display()
-            .to_string();
+        let target = fs::read_link(entry.unwrap().path()).unwrap();
+        let target = target.to_string_lossy();
         for prefix in ["net:[", "/dev/net/tun", "anon_inode:"] {
             assert!(!target.starts_with(prefix), "the node holds {target}");
         }
@@ -497,13 +346,13 @@ fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
 
 fn start_error_names_the_missing_file(sandbox: &Sandbox) {
     let fails = |change: fn(&mut NodeCommand)| {
-        let fixture = Fixture::with(sandbox, |directory| {
-            let mut command = command(directory, "sleeps");
+        let node = Single::with(sandbox, &SpawnOptions::default(), |directory| {
+            let mut command = node_command(&case("sleeps"), directory, "log");
             change(&mut command);
             command
         });
-        let error = fixture.processes.start(N1).unwrap_err();
-        assert_eq!(fixture.processes.state(N1), State::Absent);
+        let error = node.processes.start(N1).unwrap_err();
+        assert_eq!(node.processes.state(N1), State::Absent);
         match error {
             ProcessError::Start {
                 node: N1,
@@ -522,36 +371,33 @@ fn start_error_names_the_missing_file(sandbox: &Sandbox) {
 }
 
 fn operations_in_the_wrong_state_are_rejected(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "sleeps");
+    let node = Single::new(sandbox, &case("sleeps"));
     let rejected = |result: Result<(), ProcessError>| match result {
         Err(ProcessError::State { node: N1, is, .. }) => is,
         other => panic!("{other:?}"),
     };
-    let kill = || rejected(fixture.processes.kill(N1).map(drop));
+    let kill = || rejected(node.processes.kill(N1).map(drop));
     let never_started = kill();
-    let pid = fixture.start().to_string();
-    let running = rejected(fixture.processes.start(N1).map(drop));
-    let not_paused = rejected(fixture.processes.resume(N1).map(drop));
-    let _ = fixture.processes.pause(N1).unwrap();
-    let paused = rejected(fixture.processes.pause(N1).map(drop));
-    let _ = fixture.processes.kill(N1).unwrap();
+    let pid = node.start().to_string();
+    let running = rejected(node.processes.start(N1).map(drop));
+    let not_paused = rejected(node.processes.resume(N1).map(drop));
+    node.processes.pause(N1).unwrap();
+    let paused = rejected(node.processes.pause(N1).map(drop));
+    node.processes.kill(N1).unwrap();
     let stopped = kill();
     assert!(running.contains(&pid) && stopped.contains(&pid));
     let states = BTreeSet::from([never_started, running, not_paused, paused, stopped]);
     assert_eq!(states.len(), 5, "each state has its own description");
-    let unknown = fixture.processes.start(Node(2));
+    let unknown = node.processes.start(Node(2));
     assert!(matches!(unknown, Err(ProcessError::NoSuchNode(Node(2)))));
 }
 
 fn dropping_the_processes_kills_them(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "sleeps");
-    let pid = fixture.start();
-    let Fixture {
-        processes, exits, ..
-    } = fixture;
-    drop(processes);
+    let node = Single::new(sandbox, &case("sleeps"));
+    let pid = node.start();
+    drop(node.processes);
     assert!(!exists(pid));
     // The watcher thread drops the channel without reporting an exit.
-    let last = exits.recv_timeout(TIMEOUT);
+    let last = node.exits.recv_timeout(TIMEOUT);
     assert_eq!(last, Err(mpsc::RecvTimeoutError::Disconnected));
 }

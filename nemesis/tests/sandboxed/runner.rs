@@ -4,9 +4,9 @@
 //! Most tests wait more than they compute, so [`TESTS_PER_CORE`] run at a time on each core, the
 //! longest first. `--test-threads` sets another number, and `--report-time` prints the durations.
 //!
-//! A test that needs a feature that this machine lacks calls [`lacks`] and is reported as ignored.
-//! `ORDEAL_REQUIRE` lists features whose absence is a failure instead, as in `fuse netem`. The
-//! value `all` requires every feature, and also requires each filter to match a test.
+//! A test that needs a feature that this machine lacks calls [`lacks`] or [`skip`], and is reported
+//! as ignored. `ORDEAL_REQUIRE` lists features whose absence is a failure instead, as in
+//! `fuse netem`. The value `all` requires every feature, and each filter to match a test.
 
 #[path = "runner/outcomes.rs"]
 pub(crate) mod outcomes;
@@ -187,16 +187,21 @@ pub(crate) fn lacks(feature: &str, description: impl std::fmt::Display) {
     IS_LACKING.store(true, Relaxed);
 }
 
-/// Returns true if `command` succeeds. Otherwise marks the test as ignored for lack of `feature`.
-pub(crate) fn can_run(feature: &str, command: &[&str]) -> bool {
-    let output = Command::new(command[0]).args(&command[1..]).output();
-    let why = match output {
-        Ok(output) if output.status.success() => return true,
+/// Ends the current test as ignored because this machine lacks `feature`. Nothing is dropped, so
+/// the test must not own a temporary directory yet.
+pub(crate) fn skip(feature: &str, description: impl std::fmt::Display) -> ! {
+    lacks(feature, description);
+    std::process::exit(IGNORED.into())
+}
+
+/// Skips the test for lack of `feature` unless `command` succeeds.
+pub(crate) fn require(feature: &str, command: &[&str]) {
+    let why = match Command::new(command[0]).args(&command[1..]).output() {
+        Ok(output) if output.status.success() => return,
         Ok(output) => String::from_utf8_lossy(&output.stderr).replace('\n', " "),
         Err(error) => error.to_string(),
     };
-    lacks(feature, format!("`{}` fails: {why}", command.join(" ")));
-    false
+    skip(feature, format!("`{}` fails: {why}", command.join(" ")))
 }
 
 /// Returns the reason why a test was ignored, given its `output`.

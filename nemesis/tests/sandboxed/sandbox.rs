@@ -7,15 +7,13 @@ use std::{
     collections::BTreeMap,
     fs,
     io::{BufRead, BufReader, Read, Write},
-    os::unix::process::CommandExt,
-    path::Path,
-    process::{Child, ChildStdout, Command, Stdio},
+    os::unix::process::{CommandExt, ExitStatusExt},
+    process::{Child, ChildStdout, Command, ExitStatus, Stdio},
     sync::atomic::{AtomicU32, Ordering::Relaxed},
     time::Duration,
 };
 
 use nix::{
-    mount::{MsFlags, mount},
     sys::{
         signal::{SigSet, SigmaskHow, Signal, kill, raise},
         termios::{LocalFlags, SetArg, tcgetattr, tcsetattr},
@@ -24,14 +22,18 @@ use nix::{
 };
 use ordeal_nemesis::{
     Node,
-    network::{Network, Switch, SwitchOptions},
-    process::{Lifecycle, NodeCommand, Processes},
+    network::{Switch, SwitchOptions},
+    process::{Lifecycle, Processes},
     sandbox::{self, Sandbox},
 };
 use remains::EnvMarker;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
-use crate::{cases, runner::Case, support};
+use crate::{
+    cases,
+    runner::Case,
+    support::{self, case, eventually, in_node, mount_tmpfs, node_command},
+};
 
 pub(crate) fn cases() -> Vec<Case> {
     cases![
@@ -69,36 +71,15 @@ pub(crate) fn cases() -> Vec<Case> {
 
 fn harness_is_pid_2_and_isolated(_: &Sandbox) {
     assert_eq!(std::process::id(), 2);
-    let names = fs::read_dir("/proc")
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name());
-    let pids = names.filter_map(|name| name.to_str().and_then(|name| name.parse::<u32>().ok()));
-    assert_eq!(pids.collect::<Vec<_>>(), [1, 2]);
+    assert_eq!(support::pids(), [1, 2]);
     let links = fs::read_to_string("/proc/net/dev").unwrap();
-    let names: Vec<_> = links
-        .lines()
-        .skip(2)
-        .map(|line| line.split(':').next().unwrap().trim())
-        .collect();
-    assert!(
-        !names.contains(&"eth0"),
-        "the host's interfaces are visible: {names:?}"
-    );
+    assert!(!links.contains("eth0:"), "the host is visible: {links}");
 }
 
 fn orphans_are_reaped(_: &Sandbox) {
-    let shell = Command::new("/bin/sh")
-        .args(["-c", "sleep 0.01 & echo $!"])
-        .output()
-        .unwrap();
-    let orphan: u32 = String::from_utf8(shell.stdout)
-        .unwrap()
-        .trim()
-        .parse()
-        .unwrap();
-    support::eventually("the orphan is reaped", || {
-        !Path::new(&format!("/proc/{orphan}")).exists()
-    });
+    let orphan = stdout_of(Command::new("/bin/sh").args(["-c", "sleep 0.01 & echo $!"]));
+    let orphan = orphan.parse().unwrap();
+    eventually("the orphan is reaped", || !support::exists(orphan));
 }
 
 // ---------------------------------------------------------------- exit codes
@@ -119,19 +100,13 @@ fn raises_sigkill(_: &[String]) {
 
 fn exit_code_is_forwarded() {
     for code in [0, 1, 3, 70, 255] {
-        let status = support::case("exits")
-            .arg(code.to_string())
-            .status()
-            .unwrap();
+        let status = case("exits").arg(code.to_string()).status().unwrap();
         assert_eq!(status.code(), Some(code));
     }
 }
 
 fn killed_harness_exits_with_128_plus_signal() {
-    assert_eq!(
-        support::case("raises_sigkill").status().unwrap().code(),
-        Some(137)
-    );
+    assert_eq!(case("raises_sigkill").status().unwrap().code(), Some(137));
 }
 
 // ---------------------------------------------------------------- signals
@@ -174,7 +149,7 @@ fn pid(child: &Child) -> Pid {
 }
 
 fn signals_are_forwarded_once_each() {
-    let (mut child, mut output) = start(&mut support::case("prints_signals"));
+    let (mut child, mut output) = start(&mut case("prints_signals"));
     assert_eq!(line(&mut output), "ready");
     for signal in [
         Signal::SIGINT,
@@ -197,15 +172,10 @@ fn signals_are_forwarded_once_each() {
 fn prints_signals_on_a_terminal(args: &[String]) {
     setsid().unwrap();
     // The first terminal that a session leader opens becomes its controlling terminal.
-    let terminal = fs::OpenOptions::new()
-        .read(true)
-        .write(true)
-        .open(&args[0])
-        .unwrap();
+    let terminal = fs::File::options().read(true).write(true).open(&args[0]);
+    let terminal = terminal.unwrap();
     let mut modes = tcgetattr(&terminal).unwrap();
-    modes
-        .local_flags
-        .insert(LocalFlags::TOSTOP | LocalFlags::ISIG);
+    modes.local_flags |= LocalFlags::TOSTOP | LocalFlags::ISIG;
     modes.local_flags.remove(LocalFlags::ECHO);
     tcsetattr(&terminal, SetArg::TCSANOW, &modes).unwrap();
     dup2_stdin(&terminal).unwrap();
@@ -218,7 +188,7 @@ fn prints_signals_on_a_terminal(args: &[String]) {
 fn terminal_signals_reach_the_harness_once() {
     let pty = nix::pty::openpty(None, None).unwrap();
     let path = ttyname(&pty.slave).unwrap();
-    let mut child = support::case("prints_signals_on_a_terminal")
+    let mut child = case("prints_signals_on_a_terminal")
         .arg(&path)
         .spawn()
         .unwrap();
@@ -282,14 +252,7 @@ fn enters_twice_with_no_limit_left(_: &[String]) {
 
 fn enters_where_proc_is_masked(_: &[String]) {
     let _sandbox = sandbox::enter().unwrap();
-    mount(
-        Some("mask"),
-        "/proc/sys",
-        Some("tmpfs"),
-        MsFlags::empty(),
-        None::<&str>,
-    )
-    .unwrap();
+    mount_tmpfs("/proc/sys");
     drop_sys_admin();
     println!("{:?}", sandbox::enter().unwrap_err());
 }
@@ -305,17 +268,12 @@ fn is_forbidden(output: &str) -> bool {
 }
 
 fn multithreaded_process_is_rejected() {
-    assert_eq!(
-        stdout_of(&mut support::case("starts_a_thread_first")),
-        "Threads(2)"
-    );
+    assert_eq!(stdout_of(&mut case("starts_a_thread_first")), "Threads(2)");
 }
 
 fn exhausted_namespace_limit_is_diagnosed() {
-    if !has_user_namespaces() {
-        return;
-    }
-    let output = stdout_of(&mut support::case("enters_twice_with_no_limit_left"));
+    require_user_namespaces();
+    let output = stdout_of(&mut case("enters_twice_with_no_limit_left"));
     assert!(
         is_forbidden(&output) && output.contains("user.max_user_namespaces"),
         "{output}"
@@ -323,10 +281,8 @@ fn exhausted_namespace_limit_is_diagnosed() {
 }
 
 fn masked_proc_is_diagnosed() {
-    if !has_user_namespaces() {
-        return;
-    }
-    let output = stdout_of(&mut support::case("enters_where_proc_is_masked"));
+    require_user_namespaces();
+    let output = stdout_of(&mut case("enters_where_proc_is_masked"));
     assert!(
         is_forbidden(&output) && output.contains("systempaths=unconfined"),
         "{output}"
@@ -347,14 +303,12 @@ fn unprivileged(name: &str) -> Command {
     command
 }
 
-/// Returns true if a user without privileges can enter a sandbox. Otherwise marks the test as
-/// ignored.
-fn has_user_namespaces() -> bool {
+/// Skips the test unless a user without privileges can enter a sandbox.
+fn require_user_namespaces() {
     let output = stdout_of(&mut unprivileged("prints_enter_result"));
     if is_forbidden(&output) {
-        support::lacks("user-namespaces", &output);
+        support::skip("user-namespaces", output);
     }
-    !is_forbidden(&output)
 }
 
 fn unprivileged_user_gets_a_sandbox_or_a_diagnosis() {
@@ -372,21 +326,10 @@ fn is_busy(_: &[String]) {
     let sandbox = sandbox::enter().unwrap();
     let signals: SigSet = [Signal::SIGUSR1].into_iter().collect();
     signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
-    mount(
-        Some("busy"),
-        "/mnt",
-        Some("tmpfs"),
-        MsFlags::empty(),
-        None::<&str>,
-    )
-    .unwrap();
+    mount_tmpfs("/mnt");
     for kind in ["pid", "mnt", "net", "uts", "ipc"] {
-        println!(
-            "{}",
-            fs::read_link(format!("/proc/self/ns/{kind}"))
-                .unwrap()
-                .display()
-        );
+        let namespace = fs::read_link(format!("/proc/self/ns/{kind}")).unwrap();
+        println!("{}", namespace.display());
     }
     let switch = match Switch::create(&sandbox, 3, &SwitchOptions::default()) {
         Ok(switch) => switch,
@@ -395,34 +338,19 @@ fn is_busy(_: &[String]) {
     let mut commands = BTreeMap::new();
     for node in Node::first(3) {
         let namespace = || fs::read_link("/proc/thread-self/ns/net").unwrap();
-        let namespace = switch
-            .namespace(node)
-            .spawn("read namespace", namespace)
-            .unwrap()
-            .join()
-            .unwrap();
-        println!("{}", namespace.display());
-        commands.insert(
-            node,
-            NodeCommand {
-                program: "/proc/self/exe".into(),
-                args: vec!["--case".into(), "blocks_signals".into()],
-                env: Vec::new(),
-                cwd: "/".into(),
-                log: format!("/mnt/{node}.log").into(),
-            },
-        );
+        println!("{}", in_node(&switch, node, namespace).display());
+        let mut command = Command::new("/proc/self/exe");
+        command.args(["--case", "blocks_signals"]);
+        let log = format!("{node}.log");
+        commands.insert(node, node_command(&command, "/mnt".as_ref(), &log));
     }
     let processes = Processes::new(&switch, commands, |exit| panic!("{exit:?}"));
     for node in Node::first(3) {
         processes.start(node).unwrap();
         let log = format!("/mnt/{node}.log");
-        support::eventually("the node and its child have started", || {
-            fs::read_to_string(&log)
-                .unwrap()
-                .matches("blocking")
-                .count()
-                == 2
+        eventually("the node and its child have started", || {
+            let log = fs::read_to_string(&log).unwrap();
+            log.matches("blocking").count() == 2
         });
     }
     println!("ready");
@@ -433,18 +361,12 @@ fn is_busy(_: &[String]) {
 
 /// Blocks all signals, and starts a child that does the same in its own session.
 fn blocks_signals(args: &[String]) {
-    SigSet::all()
-        .thread_swap_mask(SigmaskHow::SIG_BLOCK)
-        .unwrap();
+    SigSet::all().thread_block().unwrap();
     let mut child = None;
     if args.is_empty() {
         let mut again = Command::new("/proc/self/exe");
-        child = Some(
-            again
-                .args(["--case", "blocks_signals", "child"])
-                .spawn()
-                .unwrap(),
-        );
+        again.args(["--case", "blocks_signals", "child"]);
+        child = Some(again.spawn().unwrap());
     } else {
         setsid().unwrap();
     }
@@ -485,11 +407,9 @@ impl Busy {
             }
         }
         let holders = remains::holders(&namespaces);
+        let pins = holders.iter().filter_map(|path| fs::File::open(path).ok());
         let busy = Self {
-            _pins: holders
-                .iter()
-                .filter_map(|path| fs::File::open(path).ok())
-                .collect(),
+            _pins: pins.collect(),
             outer,
             marker,
             namespaces,
@@ -505,94 +425,80 @@ impl Busy {
         Ok(busy)
     }
 
-    /// Returns the pids of the outer, init and harness processes.
-    fn line(&self) -> [Pid; 3] {
+    /// Sends `signal` to `victim`, and asserts that nothing is left afterward. Returns the status
+    /// of the outer process.
+    fn end(mut self, signal: Signal, victim: Process) -> ExitStatus {
         let init = remains::only_child(self.outer.id());
-        let harness = remains::children(init).into_iter().min().unwrap();
-        [self.outer.id(), init, harness].map(|pid| Pid::from_raw(pid.try_into().unwrap()))
-    }
-
-    fn assert_nothing_is_left_after(mut self, signal: Signal, victim: usize) -> i32 {
-        let victim = self.line()[victim];
-        kill(victim, signal).unwrap();
+        let victim = match victim {
+            Process::Outer => self.outer.id(),
+            Process::Init => init,
+            Process::Harness => remains::children(init).into_iter().min().unwrap(),
+        };
+        kill(Pid::from_raw(victim.try_into().unwrap()), signal).unwrap();
         let left = || (self.marker.processes(), remains::holders(&self.namespaces));
         support::eventually_with(
             || format!("no process or namespace is left: {:?}", left()),
             || left() == (vec![], vec![]),
         );
         assert_eq!(remains::HostState::capture(), self.before);
-        let status = self.outer.wait().unwrap();
-        std::os::unix::process::ExitStatusExt::into_raw(status)
+        self.outer.wait().unwrap()
     }
 }
 
-const SIGKILLED: i32 = 9;
+#[derive(Clone, Copy)]
+enum Process {
+    Outer,
+    Init,
+    Harness,
+}
 
-fn exit_code(code: i32) -> i32 {
-    code << 8
+fn busy() -> Busy {
+    Busy::start(case("is_busy")).unwrap()
 }
 
 fn killing_outer_leaks_nothing() {
-    let busy = Busy::start(support::case("is_busy")).unwrap();
-    assert_eq!(
-        busy.assert_nothing_is_left_after(Signal::SIGKILL, 0),
-        SIGKILLED
-    );
+    let status = busy().end(Signal::SIGKILL, Process::Outer);
+    assert_eq!(status.signal(), Some(9));
 }
 
 fn killing_init_leaks_nothing() {
-    let busy = Busy::start(support::case("is_busy")).unwrap();
-    assert_eq!(
-        busy.assert_nothing_is_left_after(Signal::SIGKILL, 1),
-        exit_code(137)
-    );
+    assert_eq!(busy().end(Signal::SIGKILL, Process::Init).code(), Some(137));
 }
 
 fn killing_the_harness_leaks_nothing() {
-    let busy = Busy::start(support::case("is_busy")).unwrap();
-    assert_eq!(
-        busy.assert_nothing_is_left_after(Signal::SIGKILL, 2),
-        exit_code(137)
-    );
+    let status = busy().end(Signal::SIGKILL, Process::Harness);
+    assert_eq!(status.code(), Some(137));
 }
 
 fn abrupt_harness_exit_leaks_nothing() {
-    let busy = Busy::start(support::case("is_busy")).unwrap();
-    assert_eq!(
-        busy.assert_nothing_is_left_after(Signal::SIGUSR1, 2),
-        exit_code(5)
-    );
+    let status = busy().end(Signal::SIGUSR1, Process::Harness);
+    assert_eq!(status.code(), Some(5));
 }
 
 fn unprivileged_sandbox_leaks_nothing() {
-    if !has_user_namespaces() {
-        return;
-    }
-    match Busy::start(unprivileged("is_busy")) {
-        Ok(busy) => {
-            assert_eq!(
-                busy.assert_nothing_is_left_after(Signal::SIGKILL, 2),
-                exit_code(137)
-            );
-        }
+    require_user_namespaces();
+    let busy = match Busy::start(unprivileged("is_busy")) {
+        Ok(busy) => busy,
         // An unprivileged user may lack access to TUN devices.
-        Err(why) if why.starts_with("no switch: Tun ") => support::lacks("tun", why),
+        Err(why) if why.starts_with("no switch: Tun ") => support::skip("tun", why),
         Err(why) => panic!("{why}"),
-    }
+    };
+    let status = busy.end(Signal::SIGKILL, Process::Harness);
+    assert_eq!(status.code(), Some(137));
 }
 
 fn killing_outer_during_startup_leaks_nothing() {
     for round in 0..40 {
         let marker = EnvMarker::new(1000 + round);
         let mut outer = marker
-            .put_on(&mut support::case("is_busy"))
+            .put_on(&mut case("is_busy"))
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
         // The delays range from before the first instruction to after the setup.
         std::thread::sleep(Duration::from_micros(u64::from(round) * 700));
         outer.kill().unwrap();
-        support::eventually("no process is left", || marker.processes().is_empty());
+        eventually("no process is left", || marker.processes().is_empty());
         outer.wait().unwrap();
     }
 }

@@ -1,22 +1,37 @@
 //! The environments in which tests run, and waits for conditions.
 
+pub(crate) mod backend;
+pub(crate) mod cluster;
+pub(crate) mod connection;
 pub(crate) mod line;
 pub(crate) mod probes;
+pub(crate) mod run;
+pub(crate) mod single;
+pub(crate) mod sys;
 
 use std::{
+    fs,
+    path::Path,
     process::{Child, Command},
-    sync::Mutex,
     time::{Duration, Instant},
 };
 
+use nix::mount::{MsFlags, mount};
 use ordeal_nemesis::{
     Node,
     disk::{Directories, DiskError, FuseDisks},
-    injector::{FaultEvent, FaultPhase, Stop},
+    network::{Network, Switch, SwitchOptions},
+    process::NodeCommand,
     sandbox::{self, Sandbox, SandboxError},
 };
 
-pub(crate) use crate::runner::{case, lacking, lacks};
+pub(crate) use crate::runner::{case, lacking, lacks, require, skip};
+
+pub(crate) const N1: Node = Node(1);
+pub(crate) const N2: Node = Node(2);
+
+/// The port on which test nodes listen.
+pub(crate) const PORT: u16 = 9000;
 
 /// The limit of every wait for something that must happen. It only ends a hang.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,9 +69,8 @@ pub(crate) fn inside(test: impl FnOnce(&Sandbox)) {
 
 pub(crate) fn on_disks(test: fn(&Sandbox)) {
     inside(|sandbox| {
-        if has_disks(sandbox) {
-            test(sandbox);
-        }
+        require_disks(sandbox);
+        test(sandbox);
     });
 }
 
@@ -69,39 +83,87 @@ pub(crate) fn outside(test: fn()) {
     }
 }
 
-/// Returns true if a FUSE disk can be mounted. Otherwise marks the test as ignored.
-pub(crate) fn has_disks(sandbox: &Sandbox) -> bool {
+/// Skips the test unless a FUSE disk can be mounted.
+pub(crate) fn require_disks(sandbox: &Sandbox) {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let paths = [(Node(1), directory.path().to_owned())].into();
-    match FuseDisks::mount(sandbox, paths, Directories::Journalled) {
-        Ok(_) => true,
-        Err(error @ DiskError::Fuse { .. }) => {
-            lacks("fuse", error);
-            false
-        }
+    let paths = [(N1, directory.path().to_owned())].into();
+    let mounted = FuseDisks::mount(sandbox, paths, Directories::Journalled).map(drop);
+    drop(directory);
+    match mounted {
+        Ok(()) => {}
+        Err(error @ DiskError::Fuse { .. }) => skip("fuse", error),
         Err(error) => panic!("{error}"),
     }
 }
 
-/// Returns a sink for an injector that runs one long fault. It runs `body` while the fault is
-/// active and the injector waits, and then has the fault healed.
-///
-/// `phase` is `Installed`, or `Healing` for a fault that only `body` can confirm. In that case the
-/// injector never applies a stimulus, however long `body` takes to hit the fault.
-pub(crate) fn hold<'a>(
-    phase: FaultPhase,
-    stop: &'a Stop,
-    body: impl FnOnce() + Send + 'a,
-) -> impl Fn(&FaultEvent) + Sync + 'a {
-    let body = Mutex::new(Some(body));
-    move |event| {
-        if event.what == phase {
-            body.lock().unwrap().take().expect("there is one fault")();
-        }
-        if event.what == phase || phase == FaultPhase::Healing {
-            stop.request();
-        }
+pub(crate) fn switch(sandbox: &Sandbox, nodes: u16) -> Switch {
+    Switch::create(sandbox, nodes, &SwitchOptions::default()).unwrap()
+}
+
+/// Runs `work` in the network namespace of `node`, and returns its result.
+pub(crate) fn in_node<T: Send + 'static>(
+    network: &dyn Network,
+    node: Node,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let thread = network.namespace(node).spawn("in a node", work);
+    thread.unwrap().join().unwrap()
+}
+
+/// Converts `command` to that of a node that runs in `directory` and has its `log` there.
+pub(crate) fn node_command(command: &Command, directory: &Path, log: &str) -> NodeCommand {
+    let variables = command.get_envs();
+    let env = variables.map(|(name, value)| (name.into(), value.unwrap().into()));
+    NodeCommand {
+        program: command.get_program().into(),
+        args: command.get_args().map(Into::into).collect(),
+        env: env.collect(),
+        cwd: directory.to_owned(),
+        log: directory.join(log),
     }
+}
+
+/// Covers `path` with an empty file system.
+pub(crate) fn mount_tmpfs(path: &str) {
+    let tmpfs = Some("tmpfs");
+    mount(tmpfs, path, tmpfs, MsFlags::empty(), None::<&str>).unwrap();
+}
+
+/// Returns true if there is a process `pid`, even if it is a zombie.
+pub(crate) fn exists(pid: u32) -> bool {
+    fs::exists(format!("/proc/{pid}")).unwrap()
+}
+
+/// Returns the IDs of all processes in ascending order, including zombies.
+pub(crate) fn pids() -> Vec<u32> {
+    let entries = fs::read_dir("/proc").unwrap().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.collect()
+}
+
+/// Returns the state letters of a process's threads, independently of the code under test.
+pub(crate) fn thread_states(pid: u32) -> String {
+    let letter = |task: fs::DirEntry| {
+        let stat = fs::read_to_string(task.path().join("stat")).ok()?;
+        stat.rsplit_once(") ")?.1.chars().next()
+    };
+    // Skip a process or thread that has exited in the meantime.
+    let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
+    tasks.flatten().flatten().filter_map(letter).collect()
+}
+
+/// Returns a process's soft limit on its data in bytes, or `None` if it has none.
+pub(crate) fn data_limit(pid: u32) -> Option<u64> {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
+    let (_, values) = limits.split_once("Max data size").unwrap();
+    values.split_whitespace().next()?.parse().ok()
+}
+
+/// Returns the number of bits in which two equally long byte strings differ.
+pub(crate) fn flipped_bits(one: &[u8], other: &[u8]) -> u32 {
+    assert_eq!(one.len(), other.len());
+    let pairs = one.iter().zip(other);
+    pairs.map(|(a, b)| (a ^ b).count_ones()).sum()
 }
 
 /// Busy loops that run until this value is dropped.

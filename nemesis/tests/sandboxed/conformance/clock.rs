@@ -10,7 +10,6 @@
 )]
 
 use std::{
-    collections::BTreeMap,
     fs,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
@@ -22,19 +21,19 @@ use std::{
 use ordeal_nemesis::{
     Proof, Skew,
     clock::{ClockError, Clocks, VdsoClocks},
-    network::Network,
-    process::{Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State},
+    process::{Lifecycle, ProcessError, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
-use super::{
-    Measured, backend,
-    fixture::{Fixture, N1, N2},
-    probe::ProbeConnection,
-};
+use super::Measured;
 use crate::{
     measured_here,
-    support::{self, TIMEOUT},
+    support::{
+        self, N1, N2, TIMEOUT,
+        cluster::{Cluster, Setup},
+        connection::{Connection, dial, dial_again},
+        single::Single,
+    },
 };
 
 pub(crate) fn rows() -> Vec<Measured> {
@@ -65,6 +64,19 @@ pub(crate) fn rows() -> Vec<Measured> {
 
 const S: i64 = 1_000_000_000;
 
+/// Starts two probes with the clock backend.
+fn start(sandbox: &Sandbox) -> Cluster {
+    let setup = Setup {
+        has_clocks: true,
+        ..Setup::new("probe", 2)
+    };
+    setup.start(sandbox)
+}
+
+fn numbers(line: &str) -> Vec<i64> {
+    line.split(' ').map(|word| word.parse().unwrap()).collect()
+}
+
 fn now_ns() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     i64::try_from(since.as_nanos()).unwrap()
@@ -77,13 +89,8 @@ struct ClockSample {
     after: i64,
 }
 
-fn times(connection: &mut ProbeConnection) -> ClockSample {
-    let response = connection.must("wall");
-    let numbers: Vec<i64> = response
-        .split(' ')
-        .map(|word| word.parse().unwrap())
-        .collect();
-    let [before, wall, after] = <[i64; 3]>::try_from(numbers).unwrap();
+fn times(connection: &mut Connection) -> ClockSample {
+    let [before, wall, after] = numbers(&connection.must("wall")).try_into().unwrap();
     ClockSample {
         before,
         wall,
@@ -92,18 +99,18 @@ fn times(connection: &mut ProbeConnection) -> ClockSample {
 }
 
 /// Returns true if the probe's clock is exactly `ns` nanoseconds ahead.
-fn is_ahead(connection: &mut ProbeConnection, ns: i64) -> bool {
+fn is_ahead(connection: &mut Connection, ns: i64) -> bool {
     let before = now_ns();
     let reported = times(connection).wall - ns;
     (before..=now_ns()).contains(&reported)
 }
 
 pub(crate) fn applies_offset(sandbox: &Sandbox) {
-    let fixture = Fixture::with_clocks(sandbox);
-    let (mut connection, mut other) = (fixture.dial(N1), fixture.dial(N2));
+    let cluster = start(sandbox);
+    let (mut connection, mut other) = (dial(N1), dial(N2));
     assert!(is_ahead(&mut connection, 0));
-    let pid = connection.must("pid");
-    let proof = fixture.during("clock n1: +3600s", || {
+    let pid = connection.pid();
+    let proof = cluster.during("clock n1: +3600s", || {
         let (began, start) = (now_ns(), times(&mut connection));
         assert!(is_ahead(&mut connection, 3600 * S) && is_ahead(&mut other, 0));
         let end = times(&mut connection);
@@ -111,10 +118,10 @@ pub(crate) fn applies_offset(sandbox: &Sandbox) {
             end.after - start.before <= now_ns() - began,
             "the monotonic clock is unaffected"
         );
-        fixture.processes.kill(N1).unwrap();
-        fixture.processes.start(N1).unwrap();
-        let mut successor = fixture.dial_again(N1);
-        assert_ne!(successor.must("pid"), pid);
+        cluster.processes.kill(N1).unwrap();
+        cluster.processes.start(N1).unwrap();
+        let mut successor = dial_again(N1);
+        assert_ne!(successor.pid(), pid);
         assert!(is_ahead(&mut successor, 3600 * S));
     });
     let Proof::Clocks { nodes } = &proof else {
@@ -122,17 +129,17 @@ pub(crate) fn applies_offset(sandbox: &Sandbox) {
     };
     assert_eq!((nodes[0].node, nodes[0].ahead_ns), (N1, 3600 * S));
     assert_eq!(nodes[0].end_ns, Some(3600 * S), "{proof}");
-    assert!(is_ahead(&mut fixture.dial(N1), 0) && is_ahead(&mut other, 0));
+    assert!(is_ahead(&mut dial(N1), 0) && is_ahead(&mut other, 0));
     // A process started after the heal has the correct time.
-    fixture.processes.kill(N1).unwrap();
-    fixture.processes.start(N1).unwrap();
-    assert!(is_ahead(&mut fixture.dial_again(N1), 0));
+    cluster.processes.kill(N1).unwrap();
+    cluster.processes.start(N1).unwrap();
+    assert!(is_ahead(&mut dial_again(N1), 0));
 }
 
 pub(crate) fn applies_rate(sandbox: &Sandbox) {
-    let fixture = Fixture::with_clocks(sandbox);
-    let mut connection = fixture.dial(N1);
-    let proof = fixture.during("clock n1: rate 2", || {
+    let cluster = start(sandbox);
+    let mut connection = dial(N1);
+    let proof = cluster.during("clock n1: rate 2", || {
         let first = times(&mut connection);
         std::thread::sleep(Duration::from_millis(300));
         let last = times(&mut connection);
@@ -152,9 +159,9 @@ pub(crate) fn applies_rate(sandbox: &Sandbox) {
 }
 
 pub(crate) fn applies_strobe(sandbox: &Sandbox) {
-    let fixture = Fixture::with_clocks(sandbox);
-    let mut connection = fixture.dial(N1);
-    let _ = fixture.during("clock n1: strobe -5s every 40ms", || {
+    let cluster = start(sandbox);
+    let mut connection = dial(N1);
+    cluster.during("clock n1: strobe -5s every 40ms", || {
         let mut seen = [0; 2];
         while seen.iter().any(|count| *count < 20) {
             let before = now_ns();
@@ -174,31 +181,28 @@ pub(crate) fn applies_strobe(sandbox: &Sandbox) {
 }
 
 pub(crate) fn changes_apply_immediately(sandbox: &Sandbox) {
-    let fixture = Fixture::with_clocks(sandbox);
-    let mut connection = fixture.dial(N1);
-    let pid = connection.must("pid");
-    let _ = fixture.during("clock n1: +288s", || {
+    let cluster = start(sandbox);
+    let mut connection = dial(N1);
+    let pid = connection.pid();
+    cluster.during("clock n1: +288s", || {
         assert!(is_ahead(&mut connection, 288 * S));
     });
     assert!(is_ahead(&mut connection, 0));
-    let clocks = fixture.clocks.as_deref().unwrap();
+    let clocks = cluster.clocks.as_deref().unwrap();
     for ns in [1, -7 * S, 86_400 * S] {
         let reading = clocks.set(N1, Some(Skew::Offset { ns })).unwrap().unwrap();
-        assert_eq!(
-            (reading.pid.to_string(), reading.ahead_ns),
-            (pid.clone(), ns)
-        );
+        assert_eq!((reading.pid, reading.ahead_ns), (pid, ns));
         assert!(is_ahead(&mut connection, ns));
     }
-    fixture.processes.pause(N1).unwrap();
+    cluster.processes.pause(N1).unwrap();
     let minute = Skew::Offset { ns: 60 * S };
     clocks.set(N1, Some(minute)).unwrap();
-    fixture.processes.resume(N1).unwrap();
+    cluster.processes.resume(N1).unwrap();
     assert!(is_ahead(&mut connection, 60 * S));
     assert_eq!(clocks.wrong(), [N1]);
     clocks.set(N1, None).unwrap();
     assert!(is_ahead(&mut connection, 0) && clocks.wrong().is_empty());
-    assert_eq!(connection.must("pid"), pid);
+    assert_eq!(connection.pid(), pid);
 }
 
 /// A C program that prints the time from three functions every 5 ms.
@@ -225,8 +229,6 @@ int main(void) {
 pub(crate) fn affects_c_programs(sandbox: &Sandbox) {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("clock.c"), PROGRAM).unwrap();
-    let network = backend::network::<backend::Auto>(sandbox, 1);
-    let network = network.expect("the switch needs no external commands");
     for (name, flags) in [("dynamic", &[][..]), ("static", &["-static"][..])] {
         let mut compile = Command::new("cc");
         compile.current_dir(directory.path()).args(flags);
@@ -237,56 +239,35 @@ pub(crate) fn affects_c_programs(sandbox: &Sandbox) {
             support::lacks("cc", format!("`cc` cannot build a {name} executable"));
             continue;
         }
-        let log = directory.path().join(format!("{name}.log"));
-        let command = command(directory.path().join(name), &[], &log);
-        let (clocks, processes) = spawn_with_clocks(&*network, command);
-        processes.start(N1).unwrap();
+        let (clocks, node) = with_clocks(sandbox, &Command::new(directory.path().join(name)));
+        node.processes.start(N1).unwrap();
         for ahead_s in [0, -288, 288, 0] {
             let skew = Skew::Offset { ns: ahead_s * S };
             let skew = (ahead_s != 0).then_some(skew);
             clocks.set(N1, skew).unwrap();
-            assert_all_functions_ahead(&log, ahead_s);
+            assert_all_functions_ahead(&node, ahead_s);
         }
-    }
-}
-
-fn command(program: PathBuf, args: &[&str], log: &Path) -> NodeCommand {
-    NodeCommand {
-        program,
-        args: args.iter().map(Into::into).collect(),
-        env: Vec::new(),
-        cwd: "/".into(),
-        log: log.to_owned(),
+        node.assert_no_deaths();
     }
 }
 
 /// Prepares `command` as node n1, with the clock backend.
-fn spawn_with_clocks(network: &dyn Network, command: NodeCommand) -> (Arc<VdsoClocks>, Processes) {
+fn with_clocks(sandbox: &Sandbox, command: &Command) -> (Arc<VdsoClocks>, Single) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let options = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
-    let commands = BTreeMap::from([(N1, command)]);
-    let on_exit = |exit| panic!("unexpected exit: {exit:?}");
-    let processes = Processes::with_options(network, commands, on_exit, &options);
-    (clocks, processes)
+    (clocks, Single::with_options(sandbox, command, &options))
 }
 
 /// Checks the second line written from now on, because the first may predate the skew.
-fn assert_all_functions_ahead(log: &Path, ahead_s: i64) {
-    let lines = || fs::read_to_string(log).unwrap_or_default().lines().count();
+fn assert_all_functions_ahead(node: &Single, ahead_s: i64) {
+    let lines = || node.log().lines().count();
     let (before, seen) = (now_ns(), lines());
     support::eventually("the program prints the time", || lines() >= seen + 3);
-    let text = fs::read_to_string(log).unwrap();
+    let reported = numbers(node.log().lines().nth(seen + 1).unwrap());
     let after = now_ns();
-    let reported: Vec<i64> = text
-        .lines()
-        .nth(seen + 1)
-        .unwrap()
-        .split(' ')
-        .map(|word| word.parse().unwrap())
-        .collect();
     for (reported, unit) in reported.iter().zip([1, 1000, S]) {
         let true_ns = reported * unit - ahead_s * S;
         let range = before - unit + 1..=after;
@@ -313,42 +294,33 @@ pub(crate) fn affects_go_programs(sandbox: &Sandbox) {
     let Some(etcd) = etcd() else {
         return support::lacks("etcd", "not installed (Debian: `apt install etcd-server`)");
     };
-    let directory = tempfile::tempdir().unwrap();
-    let network = backend::network::<backend::Auto>(sandbox, 1);
-    let network = network.expect("the switch needs no external commands");
-    let (data, log) = (directory.path().join("data"), directory.path().join("log"));
-    let args = [
-        "--data-dir",
-        data.to_str().unwrap(),
+    let mut command = Command::new(etcd);
+    command.env("TZ", "UTC").args([
+        "--data-dir=data",
         "--logger=zap",
         "--log-outputs=stderr",
         "--heartbeat-interval=10",
         "--election-timeout=100",
         // Each corruption check writes a log line.
         "--experimental-corrupt-check-time=50ms",
-    ];
-    let mut command = command(etcd, &args, &log);
-    command.env.push(("TZ".into(), "UTC".into()));
-    let (clocks, processes) = spawn_with_clocks(&*network, command);
+    ]);
+    let (clocks, node) = with_clocks(sandbox, &command);
     let hour = Skew::Offset { ns: 3600 * S };
     clocks.set(N1, Some(hour)).unwrap();
     let began = now_ns();
-    processes.start(N1).unwrap();
-    let lines = || fs::read_to_string(&log).unwrap();
+    node.processes.start(N1).unwrap();
     // The last line that etcd logs during startup.
-    let started = "cluster version is updated";
-    support::eventually("etcd has started", || lines().contains(started));
-    assert_log_is_ahead(&lines(), 0, 3600, began);
+    node.await_count("cluster version is updated", 1);
+    assert_log_is_ahead(&node.log(), 0, 3600, began);
     let behind = Skew::Offset { ns: -288 * S };
     let changed = now_ns();
     clocks.set(N1, Some(behind)).unwrap();
-    let first = lines().lines().count();
-    support::eventually("etcd logs more lines", || {
-        lines().lines().count() > first + 2
-    });
-    processes.terminate(N1, TIMEOUT).unwrap();
+    let first = node.log().lines().count();
+    node.await_count("\n", first + 3);
+    node.processes.terminate(N1, TIMEOUT).unwrap();
+    node.assert_no_deaths();
     // Skip one line, which may have been timestamped before the change.
-    assert_log_is_ahead(&lines(), first + 1, -288, changed);
+    assert_log_is_ahead(&node.log(), first + 1, -288, changed);
 }
 
 /// Asserts that every timestamp in `log`, starting at line `from`, lies between `began` and now on
@@ -399,23 +371,14 @@ pub(crate) fn rejects_32_bit_executables(sandbox: &Sandbox) {
     if let Err(error) = Command::new(&program).status() {
         return support::lacks("ia32", format!("cannot run 32-bit executables: {error}"));
     }
-    let network = backend::network::<backend::Auto>(sandbox, 1);
-    let network = network.expect("the switch needs no external commands");
-    let log = directory.path().join("log");
-    let (clocks, processes) = spawn_with_clocks(&*network, command(program, &[], &log));
-    let error = processes.start(N1).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            ProcessError::Clock {
-                node: N1,
-                source: ClockError::Patch { .. }
-            }
-        ),
-        "{error}"
-    );
+    let (clocks, node) = with_clocks(sandbox, &Command::new(program));
+    let error = node.processes.start(N1).unwrap_err();
+    let ProcessError::Clock { node: N1, source } = error else {
+        panic!("{error}")
+    };
+    assert!(matches!(source, ClockError::Patch { .. }), "{source}");
     assert_eq!(clocks.read(N1).unwrap(), None);
-    assert!(matches!(processes.state(N1), State::Absent));
+    assert!(matches!(node.processes.state(N1), State::Absent));
     let task = fs::read_to_string("/proc/thread-self/children").unwrap();
     assert_eq!(task.trim(), "", "the process was killed and reaped");
 }

@@ -3,17 +3,22 @@
 use std::time::{Duration, Instant};
 
 use nix::libc::{EIO, ENOENT, ENOSPC};
-use ordeal_nemesis::{DiskFaultKind, Proof, disk::Disks, sandbox::Sandbox};
+use ordeal_nemesis::{DiskFaultKind, Proof, disk::Disks, injector::FaultPhase, sandbox::Sandbox};
 
 use super::{
     Measured,
-    backend::Auto,
-    fixture::{Fixture, N1, N2},
-    probe::{ProbeConnection, SECTOR},
+    probe::{SECTOR, on_disks},
 };
 use crate::{
     measured_here,
-    support::{TIMEOUT, eventually},
+    support::{
+        N1, N2, TIMEOUT,
+        backend::Backend,
+        cluster::Cluster,
+        connection::{Connection, dial, dial_again},
+        eventually, flipped_bits,
+        run::schedule,
+    },
 };
 
 pub(crate) fn rows() -> Vec<Measured> {
@@ -53,81 +58,73 @@ pub(crate) fn rows() -> Vec<Measured> {
 }
 
 /// Starts probes on simulated disks, and writes one synced file on n1.
-fn fixture(sandbox: &Sandbox) -> Option<(Fixture, ProbeConnection)> {
-    let fixture = Fixture::with_disks::<Auto>(sandbox)?;
-    let mut probe = fixture.dial(N1);
+fn start(sandbox: &Sandbox) -> (Cluster, Connection) {
+    let cluster = on_disks(sandbox, Backend::Auto);
+    let mut probe = dial(N1);
     synced(&mut probe, "log", "synced");
-    Some((fixture, probe))
+    (cluster, probe)
 }
 
-fn synced(probe: &mut ProbeConnection, name: &str, text: &str) {
+fn synced(probe: &mut Connection, name: &str, text: &str) {
     probe.must(&format!("append {name} {text}"));
     probe.must(&format!("sync {name}"));
 }
 
 /// Asserts that the disk of n1 works normally, and that synced data survives a power loss.
-fn assert_healthy(fixture: &Fixture) {
-    let mut probe = fixture.dial(N1);
+fn assert_healthy(cluster: &Cluster) {
+    let mut probe = dial(N1);
     probe.must("make directory");
     synced(&mut probe, "well", "synced");
-    let _ = fixture.during("power-loss n1", || {});
-    let mut probe = fixture.dial(N1);
+    cluster.during("power-loss n1", || {});
+    let mut probe = dial(N1);
     assert_eq!(probe.text("well"), "synced");
 }
 
 // Read faults take effect after a short delay, while the kernel invalidates its page cache.
 
 pub(crate) fn read_error(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
-    let _ = fixture.during("disk n1: read-error", || {
+    let (cluster, mut probe) = start(sandbox);
+    cluster.during("disk n1: read-error", || {
         eventually("a read fails", || {
             probe.request("read log").unwrap() == Err(EIO)
         });
         probe.must("append log -more");
         assert_eq!(probe.errno("read log"), EIO);
-        synced(&mut fixture.dial(N2), "log", "well");
-        assert_eq!(fixture.dial(N2).text("log"), "well");
+        synced(&mut dial(N2), "log", "well");
+        assert_eq!(dial(N2).text("log"), "well");
     });
     assert_eq!(probe.text("log"), "synced-more");
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn write_error(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
-    let _ = fixture.during("disk n1: write-error", || {
+    let (cluster, mut probe) = start(sandbox);
+    cluster.during("disk n1: write-error", || {
         assert_eq!(probe.errno("append log -more"), EIO);
         assert_eq!(probe.text("log"), "synced");
     });
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -later");
     assert_eq!(probe.text("log"), "synced-later");
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn fsync_error(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
-    let _ = fixture.during("disk n1: fsync-error", || {
+    let (cluster, mut probe) = start(sandbox);
+    cluster.during("disk n1: fsync-error", || {
         probe.must("append log -lost");
         assert_eq!(probe.errno("sync log"), EIO);
     });
     probe.must("sync log");
-    let _ = fixture.during("power-loss n1", || {});
-    assert_eq!(fixture.dial(N1).text("log"), "synced\0\0\0\0\0");
-    assert_healthy(&fixture);
+    cluster.during("power-loss n1", || {});
+    assert_eq!(dial(N1).text("log"), "synced\0\0\0\0\0");
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn full(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
+    let (cluster, mut probe) = start(sandbox);
     probe.must("over block 2 a");
-    let _ = fixture.during("disk n1: full", || {
+    cluster.during("disk n1: full", || {
         for request in ["append log -more", "append new file", "make other"] {
             assert_eq!(probe.errno(request), ENOSPC, "{request}");
         }
@@ -137,19 +134,15 @@ pub(crate) fn full(sandbox: &Sandbox) {
     assert_eq!(probe.bytes("block"), vec![b'b'; 2 * SECTOR]);
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -more");
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn full_after(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
-    let proof = fixture.during("disk n1: full after 1kb", || {
+    let (cluster, mut probe) = start(sandbox);
+    let proof = cluster.during("disk n1: full after 1kb", || {
         probe.must(&format!("append log {}", "-".repeat(1000)));
-        assert_eq!(
-            probe.errno(&format!("append log {}", "+".repeat(100))),
-            ENOSPC
-        );
+        let too_long = format!("append log {}", "+".repeat(100));
+        assert_eq!(probe.errno(&too_long), ENOSPC);
         let expected = ["synced", &"-".repeat(1000), &"+".repeat(24)].concat();
         assert_eq!(probe.text("log"), expected);
         for request in ["append log x", "append new file", "make other"] {
@@ -162,14 +155,12 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
     // The short write, the retry of its remainder, and the three later requests.
     assert_eq!(nodes[0].requests, 5, "{proof}");
     probe.must("append log x");
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     const SLOWER: Duration = Duration::from_millis(50);
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
+    let (cluster, mut probe) = start(sandbox);
     let mut fastest_of_ten = || {
         let sync = |_| {
             probe.must("append log x");
@@ -179,136 +170,112 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
         };
         (0..10).map(sync).min().unwrap()
     };
-    let _ = fixture.during("disk n1: slow-fsync 50ms", || {
+    cluster.during("disk n1: slow-fsync 50ms", || {
         assert!(fastest_of_ten() >= SLOWER);
     });
-    let disks = fixture.disks.as_ref().unwrap();
-    let id = disks
-        .install(N1, DiskFaultKind::SlowFsync(10 * TIMEOUT))
-        .unwrap();
+    let disks = cluster.disks.as_ref().unwrap();
+    let slowest = DiskFaultKind::SlowFsync(10 * TIMEOUT);
+    let id = disks.install(N1, slowest).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| synced(&mut probe, "log", "x"));
         eventually("the call is delayed", || disks.met(id).unwrap() == 1);
         disks.heal(id).unwrap();
     });
     synced(&mut probe, "log", "x");
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn lying_fsync(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
-    let _ = fixture.during("disk n1: lying-fsync", || {
+    let (cluster, mut probe) = start(sandbox);
+    cluster.during("disk n1: lying-fsync", || {
         synced(&mut probe, "log", "-lied");
     });
     assert_eq!(probe.text("log"), "synced-lied");
-    let _ = fixture.during("power-loss n1", || {});
-    assert_eq!(fixture.dial(N1).text("log"), "synced");
-    assert_healthy(&fixture);
+    cluster.during("power-loss n1", || {});
+    assert_eq!(dial(N1).text("log"), "synced");
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn lying_write(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
-    let _ = fixture.during("disk n1: lying-write", || {
+    let (cluster, mut probe) = start(sandbox);
+    cluster.during("disk n1: lying-write", || {
         synced(&mut probe, "log", "-lied");
     });
     synced(&mut probe, "log", "-later");
     assert_eq!(probe.text("log"), "synced-lied-later");
-    let _ = fixture.during("power-loss n1", || {});
-    assert_eq!(fixture.dial(N1).text("log"), "synced\0\0\0\0\0-later");
-    assert_healthy(&fixture);
+    cluster.during("power-loss n1", || {});
+    assert_eq!(dial(N1).text("log"), "synced\0\0\0\0\0-later");
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn read_flip(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
+    let (cluster, mut probe) = start(sandbox);
     let right = probe.bytes("log");
-    let _ = fixture.during("disk n1: read-flip", || {
+    cluster.during("disk n1: read-flip", || {
         let mut wrong = Vec::new();
         eventually("a read is corrupted", || {
             wrong = probe.bytes("log");
             wrong != right
         });
-        assert_eq!(wrong.len(), right.len());
-        let bits = wrong.iter().zip(&right).map(|(a, b)| (a ^ b).count_ones());
-        assert_eq!(bits.sum::<u32>(), 1);
-        assert_eq!(
-            fixture.dial(N2).must("names"),
-            "",
-            "n2's disk is unaffected"
-        );
+        assert_eq!(flipped_bits(&wrong, &right), 1);
+        assert_eq!(dial(N2).must("names"), "", "n2's disk is unaffected");
     });
     assert_eq!(probe.bytes("log"), right);
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn bit_flip(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
+    let (cluster, mut probe) = start(sandbox);
     synced(&mut probe, "other", &"x".repeat(5000));
-    let read = |probe: &mut ProbeConnection| [probe.bytes("log"), probe.bytes("other")].concat();
+    let read = |probe: &mut Connection| [probe.bytes("log"), probe.bytes("other")].concat();
     let before = read(&mut probe);
     let mut flipped = Vec::new();
-    let _ = fixture.during("damage n1: bit-flip 3", || {
-        flipped = read(&mut fixture.dial_again(N1));
+    cluster.during("damage n1: bit-flip 3", || {
+        flipped = read(&mut dial_again(N1));
     });
-    assert_eq!(flipped.len(), before.len());
-    let bits = flipped
-        .iter()
-        .zip(&before)
-        .map(|(a, b)| (a ^ b).count_ones());
-    assert_eq!(bits.sum::<u32>(), 3);
+    assert_eq!(flipped_bits(&flipped, &before), 3);
     // Healing only restarts the node. Damage that it tolerates is not reverted.
-    assert_eq!(read(&mut fixture.dial(N1)), flipped);
-    assert_healthy(&fixture);
+    assert_eq!(read(&mut dial(N1)), flipped);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn truncate(sandbox: &Sandbox) {
-    let Some((fixture, mut probe)) = fixture(sandbox) else {
-        return;
-    };
+    let (cluster, mut probe) = start(sandbox);
     let whole: String = ('a'..='z').cycle().take(9000).collect();
     synced(&mut probe, "log", &whole);
     let whole = "synced".to_owned() + &whole;
-    let _ = fixture.during("damage n1: truncate", || {
-        let cut = fixture.dial_again(N1).text("log");
-        assert!(
-            (1..=4096).contains(&(whole.len() - cut.len())),
-            "{}",
-            cut.len()
-        );
+    cluster.during("damage n1: truncate", || {
+        let cut = dial_again(N1).text("log");
+        let lost = whole.len() - cut.len();
+        assert!((1..=4096).contains(&lost), "{lost}");
         assert!(whole.starts_with(&cut));
     });
-    assert_healthy(&fixture);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn restore(sandbox: &Sandbox) {
-    let Some((fixture, probe)) = fixture(sandbox) else {
-        return;
-    };
-    drop(probe);
-    let newer = || synced(&mut fixture.dial(N1), "log", "-newer");
-    let _ = fixture.during_after("damage n1: restore", &newer, || {
-        assert_eq!(fixture.dial_again(N1).text("log"), "synced");
+    let (cluster, _) = start(sandbox);
+    let run = cluster.run();
+    let report = run.inject(&schedule(&["0+* damage n1: restore"]), |event| {
+        if event.what == FaultPhase::Injecting {
+            synced(&mut dial(N1), "log", "-newer");
+        } else if event.what == FaultPhase::Installed {
+            assert_eq!(dial_again(N1).text("log"), "synced");
+            run.stop.request();
+        }
     });
-    assert_healthy(&fixture);
+    cluster.proof(&report);
+    assert_healthy(&cluster);
 }
 
 pub(crate) fn wipe(sandbox: &Sandbox) {
-    let Some((fixture, _)) = fixture(sandbox) else {
-        return;
-    };
-    let _ = fixture.during("damage n1: wipe", || {
-        let mut probe = fixture.dial_again(N1);
+    let (cluster, _) = start(sandbox);
+    cluster.during("damage n1: wipe", || {
+        let mut probe = dial_again(N1);
         assert_eq!(probe.must("names"), "");
         assert_eq!(probe.errno("read log"), ENOENT);
         synced(&mut probe, "log", "fresh");
     });
-    assert_eq!(fixture.dial(N1).text("log"), "fresh");
-    assert_healthy(&fixture);
+    assert_eq!(dial(N1).text("log"), "fresh");
+    assert_healthy(&cluster);
 }

@@ -1,7 +1,6 @@
 //! Faults of the seccomp backend, as observed by a process that reads, writes and syncs.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
     fs::{self, File, OpenOptions},
     io::{self, Read, Seek, SeekFrom, Write},
     os::unix::fs::{FileExt, OpenOptionsExt, symlink},
@@ -11,18 +10,15 @@ use std::{
 };
 
 use ordeal_nemesis::{
-    Damage, DiskFaultKind, Keep, Node, Skew,
+    Damage, DiskFaultKind, Keep, Skew,
     clock::{Clocks, VdsoClocks},
-    disk::{DiskError, Disks, SeccompDisks},
-    network::{Switch, SwitchOptions},
-    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
+    disk::{DiskError, DiskFaultId, Disks, SeccompDisks},
+    process::{Lifecycle, SpawnOptions, State},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
 
-use crate::support::{TIMEOUT, case, eventually};
-
-const N1: Node = Node(1);
+use crate::support::{N1, TIMEOUT, case, eventually, node_command, single::Single, sys};
 
 // ---------------------------------------------------------------- the program
 
@@ -66,11 +62,8 @@ fn now_ms() -> u64 {
 fn perform(operation: &str, path: &Path) -> io::Result<()> {
     let opened = |flags: i32| {
         let mut options = OpenOptions::new();
-        options
-            .read(true)
-            .write(true)
-            .custom_flags(flags)
-            .open(path)
+        options.read(true).write(true).custom_flags(flags);
+        options.open(path)
     };
     let mut file = opened(0)?;
     let source = || File::open("source");
@@ -82,10 +75,7 @@ fn perform(operation: &str, path: &Path) -> io::Result<()> {
         "write" => file.write_all(b"over"),
         "pwrite" => file.write_all_at(b"over", 0),
         "grow" => file.write_all_at(b"more", 1 << 16),
-        "append" => OpenOptions::new()
-            .append(true)
-            .open(path)?
-            .write_all(b"more"),
+        "append" => opened(libc::O_APPEND)?.write_all(b"more"),
         "fsync" => file.sync_all(),
         "fdatasync" => file.sync_data(),
         "longer" => file.set_len(1 << 17),
@@ -105,7 +95,7 @@ fn perform(operation: &str, path: &Path) -> io::Result<()> {
         "O_DSYNC" => opened(libc::O_DSYNC)?.write_all(b"over"),
         "O_SYNC" => opened(libc::O_SYNC)?.write_all_at(b"over", 0),
         "RWF_DSYNC" => sys::write_and_sync(&file, b"over"),
-        "msync" => sys::map_and_sync(&file),
+        "msync" => sys::map_and_sync(&file, b"o"),
         "syncfs" => sys::sync_file_system(&file),
         "sync" => {
             nix::unistd::sync();
@@ -116,68 +106,8 @@ fn perform(operation: &str, path: &Path) -> io::Result<()> {
     }
 }
 
-/// System calls that the standard library does not expose.
-#[allow(unsafe_code, reason = "no safe wrapper makes these calls")]
-mod sys {
-    use std::{fs::File, io, os::fd::AsRawFd};
-
-    fn check(result: i64) -> io::Result<()> {
-        match result {
-            ..0 => Err(io::Error::last_os_error()),
-            _ => Ok(()),
-        }
-    }
-
-    pub(super) fn send(from: &File, to: &File) -> io::Result<()> {
-        let (from, to) = (from.as_raw_fd(), to.as_raw_fd());
-        // SAFETY: both descriptors are open, and the offset pointer is null.
-        check(unsafe { libc::sendfile(to, from, std::ptr::null_mut(), 4) } as i64)
-    }
-
-    pub(super) fn copy(from: &File, to: &File, mut at: i64) -> io::Result<()> {
-        let (from, to, null) = (from.as_raw_fd(), to.as_raw_fd(), std::ptr::null_mut());
-        // SAFETY: both descriptors are open, and the only non-null pointer refers to a live local.
-        check(unsafe { libc::copy_file_range(from, null, to, &raw mut at, 4, 0) } as i64)
-    }
-
-    pub(super) fn write_and_sync(file: &File, bytes: &'static [u8]) -> io::Result<()> {
-        let piece = libc::iovec {
-            iov_base: bytes.as_ptr().cast_mut().cast(),
-            iov_len: bytes.len(),
-        };
-        // SAFETY: the single buffer is static and is only read.
-        check(
-            unsafe { libc::pwritev2(file.as_raw_fd(), &raw const piece, 1, 0, libc::RWF_DSYNC) }
-                as i64,
-        )
-    }
-
-    pub(super) fn sync_file_system(file: &File) -> io::Result<()> {
-        // SAFETY: the descriptor is open.
-        check(unsafe { libc::syncfs(file.as_raw_fd()) }.into())
-    }
-
-    /// Modifies the first byte of `file` through a memory mapping, and syncs the mapping.
-    pub(super) fn map_and_sync(file: &File) -> io::Result<()> {
-        let (protection, length) = (libc::PROT_READ | libc::PROT_WRITE, 4096);
-        let null = std::ptr::null_mut();
-        // SAFETY: the mapping is new and the file contains the byte that is written. Nothing else
-        // uses the mapping, and it is unmapped before returning.
-        unsafe {
-            let fd = file.as_raw_fd();
-            let map = libc::mmap(null, length, protection, libc::MAP_SHARED, fd, 0);
-            assert_ne!(map, libc::MAP_FAILED);
-            map.cast::<u8>().write_volatile(b'o');
-            let synced = check(libc::msync(map, length, libc::MS_SYNC).into());
-            assert_eq!(libc::munmap(map, length), 0);
-            synced
-        }
-    }
-}
-
 struct Fixture {
-    _switch: Switch,
-    processes: Processes,
+    node: Single,
     disks: Arc<SeccompDisks>,
     directory: TempDir,
 }
@@ -192,7 +122,6 @@ impl Fixture {
         faults: &[DiskFaultKind],
         clocks: Option<Arc<VdsoClocks>>,
     ) -> Self {
-        let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
         // On a disk, `syncfs` would wait for the writes of every other program.
         let directory = tempfile::tempdir_in("/dev/shm").unwrap();
         for pipe in ["requests", "responses"] {
@@ -205,31 +134,31 @@ impl Fixture {
         for file in ["data/file", "beside/file", "source"] {
             fs::write(directory.path().join(file), "file").unwrap();
         }
-        let program = case("syscall_server");
-        let command = NodeCommand {
-            program: program.get_program().into(),
-            args: program.get_args().map(ToOwned::to_owned).collect(),
-            env: Vec::new(),
-            cwd: directory.path().to_owned(),
-            log: directory.path().join("log"),
-        };
-        let paths = BTreeMap::from([(N1, directory.path().join("data"))]);
-        let faults: BTreeSet<DiskFaultKind> = faults.iter().copied().collect();
+        let paths = [(N1, directory.path().join("data"))].into();
+        let faults = faults.iter().copied().collect();
         let disks = Arc::new(SeccompDisks::new(paths, &faults).unwrap());
         let filter = Arc::clone(&disks);
         let options = SpawnOptions {
             prepare: Some(Arc::new(move |node, command| filter.filter(node, command))),
             clocks,
         };
-        let commands = BTreeMap::from([(N1, command)]);
-        let processes = Processes::with_options(&switch, commands, |_| {}, &options);
-        processes.start(N1).unwrap();
+        let command = node_command(&case("syscall_server"), directory.path(), "log");
+        let node = Single::with(sandbox, &options, |_| command);
+        node.processes.start(N1).unwrap();
         Self {
-            _switch: switch,
-            processes,
+            node,
             disks,
             directory,
         }
+    }
+
+    fn install(&self, kind: DiskFaultKind) -> DiskFaultId {
+        self.disks.install(N1, kind).unwrap()
+    }
+
+    fn restart(&self) {
+        self.node.processes.kill(N1).unwrap();
+        self.node.processes.start(N1).unwrap();
     }
 
     /// Performs `operation` on `file`. Returns the errno, or 0, and the elapsed milliseconds.
@@ -241,39 +170,40 @@ impl Fixture {
         (number.parse().unwrap(), ms.parse().unwrap())
     }
 
+    /// Performs `operation` in the data directory. Returns the errno, or 0.
+    fn errno(&self, operation: &str) -> i32 {
+        self.operation(operation, "data/file").0
+    }
+
     /// Asserts that while `kind` is active, the operations in `fail` fail with errno `number`
     /// and are counted, and those in `others` succeed. After the heal, all must succeed.
     fn fails(&self, kind: DiskFaultKind, number: i32, fail: &[&str], others: &[&str]) {
-        let id = self.disks.install(N1, kind).unwrap();
-        for operation in fail {
-            assert_eq!(
-                self.operation(operation, "data/file").0,
-                number,
-                "{operation}"
-            );
-            assert_eq!(
-                self.operation(operation, "beside/file").0,
-                0,
-                "{operation} outside the data directory"
-            );
-        }
-        for operation in others {
-            assert_eq!(self.operation(operation, "data/file").0, 0, "{operation}");
-        }
+        let id = self.install(kind);
+        self.assert_outcomes(number, fail, others);
         assert_eq!(self.disks.met(id).unwrap(), fail.len() as u64);
         assert_eq!(self.disks.heal(id).unwrap(), fail.len() as u64);
         assert_eq!(self.disks.ailments(), []);
         for operation in fail.iter().chain(others) {
-            assert_eq!(
-                self.operation(operation, "data/file").0,
-                0,
-                "{operation} after the heal"
-            );
+            assert_eq!(self.errno(operation), 0, "{operation} after the heal");
+        }
+    }
+
+    /// Asserts that the operations in `fail` fail with errno `number`, but only in the data
+    /// directory, and that those in `others` succeed.
+    fn assert_outcomes(&self, number: i32, fail: &[&str], others: &[&str]) {
+        for operation in fail {
+            assert_eq!(self.errno(operation), number, "{operation}");
+            let (beside, _) = self.operation(operation, "beside/file");
+            assert_eq!(beside, 0, "{operation} outside the data directory");
+        }
+        for operation in others {
+            assert_eq!(self.errno(operation), 0, "{operation}");
         }
     }
 }
 
 const IO: [&str; 4] = ["read", "pread", "write", "pwrite"];
+const IN_PLACE: [&str; 4] = ["copy in place", "send in place", "write", "pwrite"];
 const SYNC: [&str; 7] = [
     "fsync",
     "fdatasync",
@@ -286,29 +216,14 @@ const SYNC: [&str; 7] = [
 
 pub(crate) fn read_error(sandbox: &Sandbox) {
     let fixture = Fixture::start(sandbox, &[DiskFaultKind::ReadError]);
-    fixture.fails(
-        DiskFaultKind::ReadError,
-        libc::EIO,
-        &IO[..2],
-        &["write", "fsync"],
-    );
+    let others = ["write", "fsync"];
+    fixture.fails(DiskFaultKind::ReadError, libc::EIO, &IO[..2], &others);
 }
 
 pub(crate) fn write_error(sandbox: &Sandbox) {
     let fixture = Fixture::start(sandbox, &[DiskFaultKind::WriteError]);
-    let fail = [
-        "copy in place",
-        "send in place",
-        "write",
-        "pwrite",
-        "append",
-    ];
-    fixture.fails(
-        DiskFaultKind::WriteError,
-        libc::EIO,
-        &fail,
-        &["read", "fsync"],
-    );
+    let (fail, others) = ([&IN_PLACE[..], &["append"]].concat(), ["read", "fsync"]);
+    fixture.fails(DiskFaultKind::WriteError, libc::EIO, &fail, &others);
     let data = fs::read_to_string(fixture.directory.path().join("data/file")).unwrap();
     assert!(data.starts_with("over"), "{data}");
 }
@@ -320,7 +235,7 @@ pub(crate) fn fsync_error(sandbox: &Sandbox) {
 
 pub(crate) fn full(sandbox: &Sandbox) {
     let fixture = Fixture::start(sandbox, &[DiskFaultKind::Full]);
-    let id = fixture.disks.install(N1, DiskFaultKind::Full).unwrap();
+    let id = fixture.install(DiskFaultKind::Full);
     const GROW: [&str; 10] = [
         "append",
         "grow",
@@ -333,52 +248,23 @@ pub(crate) fn full(sandbox: &Sandbox) {
         "link",
         "name",
     ];
-    for operation in GROW {
-        assert_eq!(
-            fixture.operation(operation, "data/file").0,
-            libc::ENOSPC,
-            "{operation}"
-        );
-        assert_eq!(
-            fixture.operation(operation, "beside/file").0,
-            0,
-            "{operation} outside the data directory"
-        );
-    }
-    for operation in [
-        "write",
-        "pwrite",
-        "copy in place",
-        "send in place",
-        "shorter",
-        "fsync",
-    ] {
-        assert_eq!(
-            fixture.operation(operation, "data/file").0,
-            0,
-            "{operation}"
-        );
-    }
-    let length = fs::metadata(fixture.directory.path().join("data/file"))
-        .unwrap()
-        .len();
+    let others = [&IN_PLACE[..], &["shorter", "fsync"]].concat();
+    fixture.assert_outcomes(libc::ENOSPC, &GROW, &others);
+    let path = fixture.directory.path().join("data/file");
+    let length = fs::metadata(path).unwrap().len();
     assert_eq!(length, 4, "the file did not grow");
     assert_eq!(fixture.disks.heal(id).unwrap(), 10);
     for operation in GROW {
-        assert_eq!(
-            fixture.operation(operation, "data/file").0,
-            0,
-            "{operation} after the heal"
-        );
+        assert_eq!(fixture.errno(operation), 0, "{operation} after the heal");
     }
 }
 
 pub(crate) fn full_after(sandbox: &Sandbox) {
     let kilobyte = DiskFaultKind::FullAfter(1);
     let fixture = Fixture::start(sandbox, &[kilobyte]);
-    let id = fixture.disks.install(N1, kilobyte).unwrap();
-    let append = || fixture.operation("append", "data/file").0;
-    assert_eq!(fixture.operation("grow", "data/file").0, libc::ENOSPC);
+    let id = fixture.install(kilobyte);
+    let append = || fixture.errno("append");
+    assert_eq!(fixture.errno("grow"), libc::ENOSPC);
     for already in (0..1024).step_by(4) {
         assert_eq!(append(), 0, "after growing by {already} bytes");
     }
@@ -399,7 +285,7 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
 pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     let slow = DiskFaultKind::SlowFsync(Duration::from_millis(80));
     let fixture = Fixture::start(sandbox, &[slow]);
-    let id = fixture.disks.install(N1, slow).unwrap();
+    let id = fixture.install(slow);
     for operation in SYNC {
         let (number, ms) = fixture.operation(operation, "data/file");
         assert!(
@@ -407,41 +293,36 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
             "{operation}: {number} after {ms} ms"
         );
     }
-    assert_eq!(fixture.operation("write", "data/file").0, 0);
+    assert_eq!(fixture.errno("write"), 0);
     assert_eq!(fixture.disks.heal(id).unwrap(), SYNC.len() as u64);
     // The heal releases a call that would otherwise outlast the test.
     let slowest = DiskFaultKind::SlowFsync(10 * TIMEOUT);
-    let id = fixture.disks.install(N1, slowest).unwrap();
+    let (id, disks) = (fixture.install(slowest), &fixture.disks);
     std::thread::scope(|scope| {
-        let waits = scope.spawn(|| fixture.operation("fsync", "data/file"));
-        eventually("the call is delayed", || {
-            fixture.disks.met(id).unwrap() == 1
+        scope.spawn(|| {
+            eventually("the call is delayed", || disks.met(id).unwrap() == 1);
+            disks.heal(id).unwrap();
         });
-        fixture.disks.heal(id).unwrap();
-        assert_eq!(waits.join().unwrap().0, 0);
+        assert_eq!(fixture.errno("fsync"), 0);
     });
     // A process with a delayed call can be killed.
-    let id = fixture.disks.install(N1, slowest).unwrap();
+    let id = fixture.install(slowest);
     fs::write(fixture.directory.path().join("requests"), "fsync data/file").unwrap();
-    eventually("the call is delayed", || {
-        fixture.disks.met(id).unwrap() == 1
-    });
-    let _ = fixture.processes.kill(N1).unwrap();
-    assert!(matches!(fixture.processes.state(N1), State::Ended { .. }));
+    eventually("the call is delayed", || disks.met(id).unwrap() == 1);
+    let _ = fixture.node.processes.kill(N1).unwrap();
+    let state = fixture.node.processes.state(N1);
+    assert!(matches!(state, State::Ended { .. }));
     fixture.disks.heal(id).unwrap();
 }
 
 pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     let both = [DiskFaultKind::LyingFsync, DiskFaultKind::FsyncError];
     let fixture = Fixture::start(sandbox, &both);
-    let id = fixture
-        .disks
-        .install(N1, DiskFaultKind::LyingFsync)
-        .unwrap();
+    let id = fixture.install(DiskFaultKind::LyingFsync);
     for operation in SYNC {
-        assert_eq!(fixture.operation(operation, "data/file").0, 0);
+        assert_eq!(fixture.errno(operation), 0);
     }
-    assert_eq!(fixture.operation("sync", "data/file").0, 0);
+    assert_eq!(fixture.errno("sync"), 0);
     // The three synchronous writes are not affected, because their sync cannot be skipped
     // separately.
     assert_eq!(fixture.disks.heal(id).unwrap(), 5);
@@ -452,16 +333,11 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     };
     let power = rejected(fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap_err());
     let damage = rejected(fixture.disks.damage(N1, Damage::Wipe, 0).unwrap_err());
-    let unfiltered = rejected(
-        fixture
-            .disks
-            .install(N1, DiskFaultKind::ReadError)
-            .unwrap_err(),
-    );
+    let unfiltered = fixture.disks.install(N1, DiskFaultKind::ReadError);
+    let unfiltered = rejected(unfiltered.unwrap_err());
     assert!(power == damage && power != unfiltered);
     // A restarted process gets the filter too.
-    let _ = fixture.processes.kill(N1).unwrap();
-    fixture.processes.start(N1).unwrap();
+    fixture.restart();
     fixture.fails(DiskFaultKind::FsyncError, libc::EIO, &SYNC, &IO);
 }
 
@@ -471,22 +347,16 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
 pub(crate) fn combines_with_clock_skew(sandbox: &Sandbox) {
     const HOUR_MS: u64 = 3_600_000;
     let clocks = Arc::new(VdsoClocks::new([N1]));
-    let fixture = Fixture::with_clocks(
-        sandbox,
-        &[DiskFaultKind::FsyncError],
-        Some(Arc::clone(&clocks)),
-    );
+    let faults = [DiskFaultKind::FsyncError];
+    let fixture = Fixture::with_clocks(sandbox, &faults, Some(Arc::clone(&clocks)));
     let is_ahead = |ms| {
         let before = now_ms();
         let (_, reported) = fixture.operation("time", "data/file");
         (before..=now_ms()).contains(&(reported - ms))
     };
-    let fsync = || fixture.operation("fsync", "data/file").0;
+    let fsync = || fixture.errno("fsync");
     assert!(is_ahead(0) && fsync() == 0);
-    let id = fixture
-        .disks
-        .install(N1, DiskFaultKind::FsyncError)
-        .unwrap();
+    let id = fixture.install(DiskFaultKind::FsyncError);
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
@@ -495,8 +365,7 @@ pub(crate) fn combines_with_clock_skew(sandbox: &Sandbox) {
         assert!(is_ahead(HOUR_MS));
         assert_eq!(fsync(), libc::EIO);
         // A restarted process has both too.
-        fixture.processes.kill(N1).unwrap();
-        fixture.processes.start(N1).unwrap();
+        fixture.restart();
     }
     clocks.set(N1, None).unwrap();
     assert_eq!((is_ahead(0), fsync()), (true, libc::EIO));

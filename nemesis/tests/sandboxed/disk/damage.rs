@@ -28,7 +28,7 @@ pub(crate) fn bit_flips_can_be_repaired(sandbox: &Sandbox) {
     drop(fixture.synced("a", &[0; 5000]));
     fs::write(fixture.at("b"), [0; 5000]).unwrap();
     let damaged = fixture.disks.damage(N1, Damage::BitFlip(3), 7).unwrap();
-    let read = || ["a", "b"].map(|name| fs::read(fixture.at(name)).unwrap());
+    let read = || ["a", "b"].map(|name| fixture.read(name));
     let flipped = read();
     assert_eq!(bits(&flipped[0]) + bits(&flipped[1]), 3);
     assert_eq!(damaged.bytes, 3);
@@ -55,9 +55,9 @@ pub(crate) fn bit_flips_can_be_repaired(sandbox: &Sandbox) {
         .damage(N1, Damage::BitFlip(u16::MAX), 7)
         .unwrap();
     assert_eq!(damaged.bytes, 1000);
-    assert_eq!(fs::read(fixture.at("b")).unwrap(), [255; 1000]);
+    assert_eq!(fixture.read("b"), [255; 1000]);
     fixture.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(fixture.at("b")).unwrap(), [0; 1000]);
+    assert_eq!(fixture.read("b"), [0; 1000]);
 }
 
 pub(crate) fn truncation_can_be_repaired(sandbox: &Sandbox) {
@@ -65,12 +65,12 @@ pub(crate) fn truncation_can_be_repaired(sandbox: &Sandbox) {
     let whole: Vec<u8> = (0..=255).cycle().take(10_000).collect();
     drop(fixture.synced("a", &whole));
     let damaged = fixture.disks.damage(N1, Damage::Truncate, 7).unwrap();
-    let read = fs::read(fixture.at("a")).unwrap();
+    let read = fixture.read("a");
     assert_eq!(read.len() as u64, 10_000 - damaged.bytes);
     assert!((1..=4096).contains(&damaged.bytes));
     assert_eq!(read, whole[..read.len()]);
     fixture.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(fixture.at("a")).unwrap(), whole);
+    assert_eq!(fixture.read("a"), whole);
 }
 
 pub(crate) fn restore_rolls_back_to_the_checkpoint(sandbox: &Sandbox) {
@@ -81,11 +81,11 @@ pub(crate) fn restore_rolls_back_to_the_checkpoint(sandbox: &Sandbox) {
     fs::write(fixture.at("b"), "new").unwrap();
     let damaged = fixture.disks.damage(N1, Damage::Restore, 0).unwrap();
     assert_eq!(fixture.names(), ["a"]);
-    assert_eq!(fs::read(fixture.at("a")).unwrap(), b"older");
+    assert_eq!(fixture.read("a"), b"older");
     assert_eq!(damaged.files, ["a".to_owned(), "b".to_owned()].into());
     fixture.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(fixture.at("a")).unwrap(), b"newer");
-    assert_eq!(fs::read(fixture.at("b")).unwrap(), b"new");
+    assert_eq!(fixture.read("a"), b"newer");
+    assert_eq!(fixture.read("b"), b"new");
 }
 
 pub(crate) fn repaired_disk_keeps_writes_whose_fsync_failed(sandbox: &Sandbox) {
@@ -98,7 +98,7 @@ pub(crate) fn repaired_disk_keeps_writes_whose_fsync_failed(sandbox: &Sandbox) {
     drop(file);
     let _ = fixture.disks.damage(N1, Damage::Wipe, 0).unwrap();
     fixture.disks.repair(N1).unwrap();
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"oldnew");
+    assert_eq!(fixture.read("log"), b"oldnew");
 }
 
 pub(crate) fn wiped_disk_is_empty_and_writable(sandbox: &Sandbox) {
@@ -109,5 +109,5 @@ pub(crate) fn wiped_disk_is_empty_and_writable(sandbox: &Sandbox) {
     assert_eq!((fixture.names(), damaged.bytes), (vec![], 5));
     fs::create_dir(fixture.at("d")).unwrap();
     drop(fixture.synced("d/b", b"fresh"));
-    assert_eq!(fs::read(fixture.at("d/b")).unwrap(), b"fresh");
+    assert_eq!(fixture.read("d/b"), b"fresh");
 }

@@ -3,58 +3,19 @@
 use std::{
     fs::{self, File, OpenOptions},
     io,
-    os::{
-        fd::AsRawFd,
-        unix::fs::{FileExt, OpenOptionsExt},
-    },
+    os::unix::fs::{FileExt, OpenOptionsExt},
     process::Command,
 };
 
-use ordeal_nemesis::{Keep, disk::Disks, sandbox::Sandbox};
+use ordeal_nemesis::{disk::Disks, sandbox::Sandbox};
 
 use super::{N1, fixture};
+use crate::support::sys;
 
 type Write = fn(&File) -> io::Result<()>;
 
 fn write(file: &File) -> io::Result<()> {
     file.write_all_at(b"new", 0)
-}
-
-fn check(result: i64) -> io::Result<()> {
-    match result {
-        ..0 => Err(io::Error::last_os_error()),
-        _ => Ok(()),
-    }
-}
-
-fn write_with_a_flag(file: &File) -> io::Result<()> {
-    let piece = libc::iovec {
-        iov_base: b"new".as_ptr().cast_mut().cast(),
-        iov_len: 3,
-    };
-    let fd = file.as_raw_fd();
-    // SAFETY: the single buffer is static and is only read.
-    check(unsafe { libc::pwritev2(fd, &raw const piece, 1, 0, libc::RWF_DSYNC) } as i64)
-}
-
-fn write_in_memory(file: &File) -> io::Result<()> {
-    let (protection, length) = (libc::PROT_READ | libc::PROT_WRITE, 4096);
-    // SAFETY: the mapping is new and the file has the three bytes that are written. Nothing else
-    // uses the mapping, and it is unmapped before returning.
-    unsafe {
-        let (null, fd) = (std::ptr::null_mut(), file.as_raw_fd());
-        let map = libc::mmap(null, length, protection, libc::MAP_SHARED, fd, 0);
-        assert_ne!(map, libc::MAP_FAILED, "{}", io::Error::last_os_error());
-        std::slice::from_raw_parts_mut(map.cast::<u8>(), 3).copy_from_slice(b"new");
-        let synced = check(libc::msync(map, length, libc::MS_SYNC).into());
-        assert_eq!(libc::munmap(map, length), 0);
-        synced
-    }
-}
-
-fn sync_the_file_system(file: &File) -> io::Result<()> {
-    // SAFETY: the descriptor is open.
-    check(unsafe { libc::syncfs(file.as_raw_fd()) }.into())
 }
 
 /// The kernel forwards only fsync(2) and its variants to a FUSE file system. It forwards sync(2)
@@ -69,11 +30,13 @@ pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
         }),
         ("O_DSYNC", libc::O_DSYNC, true, write),
         ("O_SYNC", libc::O_SYNC, true, write),
-        ("RWF_DSYNC", 0, true, write_with_a_flag),
-        ("msync", 0, true, write_in_memory),
+        ("RWF_DSYNC", 0, true, |file| {
+            sys::write_and_sync(file, b"new")
+        }),
+        ("msync", 0, true, |file| sys::map_and_sync(file, b"new")),
         ("nothing", 0, false, write),
         ("syncfs", 0, false, |file| {
-            write(file).and_then(|()| sync_the_file_system(file))
+            write(file).and_then(|()| sys::sync_file_system(file))
         }),
     ];
     let fixture = fixture(sandbox);
@@ -87,7 +50,7 @@ pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
         // Keep the file open until the power loss, although closing it would not make it durable.
         open.push(file);
     }
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     for (call, _, is_durable, _) in calls {
         let left = fs::read_to_string(fixture.at(call)).unwrap();
         let bytes = if is_durable { "new" } else { "old" };
@@ -107,17 +70,10 @@ pub(crate) fn node_sync_calls_make_data_durable(sandbox: &Sandbox) {
         node.current_dir(&fixture.path);
         fixture.disks.intercept_syncs(N1, &mut node, None).unwrap();
         assert!(node.status().unwrap().success(), "{script}");
-        let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-        assert_eq!(
-            fixture.disks.lost_files(N1).is_empty(),
-            is_durable,
-            "{script}"
-        );
-        assert_eq!(
-            fs::remove_file(fixture.at("new")).is_ok(),
-            is_durable,
-            "{script}"
-        );
+        fixture.lose_power();
+        let is_listed = !fixture.disks.lost_files(N1).is_empty();
+        let is_kept = fs::remove_file(fixture.at("new")).is_ok();
+        assert_eq!((is_kept, is_listed), (is_durable, !is_durable), "{script}");
         fixture.disks.flush().unwrap();
     }
     assert!(fixture.disks.honors_sync());

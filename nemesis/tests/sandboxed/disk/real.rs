@@ -20,12 +20,8 @@ use crate::support;
 
 /// Mounts `file_system` on `path`, or marks the test as ignored if this machine cannot.
 pub(crate) fn mount(sandbox: &Sandbox, path: &Path, file_system: FileSystem) -> Option<LoopDisks> {
-    match LoopDisks::mount(
-        sandbox,
-        [(N1, path.to_owned())].into(),
-        file_system,
-        512 << 20,
-    ) {
+    let paths = [(N1, path.to_owned())].into();
+    match LoopDisks::mount(sandbox, paths, file_system, 512 << 20) {
         Ok(disks) => Some(disks),
         Err(error @ (DiskError::Unavailable { .. } | DiskError::Fuse { .. })) => {
             support::lacks(file_system.name(), error);
@@ -79,13 +75,9 @@ pub(crate) fn mounts_ext4_and_waits(args: &[String]) {
     };
     let mut file = File::create(root.join("log")).unwrap();
     let device = file.metadata().unwrap().dev();
-    let name = format!(
-        "/sys/dev/block/{}:{}",
-        libc::major(device),
-        libc::minor(device)
-    );
+    let (major, minor) = (libc::major(device), libc::minor(device));
     // The sequence number changes when the device is released.
-    println!("{name}/diskseq");
+    println!("/sys/dev/block/{major}:{minor}/diskseq");
     for _ in 0..6000 {
         file.write_all(&[1; 9000]).unwrap();
         std::thread::sleep(Duration::from_millis(10));

@@ -17,7 +17,7 @@ use nix::{
     sys::stat::Mode,
     unistd,
 };
-use ordeal_nemesis::{DiskFaultKind, Keep, disk::Disks, sandbox::Sandbox};
+use ordeal_nemesis::{DiskFaultKind, disk::Disks, sandbox::Sandbox};
 use rustix::fs::{XattrFlags, getxattr, listxattr, removexattr, setxattr};
 
 use super::{N1, errno, fixture, with_fault};
@@ -39,24 +39,15 @@ pub(crate) fn supports_sockets_fifos_attributes_and_unnamed_files(sandbox: &Sand
     let mut unnamed = options.open(&fixture.path).unwrap();
     unnamed.write_all(b"data").unwrap();
     assert_eq!(fixture.names(), ["fifo", "socket"]);
-    let (from, path) = (
-        format!("/proc/self/fd/{}", unnamed.as_raw_fd()),
-        fixture.at("named"),
-    );
-    unistd::linkat(
-        AT_FDCWD,
-        &*from,
-        AT_FDCWD,
-        &path,
-        AtFlags::AT_SYMLINK_FOLLOW,
-    )
-    .unwrap();
+    let from = format!("/proc/self/fd/{}", unnamed.as_raw_fd());
+    let (path, follow) = (fixture.at("named"), AtFlags::AT_SYMLINK_FOLLOW);
+    unistd::linkat(AT_FDCWD, &*from, AT_FDCWD, &path, follow).unwrap();
     setxattr(&path, "user.term", b"7", XattrFlags::CREATE).unwrap();
     let again = setxattr(&path, "user.term", b"8", XattrFlags::CREATE);
     assert_eq!(again, Err(rustix::io::Errno::EXIST));
     unnamed.sync_all().unwrap();
 
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+    fixture.lose_power();
     assert_eq!(fixture.names(), ["fifo", "named", "socket"]);
     assert_eq!(fs::read(&path).unwrap(), b"data");
     assert_eq!(
@@ -82,9 +73,9 @@ pub(crate) fn failed_fsync_is_reported_to_every_descriptor(sandbox: &Sandbox) {
     for file in [&writer, &other, &later] {
         file.sync_all().unwrap();
     }
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced lost");
-    let _ = fixture.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
-    assert_eq!(fs::read(fixture.at("log")).unwrap(), b"synced\0\0\0\0\0");
+    assert_eq!(fixture.read("log"), b"synced lost");
+    fixture.lose_power();
+    assert_eq!(fixture.read("log"), b"synced\0\0\0\0\0");
     assert_eq!(
         fixture.disks.lost_files(N1),
         ["log"].map(std::path::PathBuf::from)

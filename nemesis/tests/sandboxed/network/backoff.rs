@@ -9,21 +9,22 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use ordeal_nemesis::{
-    Effect, Grudge, Node, PlannedFault, Proof, Schedule,
-    backend::FaultBackends,
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
+    Effect, Grudge, Proof,
+    injector::{FaultEvent, FaultPhase},
     network::{Network, OldConnection, Switch, SwitchOptions, TcpBackoff, address},
     sandbox::Sandbox,
 };
 
-use super::{echo, partial_install, serve_echo, switch};
+use super::{echo, echo_connection};
 use crate::support::{
-    self, TIMEOUT,
+    self, N1, N2, TIMEOUT, in_node,
     probes::{at, set},
+    run::{Report, Run, schedule},
+    switch,
 };
 
 const RTO_MAX: &str = "/proc/sys/net/ipv4/tcp_rto_max_ms";
@@ -37,18 +38,6 @@ fn unbounded(sandbox: &Sandbox) -> Arc<Switch> {
     let switch = Switch::create(sandbox, 2, &options).unwrap();
     assert!(!switch.bounds_tcp_backoff());
     Arc::new(switch)
-}
-
-/// Opens a connection from n2 to n1 and uses it once, like a long-lived connection between nodes.
-fn own_connection(network: &Switch) -> TcpStream {
-    serve_echo(network, Node(1));
-    let dial = || TcpStream::connect(at(Node(1).into())).unwrap();
-    let dialing = network.namespace(Node(2)).spawn("dial", dial).unwrap();
-    let mut own = dialing.join().unwrap();
-    own.set_nodelay(true).unwrap();
-    own.set_read_timeout(Some(TIMEOUT)).unwrap();
-    echo(&mut own, 1).unwrap();
-    own
 }
 
 pub(crate) fn uncapped_backoff_outlasts_a_partition(sandbox: &Sandbox) {
@@ -80,13 +69,13 @@ pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
     let bounded = switch(sandbox, 2);
     assert!(bounded.bounds_tcp_backoff() || !Path::new(RTO_MAX).exists());
     if bounded.bounds_tcp_backoff() {
-        let run = Run::of(&[("isolate n1", 0, 60_000)]);
-        let confirm = support::hold(FaultPhase::Installed, &run.stop, || {});
-        let report = with_traffic(&Arc::new(bounded), |network| run.inject(network, confirm));
-        assert_eq!(report.resumed_after(0), None);
+        let bounded = Arc::new(bounded);
+        let run = Run::on_network(bounded.clone());
+        let confirm = || run.hold("isolate n1", FaultPhase::Installed, || {});
+        assert_eq!(resumed_after(&with_traffic(&bounded, confirm)), None);
     }
     let network = unbounded(sandbox);
-    let mut own = own_connection(&network);
+    let mut own = echo_connection(&network);
     // Transmissions occur at 0, 0.2, 0.6, 1.4, 3 and 6.2 s. The heal falls between the last two.
     let sending = Mutex::new(Some(own.try_clone().unwrap()));
     let send = |event: &FaultEvent| {
@@ -96,22 +85,15 @@ pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
             sending.write_all(&[2]).unwrap();
         }
     };
-    let run = Run::of(&[("isolate n1", 0, 4000), ("isolate n1", 200, 3000)]);
-    let report = with_traffic(&network, |network| run.inject(network, send));
+    let run = Run::on_network(network.clone());
+    let faults = schedule(&["0+4000 isolate n1", "200+3000 isolate n1"]);
+    let report = with_traffic(&network, || run.inject(&faults, send));
     let second = &report.records[1];
     assert!(second.effect.is_installed() && second.healed, "{second:?}");
 
     own.read_exact(&mut [0]).unwrap();
     let resumed_at = run.began.elapsed();
-    let (healing, healed) = (
-        report.at(0, FaultPhase::Healing),
-        report.at(0, FaultPhase::Healed),
-    );
-    let backoff = report.resumed_after(0).expect("the backoff is reported");
-    assert!(
-        healed < healing + backoff,
-        "{healed:?}, {healing:?}, {backoff:?}"
-    );
+    let (healing, backoff) = assert_healed_before_resumption(&report);
     // The retransmission cannot be early. Allow half of the backoff for reading the timers on a
     // slow machine.
     let earliest = healing + backoff / 2;
@@ -132,22 +114,21 @@ pub(crate) fn connections_survive_a_long_partition(sandbox: &Sandbox) {
     if !network.bounds_tcp_backoff() {
         return support::lacks("tcp-rto-max", "the kernel cannot cap TCP's backoff");
     }
-    let mut open = own_connection(&network);
+    let mut open = echo_connection(&network);
     open.set_read_timeout(Some(2 * LONG)).unwrap();
-    let listen = || TcpListener::bind((address(Node(1)), 0)).unwrap();
-    let listening = network.namespace(Node(1)).spawn("listen", listen).unwrap();
-    let listener = listening.join().unwrap();
+    let listen = || TcpListener::bind((address(N1), 0)).unwrap();
+    let listener = in_node(&*network, N1, listen);
     let to = listener.local_addr().unwrap();
     let dial = move || TcpStream::connect(to).unwrap();
-    let dialing = network.namespace(Node(2)).spawn("dial", dial).unwrap();
-    let (mut closed, (mut receiver, _)) = (dialing.join().unwrap(), listener.accept().unwrap());
+    let mut closed = in_node(&*network, N2, dial);
+    let (mut receiver, _) = listener.accept().unwrap();
     receiver.set_read_timeout(Some(2 * LONG)).unwrap();
 
-    let cut = network.cut(&Grudge::isolate(Node(1), 2)).unwrap();
+    let cut = network.cut(&Grudge::isolate(N1, 2)).unwrap();
     open.write_all(&[2]).unwrap();
     closed.write_all(b"goodbye").unwrap();
     drop(closed);
-    let late = network.namespace(Node(2)).spawn("dial", dial).unwrap();
+    let late = network.namespace(N2).spawn("dial", dial).unwrap();
     std::thread::sleep(LONG);
     let _ = network.heal(cut).unwrap();
 
@@ -161,8 +142,8 @@ pub(crate) fn connections_survive_a_long_partition(sandbox: &Sandbox) {
 
 pub(crate) fn stopped_run_does_not_wait_for_backoff(sandbox: &Sandbox) {
     let network = unbounded(sandbox);
-    let mut own = own_connection(&network);
-    let run = Run::of(&[("cut n2 -> n1", 0, 60_000)]);
+    let mut own = echo_connection(&network);
+    let run = Run::on_network(network.clone());
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {
             support::eventually("the partition is installed", || !network.cuts().is_empty());
@@ -173,127 +154,55 @@ pub(crate) fn stopped_run_does_not_wait_for_backoff(sandbox: &Sandbox) {
             });
             run.stop.request();
         });
-        run.inject(network.clone(), |_| {})
+        run.inject(&schedule(&["0+* cut n2 -> n1"]), |_| {})
     });
-    let (healing, healed) = (
-        report.at(0, FaultPhase::Healing),
-        report.at(0, FaultPhase::Healed),
-    );
-    let backoff = report.resumed_after(0).expect("the backoff is reported");
-    assert!(
-        healed < healing + backoff,
-        "{healed:?}, {healing:?}, {backoff:?}"
-    );
+    assert_healed_before_resumption(&report);
     own.read_exact(&mut [0]).unwrap();
 }
 
 pub(crate) fn measuring_backoff_sends_no_packets(sandbox: &Sandbox) {
     let network = unbounded(sandbox);
-    let mut idle = own_connection(&network);
-    let run = Run::of(&[("isolate n1", 0, 300)]);
-    let report = run.inject(network.clone(), |_| {});
-    let [record] = &report.records[..] else {
-        panic!("{report:?}")
-    };
+    let mut idle = echo_connection(&network);
+    let run = Run::on_network(network.clone());
+    let report = run.inject(&schedule(&["0+300 isolate n1"]), |_| {});
+    let record = report.record();
     assert!(matches!(record.effect, Effect::NoEffect(_)), "{record:?}");
     assert_eq!(network.traffic().cut, 0);
     echo(&mut idle, 2).unwrap();
 }
 
-/// A schedule that is run once.
-struct Run {
-    faults: Vec<PlannedFault>,
-    stop: Stop,
-    began: Instant,
+/// Returns the backoff that remained after the first fault's heal, according to its confirmation.
+fn resumed_after(report: &Report) -> Option<Duration> {
+    let Effect::Installed(Proof::Cut(dropped)) = &report.records[0].effect else {
+        panic!("{report:?}")
+    };
+    dropped.resumed_after_ms.map(Duration::from_millis)
 }
 
-#[derive(Debug)]
-struct RunReport {
-    records: Vec<FaultRecord>,
-    events: Vec<FaultEvent>,
-}
-
-impl Run {
-    /// Creates a run from faults, each with its start time and duration in milliseconds.
-    fn of(faults: &[(&str, u64, u64)]) -> Self {
-        let planned = |(id, (fault, at_ms, for_ms)): (u32, &(&str, u64, u64))| PlannedFault {
-            id,
-            at_ms: *at_ms,
-            for_ms: *for_ms,
-            fault: fault.parse().unwrap(),
-        };
-        Self {
-            faults: (0..).zip(faults).map(planned).collect(),
-            stop: Stop::new(),
-            began: Instant::now(),
-        }
-    }
-
-    fn inject(
-        &self,
-        network: Arc<dyn Network>,
-        on_event: impl Fn(&FaultEvent) + Sync,
-    ) -> RunReport {
-        let events = Mutex::new(Vec::new());
-        let sink = |event: FaultEvent| {
-            on_event(&event);
-            events.lock().unwrap().push(event);
-        };
-        let backends = FaultBackends {
-            network: Some(network),
-            ..FaultBackends::default()
-        };
-        let records = Injector {
-            nodes: 2,
-            spares: 0,
-            levers: &backends,
-            observer: &partial_install::NoObserver,
-            clock: &|| u64::try_from(self.began.elapsed().as_nanos()).unwrap(),
-            sink: &sink,
-            stop: &self.stop,
-            seed: 1,
-            patience: Timeouts::default(),
-        }
-        .run(&Schedule {
-            faults: self.faults.clone(),
-        });
-        let events = events.into_inner().unwrap();
-        RunReport { records, events }
-    }
-}
-
-impl RunReport {
-    /// Returns the time at which `fault` reached `phase`, relative to the start of the run.
-    fn at(&self, fault: u32, phase: FaultPhase) -> Duration {
-        let is_it = |event: &&FaultEvent| event.fault == fault && event.what == phase;
-        let event = self.events.iter().find(is_it);
-        Duration::from_nanos(event.unwrap_or_else(|| panic!("{self:?}")).time_ns)
-    }
-
-    /// Returns the backoff that remained after the heal, according to the fault's confirmation.
-    fn resumed_after(&self, fault: usize) -> Option<Duration> {
-        let Effect::Installed(Proof::Cut(dropped)) = &self.records[fault].effect else {
-            panic!("{self:?}")
-        };
-        dropped.resumed_after_ms.map(Duration::from_millis)
-    }
+/// Asserts that the first fault was healed before its backoff ended. Returns the time at which the
+/// heal began, and the backoff.
+fn assert_healed_before_resumption(report: &Report) -> (Duration, Duration) {
+    let [healing, healed] = [FaultPhase::Healing, FaultPhase::Healed].map(|phase| {
+        let is_it = |event: &&FaultEvent| event.fault == 1 && event.what == phase;
+        Duration::from_nanos(report.events.iter().find(is_it).unwrap().time_ns)
+    });
+    let backoff = resumed_after(report).expect("the backoff is reported");
+    assert!(healed < healing + backoff, "{report:?}");
+    (healing, backoff)
 }
 
 /// Runs `work` while n1 sends datagrams to n2, so that partitions are hit and can be confirmed.
-fn with_traffic<T>(network: &Arc<Switch>, work: impl FnOnce(Arc<dyn Network>) -> T) -> T {
+fn with_traffic(network: &Switch, work: impl FnOnce() -> Report) -> Report {
     let done = AtomicBool::new(false);
+    let socket = in_node(network, N1, || UdpSocket::bind((address(N1), 0)).unwrap());
     std::thread::scope(|scope| {
-        let bind = || UdpSocket::bind((address(Node(1)), 0)).unwrap();
-        let binding = network.namespace(Node(1)).spawn("bind", bind).unwrap();
-        let socket = binding.join().unwrap();
         scope.spawn(|| {
-            let socket = socket;
             while !done.load(Relaxed) {
-                socket.send_to(b"beat", at(Node(2).into())).unwrap();
+                socket.send_to(b"beat", at(N2.into())).unwrap();
                 std::thread::sleep(Duration::from_millis(5));
             }
         });
-        let report = work(network.clone());
+        let report = work();
         done.store(true, Relaxed);
         report
     })

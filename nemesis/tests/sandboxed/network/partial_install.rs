@@ -10,21 +10,22 @@ use std::{
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::{Arc, Mutex},
-    time::Instant,
+    sync::Arc,
 };
 
 use ordeal_nemesis::{
-    Edge, Effect, Grudge, Node, Schedule,
-    backend::{FaultBackends, Observer},
+    Edge, Effect, Grudge,
     doctor::choose,
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
+    injector::FaultPhase,
     network::{BackendPreference, Iptables, IptablesOptions, Network, NetworkError, PacketSeed},
     sandbox::{self, Sandbox},
-    schedule::PlannedFault,
 };
 
-use crate::support::{self, probes::Probes};
+use crate::support::{
+    self, N1, N2, in_node,
+    probes::Probes,
+    run::{Report, Run, schedule},
+};
 
 const RESTORE: &str = "iptables-restore";
 
@@ -45,10 +46,7 @@ pub(crate) fn partially_installed_fault_is_tracked_until_healed() {
         return support::lacks("iptables", "no iptables-restore (`apt install iptables`)");
     };
     let directory = tempfile::tempdir().unwrap();
-    let (script, stuck) = (
-        directory.path().join(RESTORE),
-        directory.path().join("stuck"),
-    );
+    let [script, stuck] = [RESTORE, "stuck"].map(|name| directory.path().join(name));
     let text = format!(
         "#!/bin/sh\nrules=$(cat)\n\
          case $rules in *'-X ORDEAL-'*)\n\
@@ -75,16 +73,7 @@ pub(crate) fn partially_installed_fault_is_tracked_until_healed() {
 
 /// Returns the reason why this machine cannot run the test, if any.
 fn missing(sandbox: &Sandbox) -> Option<String> {
-    let planned = |id, fault: &str| PlannedFault {
-        id,
-        at_ms: 0,
-        for_ms: 1,
-        fault: fault.parse().unwrap(),
-    };
-    let faults = [planned(1, "isolate n1"), planned(2, "packets all: loss 5%")];
-    let schedule = Schedule {
-        faults: faults.into(),
-    };
+    let schedule = schedule(&["0+1 isolate n1", "0+1 packets all: loss 5%"]);
     let (_, rows) = choose(sandbox, BackendPreference::Iptables, &schedule);
     let row = rows.into_iter().find(|row| !row.is_available())?;
     Some(format!("{}: {}", row.mechanism, row.result.unwrap_err()))
@@ -122,22 +111,17 @@ impl PartialInstall {
     fn break_n2(&self) {
         let mut command = Command::new(real().unwrap());
         command.arg("--noflush").stdin(Stdio::piped());
-        self.network.namespace(Node(2)).contain(&mut command);
+        self.network.namespace(N2).contain(&mut command);
         let mut child = command.spawn().unwrap();
         let rules = "*filter\n-F ORDEAL-IN\n-X ORDEAL-CUT\n-X ORDEAL-SHAPE\nCOMMIT\n";
-        child
-            .stdin
-            .take()
-            .unwrap()
-            .write_all(rules.as_bytes())
-            .unwrap();
+        let input = child.stdin.as_mut().unwrap();
+        input.write_all(rules.as_bytes()).unwrap();
         assert!(child.wait().unwrap().success());
     }
 
     fn break_removal(&self) {
         let read = || fs::read_link("/proc/thread-self/ns/net").unwrap();
-        let reading = self.network.namespace(Node(1)).spawn("read", read);
-        let here = reading.unwrap().join().unwrap();
+        let here = in_node(&*self.network, N1, read);
         fs::write(&self.stuck, here.to_str().unwrap()).unwrap();
     }
 
@@ -146,16 +130,13 @@ impl PartialInstall {
     }
 
     fn grudge() -> Grudge {
-        Grudge::isolate(Node(1), 3)
+        Grudge::isolate(N1, 3)
     }
 
     /// Returns the edges of the partition that are enforced on n1.
     fn at_n1() -> Grudge {
-        let edges = Self::grudge();
-        edges
-            .edges()
-            .filter(|edge| edge.to == Node(1).into())
-            .collect()
+        let grudge = Self::grudge();
+        grudge.edges().filter(|edge| edge.to == N1.into()).collect()
     }
 
     fn failed_partition_is_rolled_back(&self, probes: &mut Probes) {
@@ -209,96 +190,47 @@ impl PartialInstall {
         probes.assert_blocked(&Grudge::default(), "after the heal");
     }
 
-    /// Injects `fault` with removals failing, until `repair_removal` returns true for an event.
-    fn run(&self, fault: &str, repair_removal: impl Fn(&FaultEvent) -> bool + Sync) -> FaultReport {
-        let planned = PlannedFault {
-            id: 1,
-            at_ms: 0,
-            for_ms: 300,
-            fault: fault.parse().unwrap(),
-        };
-        let backends = FaultBackends {
-            network: Some(self.network.clone()),
-            ..FaultBackends::default()
-        };
-        let (began, events) = (Instant::now(), Mutex::new(Vec::new()));
-        let sink = |event: FaultEvent| {
-            if repair_removal(&event) && self.stuck.exists() {
+    /// Injects `fault` with removals failing, until it reaches the phase `repaired_at`.
+    fn run(&self, fault: &str, repaired_at: Option<FaultPhase>) -> Report {
+        self.break_removal();
+        let run = Run::on_network(self.network.clone());
+        let report = run.inject(&schedule(&[&format!("0+300 {fault}")]), |event| {
+            if repaired_at == Some(event.what) && self.stuck.exists() {
                 self.repair_removal();
             }
-            events.lock().unwrap().push(event.what);
-        };
-        self.break_removal();
-        let records = Injector {
-            nodes: 3,
-            spares: 0,
-            levers: &backends,
-            observer: &NoObserver,
-            clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-            sink: &sink,
-            stop: &Stop::new(),
-            seed: 1,
-            patience: Timeouts::default(),
-        }
-        .run(&Schedule {
-            faults: vec![planned],
         });
-        let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();
-        assert!(
-            matches!(record.effect, Effect::Indeterminate(_)),
-            "{record:?}"
-        );
-        FaultReport {
-            record,
-            events: events.into_inner().unwrap(),
-        }
+        let effect = &report.record().effect;
+        assert!(matches!(effect, Effect::Indeterminate(_)), "{effect}");
+        report
     }
 
     fn injector_retries_the_heal(&self, probes: &mut Probes) {
-        let report = self.run("isolate n1", |event| event.what == FaultPhase::Healing);
-        assert!(report.record.healed, "{report:?}");
+        let report = self.run("isolate n1", Some(FaultPhase::Healing));
+        assert!(report.record().healed, "{report:?}");
         let expected = [
             FaultPhase::Injecting,
             FaultPhase::Healing,
             FaultPhase::Indeterminate,
         ];
-        assert_eq!(report.events, expected);
+        assert_eq!(report.phases(), expected);
         probes.assert_blocked(&Grudge::default(), "after the heal");
     }
 
     fn end_of_run_retries_the_heal(&self, probes: &mut Probes) {
         for fault in ["isolate n1", "packets n1: loss 100%"] {
-            let report = self.run(fault, |event| event.what == FaultPhase::Indeterminate);
-            assert!(report.record.healed, "{report:?}");
+            let report = self.run(fault, Some(FaultPhase::Indeterminate));
+            assert!(report.record().healed, "{report:?}");
             let last = [FaultPhase::Indeterminate, FaultPhase::Indeterminate];
-            assert!(report.events.ends_with(&last), "{report:?}");
+            assert!(report.phases().ends_with(&last), "{report:?}");
             probes.assert_blocked(&Grudge::default(), "after the run");
         }
     }
 
     fn unhealed_fault_is_reported(&self) {
-        let report = self.run("isolate n1", |_| false);
-        assert!(!report.record.healed, "{report:?}");
+        let report = self.run("isolate n1", None);
+        assert!(!report.record().healed, "{report:?}");
         let last = [FaultPhase::Indeterminate, FaultPhase::Indeterminate];
-        assert!(report.events.ends_with(&last), "{report:?}");
+        assert!(report.phases().ends_with(&last), "{report:?}");
         assert_eq!(self.network.cuts().len(), 1);
-    }
-}
-
-#[derive(Debug)]
-struct FaultReport {
-    record: FaultRecord,
-    events: Vec<FaultPhase>,
-}
-
-pub(crate) struct NoObserver;
-
-impl Observer for NoObserver {
-    fn leader(&self) -> Option<Node> {
-        None
-    }
-
-    fn serving(&self, _: Node, _: u32) -> bool {
-        false
     }
 }

@@ -5,38 +5,27 @@ use std::{
     collections::BTreeSet,
     process::Command,
     sync::{Arc, Mutex},
-    time::Instant,
 };
 
 use ordeal_nemesis::{
-    Edge, Effect, Grudge, Node, Schedule,
-    backend::FaultBackends,
-    injector::{FaultEvent, FaultPhase, Injector, Stop, Timeouts},
-    network::{Iptables, IptablesOptions, Network, NetworkError, PacketSeed, PartitionId, Variant},
+    Edge, Effect, Grudge, Node,
+    injector::FaultPhase,
+    network::{Network, NetworkError, PacketSeed, PartitionId, Variant},
     sandbox::Sandbox,
-    schedule::PlannedFault,
 };
 
-use super::partial_install::NoObserver;
-use crate::support::{self, probes::Probes};
+use crate::support::{backend::Backend, probes::Probes, run::Run};
 
 pub(crate) fn deleted_rules_are_reported_with_nft(sandbox: &Sandbox) {
-    disturbed(sandbox, Variant::Nft);
+    disturbed(sandbox, Backend::Iptables, Variant::Nft);
 }
 
 pub(crate) fn deleted_rules_are_reported_with_legacy(sandbox: &Sandbox) {
-    disturbed(sandbox, Variant::Legacy);
+    disturbed(sandbox, Backend::IptablesLegacy, Variant::Legacy);
 }
 
-fn disturbed(sandbox: &Sandbox, variant: Variant) {
-    let options = IptablesOptions {
-        variant,
-        ..IptablesOptions::default()
-    };
-    let network = match Iptables::create(sandbox, 3, &options) {
-        Ok(network) => Arc::new(network),
-        Err(error) => return support::lacks(&variant.to_string(), error),
-    };
+fn disturbed(sandbox: &Sandbox, backend: Backend, variant: Variant) {
+    let network: Arc<dyn Network> = backend.create(sandbox, 3).into();
     let disturbed = Disturbed {
         probes: Mutex::new(Probes::new(&*network)),
         network,
@@ -49,7 +38,7 @@ fn disturbed(sandbox: &Sandbox, variant: Variant) {
 }
 
 struct Disturbed {
-    network: Arc<Iptables>,
+    network: Arc<dyn Network>,
     variant: Variant,
     probes: Mutex<Probes>,
 }
@@ -150,48 +139,18 @@ impl Disturbed {
     }
 
     fn injector_reports_an_indeterminate_effect(&self) {
-        let planned = PlannedFault {
-            id: 1,
-            at_ms: 0,
-            for_ms: 60_000,
-            fault: "isolate n1".parse().unwrap(),
-        };
-        let backends = FaultBackends {
-            network: Some(self.network.clone()),
-            ..FaultBackends::default()
-        };
-        let (began, stop, events) = (Instant::now(), Stop::new(), Mutex::new(Vec::new()));
-        let tamper = support::hold(FaultPhase::Healing, &stop, || {
+        let run = Run::on_network(self.network.clone());
+        let report = run.hold("isolate n1", FaultPhase::Healing, || {
             self.assert_blocked(&isolate(), "while the partition is active");
             self.tamper("-F");
         });
-        let injector = Injector {
-            nodes: 3,
-            spares: 0,
-            levers: &backends,
-            observer: &NoObserver,
-            clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-            sink: &|event: FaultEvent| {
-                tamper(&event);
-                events.lock().unwrap().push(event.message);
-            },
-            stop: &stop,
-            seed: 1,
-            patience: Timeouts::default(),
-        };
-        let schedule = Schedule {
-            faults: vec![planned],
-        };
-        let records = injector.run(&schedule);
-        let [record] = &records[..] else {
-            panic!("{records:?}")
-        };
+        let record = report.record();
         let Effect::Indeterminate(why) = &record.effect else {
             panic!("{record:?}")
         };
         assert!(record.healed, "{record:?}");
-        let last = events.lock().unwrap().last().cloned();
-        assert_eq!(last.as_ref(), Some(why), "no leftover fault is reported");
+        let last = &report.events.last().unwrap().message;
+        assert_eq!(last, why, "no leftover fault is reported");
         self.assert_works("after the run");
     }
 }

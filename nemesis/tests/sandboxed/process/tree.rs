@@ -15,14 +15,13 @@ use ordeal_nemesis::{
     DiskFaultKind, Skew,
     clock::{Clocks, VdsoClocks},
     disk::SeccompDisks,
-    process::{Lifecycle, NodeCommand, Prepare, SpawnOptions, State},
+    process::{Lifecycle, Prepare, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
-use super::{Fixture, N1, exists, on_sigterm, sleeps, thread_states};
-use crate::{
-    runner::can_run,
-    support::{self, TIMEOUT},
+use super::{on_sigterm, sleeps};
+use crate::support::{
+    self, N1, TIMEOUT, case, data_limit, exists, pids, single::Single, thread_states,
 };
 
 // ---------------------------------------------------------------- programs
@@ -77,39 +76,17 @@ fn now_s() -> i64 {
 
 /// Returns a node command that runs `script`, in which `$NODE` starts a helper program of this
 /// binary.
-fn script(directory: &Path, script: &str) -> NodeCommand {
+fn script(text: &str) -> Command {
     let program = std::env::current_exe().unwrap();
-    NodeCommand {
-        program: "sh".into(),
-        args: vec!["-c".into(), script.into()],
-        env: vec![(
-            "NODE".into(),
-            format!("{} --case", program.display()).into(),
-        )],
-        cwd: directory.to_owned(),
-        log: directory.join("log"),
-    }
-}
-
-fn fixture(sandbox: &Sandbox, text: &str) -> Fixture {
-    Fixture::with(sandbox, |directory| script(directory, text))
-}
-
-/// Returns the numbers that follow `prefix` in the node's log.
-fn logged(fixture: &Fixture, prefix: &str) -> Vec<u32> {
-    let log = fixture.log();
-    let logged = log.lines().filter_map(|line| line.strip_prefix(prefix));
-    logged
-        .map(|number| number.trim().parse().unwrap())
-        .collect()
+    let mut shell = Command::new("sh");
+    shell.args(["-c", text]);
+    shell.env("NODE", format!("{} --case", program.display()));
+    shell
 }
 
 /// Returns true if only this process and the sandbox's init are running.
 fn is_alone() -> bool {
-    let names = fs::read_dir("/proc").unwrap();
-    let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let pids = names.filter_map(|name| name.parse::<u32>().ok());
-    pids.filter(|pid| runs(*pid)).count() == 2
+    pids().into_iter().filter(|pid| runs(*pid)).count() == 2
 }
 
 /// Returns true if `pid` exists and is not a zombie.
@@ -120,29 +97,29 @@ fn runs(pid: u32) -> bool {
 // ---------------------------------------------------------------- tests
 
 pub(crate) fn faults_work_after_the_main_thread_exits(sandbox: &Sandbox) {
-    let fixture = Fixture::new(sandbox, "loses_its_main_thread");
-    let pid = fixture.start();
+    let node = Single::new(sandbox, &case("loses_its_main_thread"));
+    let pid = node.start();
     support::eventually("the main thread has exited", || {
         thread_states(pid).starts_with('Z')
     });
     for _ in 0..3 {
-        let paused = fixture.processes.pause(N1).unwrap();
+        let paused = node.processes.pause(N1).unwrap();
         assert_eq!((paused.pid, paused.threads), (pid, 1));
         assert_eq!(thread_states(pid), "ZT");
-        assert!(fixture.processes.listens(N1).unwrap());
-        assert_eq!(fixture.processes.resume(N1).unwrap(), pid);
+        assert!(node.processes.listens(N1).unwrap());
+        assert_eq!(node.processes.resume(N1).unwrap(), pid);
         assert_ne!(thread_states(pid), "ZT");
     }
-    let limited = fixture.processes.limit_memory(N1, 1 << 20).unwrap();
-    assert!(limited.had > 0 && fixture.processes.memory(N1).unwrap() >= limited.had);
-    fixture.processes.allow_memory(N1).unwrap();
-    fixture.processes.slow(N1, 20).unwrap();
-    let slowed = || fixture.processes.slowed(N1).unwrap();
+    let limited = node.processes.limit_memory(N1, 1 << 20).unwrap();
+    assert!(limited.had > 0 && node.processes.memory(N1).unwrap() >= limited.had);
+    node.processes.allow_memory(N1).unwrap();
+    node.processes.slow(N1, 20).unwrap();
+    let slowed = || node.processes.slowed(N1).unwrap();
     support::eventually("the process is stopped periodically", || slowed().stops > 2);
-    let _ = fixture.processes.hasten(N1).unwrap();
-    let _ = fixture.processes.kill(N1).unwrap();
+    node.processes.hasten(N1).unwrap();
+    node.processes.kill(N1).unwrap();
     assert!(!exists(pid));
-    fixture.assert_no_deaths();
+    node.assert_no_deaths();
 }
 
 pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
@@ -153,32 +130,25 @@ pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
         "$NODE counts_sigterms; echo over",
         "exec $NODE counts_sigterms",
     ] {
-        let fixture = fixture(sandbox, text);
-        fixture.start();
-        let stopped = fixture.processes.terminate(N1, TIMEOUT).unwrap();
+        let node = Single::new(sandbox, &script(text));
+        node.start();
+        let stopped = node.processes.terminate(N1, TIMEOUT).unwrap();
         assert!(stopped.in_order, "{text}: {stopped:?}");
         assert!(
             stopped.gone_after_us >= 150_000,
             "{text}: the server was given time to exit"
         );
-        assert_eq!(
-            fixture.log().matches("goodbye").count(),
-            1,
-            "{text}: {}",
-            fixture.log()
-        );
+        assert_eq!(node.count("goodbye"), 1, "{text}: {}", node.log());
         assert!(is_alone(), "{text}");
-        fixture.assert_no_deaths();
+        node.assert_no_deaths();
     }
 }
 
 pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox, "$NODE ignores_sigterm & wait $!");
-    fixture.start();
-    let stopped = fixture
-        .processes
-        .terminate(N1, Duration::from_secs(2))
-        .unwrap();
+    let node = Single::new(sandbox, &script("$NODE ignores_sigterm & wait $!"));
+    node.start();
+    let timeout = Duration::from_secs(2);
+    let stopped = node.processes.terminate(N1, timeout).unwrap();
     assert!(!stopped.in_order, "{stopped:?}");
     // The root's exit status is followed by a remark about the processes that were killed.
     assert!(
@@ -186,7 +156,7 @@ pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
         "{stopped:?}"
     );
     assert!(is_alone());
-    fixture.assert_no_deaths();
+    node.assert_no_deaths();
 }
 
 pub(crate) fn kill_prevents_a_supervisor_from_respawning(sandbox: &Sandbox) {
@@ -196,99 +166,78 @@ pub(crate) fn kill_prevents_a_supervisor_from_respawning(sandbox: &Sandbox) {
         supervise busy & supervise \"$NODE works\" & setsid sh -c \"$NODE works & exit\"
         echo ready; wait";
     for _ in 0..10 {
-        let fixture = fixture(sandbox, text);
-        fixture.start();
-        support::eventually("both workers run", || {
-            fixture.log().matches("worker ").count() == 2
-        });
-        let _ = fixture.processes.kill(N1).unwrap();
+        let node = Single::new(sandbox, &script(text));
+        node.start();
+        node.await_count("worker ", 2);
+        node.processes.kill(N1).unwrap();
         assert!(is_alone(), "no process is left when kill returns");
-        assert!(!fixture.log().contains("restarted"), "{}", fixture.log());
-        fixture.assert_no_deaths();
+        assert!(!node.log().contains("restarted"), "{}", node.log());
+        node.assert_no_deaths();
     }
 }
 
 pub(crate) fn kill_does_not_wake_the_children(sandbox: &Sandbox) {
-    if !can_run("bash", &["bash", "--version"]) {
-        return;
-    }
+    support::require("bash", &["bash", "--version"]);
     // With job control, each job has its own process group, which the root's exit orphans.
     let text = r#"exec bash -c 'set -m; for job in $(seq 30); do
         (trap "echo hangup" HUP; echo job; sleep 99 & wait) & done; echo ready; wait'"#;
     for _ in 0..5 {
-        let fixture = fixture(sandbox, text);
-        fixture.start();
-        support::eventually("all jobs run", || {
-            fixture.log().matches("job").count() == 30
-        });
-        let _ = fixture.processes.kill(N1).unwrap();
-        assert!(!fixture.log().contains("hangup"), "{}", fixture.log());
+        let node = Single::new(sandbox, &script(text));
+        node.start();
+        node.await_count("job", 30);
+        node.processes.kill(N1).unwrap();
+        assert!(!node.log().contains("hangup"), "{}", node.log());
     }
 }
 
 pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox, "setsid $NODE listens & echo started");
-    let pid = fixture.start();
-    let server = logged(&fixture, "server ")[0];
+    let node = Single::new(sandbox, &script("setsid $NODE listens & echo started"));
+    let pid = node.start();
+    let server = node.logged("server ")[0];
     support::eventually("the root process has exited", || thread_states(pid) == "Z");
-    let paused = fixture.processes.pause(N1).unwrap();
+    let paused = node.processes.pause(N1).unwrap();
     assert_eq!((paused.pid, paused.processes), (pid, 1));
     assert_eq!(thread_states(server), "T");
-    fixture.processes.resume(N1).unwrap();
-    let _ = fixture.processes.kill(N1).unwrap();
+    node.processes.resume(N1).unwrap();
+    node.processes.kill(N1).unwrap();
     assert!(!runs(server) && !exists(pid));
-    assert_eq!(fixture.processes.state(N1), State::Ended { pid });
+    assert_eq!(node.processes.state(N1), State::Ended { pid });
 
-    fixture.start();
-    let server = logged(&fixture, "server ")[1];
-    let stopped = fixture.processes.terminate(N1, TIMEOUT).unwrap();
+    node.start();
+    let server = node.logged("server ")[1];
+    let stopped = node.processes.terminate(N1, TIMEOUT).unwrap();
     assert!(stopped.in_order && !runs(server), "{stopped:?}");
-    fixture.assert_no_deaths();
+    node.assert_no_deaths();
 
-    let pid = fixture.start();
-    let server = logged(&fixture, "server ")[2];
+    let pid = node.start();
+    let server = node.logged("server ")[2];
     support::eventually("the root process has exited", || thread_states(pid) == "Z");
     kill(Pid::from_raw(server.try_into().unwrap()), Signal::SIGKILL).unwrap();
-    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
+    let exit = node.await_exit();
     assert_eq!(exit.pid, pid);
     // The root's exit status is followed by a remark about the daemon.
     assert!(exit.status.starts_with("exit status: 0,"), "{exit:?}");
 }
 
 pub(crate) fn children_of_a_failed_root_are_killed(sandbox: &Sandbox) {
-    let fixture = fixture(
-        sandbox,
-        "setsid $NODE sleeps & while ! grep -q ready log; do :; done; exit 3",
-    );
-    let pid = fixture.start();
-    let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
+    let text = "setsid $NODE sleeps & while ! grep -q ready log; do :; done; exit 3";
+    let node = Single::new(sandbox, &script(text));
+    let pid = node.start();
+    let exit = node.await_exit();
     assert_eq!((exit.pid, exit.status.as_str()), (pid, "exit status: 3"));
     support::eventually("no process is left", is_alone);
 }
 
 pub(crate) fn memory_limit_reaches_a_wrapped_server(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox, "$NODE sleeps & wait $!");
-    fixture.start();
-    let (had, limited) = (
-        fixture.processes.memory(N1).unwrap(),
-        fixture.processes.limit_memory(N1, 64 << 20).unwrap(),
-    );
+    let node = Single::new(sandbox, &script("$NODE sleeps & wait $!"));
+    node.start();
+    let had = node.processes.memory(N1).unwrap();
+    let limited = node.processes.limit_memory(N1, 64 << 20).unwrap();
     assert_eq!((limited.had, limited.limit), (had, had + (64 << 20)));
-    assert!(fixture.processes.memory(N1).unwrap() >= had);
-    let limits = || {
-        let pids = fs::read_dir("/proc").unwrap();
-        let pids = pids.map(|entry| entry.unwrap().path().join("limits"));
-        let texts = pids.filter_map(|path| fs::read_to_string(path).ok());
-        let softs = texts.filter_map(|text| {
-            let line = text
-                .lines()
-                .find_map(|line| line.strip_prefix("Max data size"))?;
-            Some(line.split_whitespace().next()?.to_owned())
-        });
-        softs.filter(|soft| soft != "unlimited").count()
-    };
+    assert!(node.processes.memory(N1).unwrap() >= had);
+    let limits = || pids().into_iter().filter_map(data_limit).count();
     assert_eq!(limits(), 2, "the script and its server");
-    fixture.processes.allow_memory(N1).unwrap();
+    node.processes.allow_memory(N1).unwrap();
     assert_eq!(limits(), 0);
 }
 
@@ -297,43 +246,35 @@ pub(crate) fn allocation_failure_before_a_long_dump_explains_the_exit(sandbox: &
         echo mprotect: Cannot allocate memory; seq 5000
         until [ -e exit ]; do sleep 0.01; done; exit 1";
     for is_lifted_before_the_exit in [false, true] {
-        let mut triggers = None;
-        let fixture = Fixture::with(sandbox, |directory| {
-            triggers = Some(["fail", "exit"].map(|name| directory.join(name)));
-            script(directory, text)
-        });
-        let [fail, exit] = triggers.unwrap();
-        fixture.start();
-        let _ = fixture.processes.limit_memory(N1, 64 << 20).unwrap();
+        let node = Single::new(sandbox, &script(text));
+        let [fail, exit] = ["fail", "exit"].map(|name| node.directory.path().join(name));
+        node.start();
+        node.processes.limit_memory(N1, 64 << 20).unwrap();
         fs::write(fail, "").unwrap();
         if is_lifted_before_the_exit {
             support::eventually("the failure is logged", || {
-                fixture.processes.refused_memory(N1).is_some()
+                node.processes.refused_memory(N1).is_some()
             });
-            fixture.processes.allow_memory(N1).unwrap();
+            node.processes.allow_memory(N1).unwrap();
         }
         fs::write(exit, "").unwrap();
-        let exit = fixture.exits.recv_timeout(TIMEOUT).unwrap();
+        let exit = node.await_exit();
         assert!(exit.mentions_out_of_memory(), "{exit:?}");
     }
 }
 
 pub(crate) fn allocation_failure_of_a_respawned_server_is_reported(sandbox: &Sandbox) {
-    let fixture = fixture(
-        sandbox,
-        "echo ready; while :; do $NODE allocates; sleep 0.02; done",
-    );
-    fixture.start();
-    support::eventually("an allocation succeeds", || {
-        fixture.log().contains("allocated")
-    });
-    let limited = fixture.processes.limit_memory(N1, 1 << 20).unwrap();
-    let refused = || fixture.processes.refused_memory(N1);
+    let text = "echo ready; while :; do $NODE allocates; sleep 0.02; done";
+    let node = Single::new(sandbox, &script(text));
+    node.start();
+    node.await_count("allocated", 1);
+    let limited = node.processes.limit_memory(N1, 1 << 20).unwrap();
+    let refused = || node.processes.refused_memory(N1);
     support::eventually("an allocation fails", || refused().is_some());
     assert!(refused().unwrap().contains("memory allocation of"));
     let pid = limited.pid;
-    assert_eq!(fixture.processes.state(N1), State::Running { pid });
-    fixture.processes.allow_memory(N1).unwrap();
+    assert_eq!(node.processes.state(N1), State::Running { pid });
+    node.processes.allow_memory(N1).unwrap();
     assert_eq!(refused(), None);
 }
 
@@ -352,46 +293,39 @@ pub(crate) fn supervises(_: &[String]) {
 }
 
 pub(crate) fn restarted_server_keeps_its_memory_limit(sandbox: &Sandbox) {
-    let fixture = fixture(sandbox, "exec $NODE supervises");
+    let node = Single::new(sandbox, &script("exec $NODE supervises"));
     let server = |incarnation: usize| {
-        support::eventually("the server runs", || {
-            logged(&fixture, "worker ").len() == incarnation
-        });
-        logged(&fixture, "worker ")[incarnation - 1]
+        node.await_count("worker ", incarnation);
+        node.logged("worker ")[incarnation - 1]
     };
-    let limit = |pid| {
-        let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
-        let line = limits.lines().find(|line| line.starts_with("Max data"));
-        let soft = line.unwrap().split_whitespace().nth(3).unwrap();
-        soft.parse::<u64>().unwrap()
-    };
-    fixture.start();
+    let limit = |pid| data_limit(pid).unwrap();
+    node.start();
     let first = server(1);
-    fixture.processes.limit_memory(N1, 8 << 20).unwrap();
+    node.processes.limit_memory(N1, 8 << 20).unwrap();
     let before = limit(first);
     assert!(
         before < 64 << 20,
         "the small server is limited to {before} bytes"
     );
-    let _ = fixture.processes.kill(N1).unwrap();
-    fixture.start();
-    fixture.processes.limit_memory(N1, 64 << 20).unwrap();
+    node.processes.kill(N1).unwrap();
+    node.start();
+    node.processes.limit_memory(N1, 64 << 20).unwrap();
     let second = server(2);
-    let _ = fixture.processes.memory(N1).unwrap();
+    node.processes.memory(N1).unwrap();
     assert_eq!(
         limit(second),
         before,
         "the server does not get its supervisor's limit"
     );
-    fixture.processes.allow_memory(N1).unwrap();
-    let _ = fixture.processes.kill(N1).unwrap();
-    fixture.assert_no_deaths();
+    node.processes.allow_memory(N1).unwrap();
+    node.processes.kill(N1).unwrap();
+    node.assert_no_deaths();
 }
 
 /// A script with three kinds of process: a child that calls exec, a forked child whose own children
 /// call exec, and the root after it calls exec.
 const CLOCKS: &str = "$NODE prints_the_time child & \
-                      (while :; do date +'date %s'; done) & \
+                      (while :; do date +'date %s'; sleep 0.002; done) & \
                       exec $NODE prints_the_time own";
 
 pub(crate) fn clock_skew_reaches_every_process(sandbox: &Sandbox) {
@@ -418,36 +352,36 @@ fn assert_clocks_agree(
         prepare: prepare(directory.path(), &clocks),
         clocks: Some(Arc::clone(&clocks)),
     };
-    let fixture = Fixture::with_options(sandbox, &options, |directory| script(directory, CLOCKS));
+    let node = Single::with_options(sandbox, &script(CLOCKS), &options);
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
     let mut seen = 0;
     for start in [None, Some(hour)] {
         clocks.set(N1, start).unwrap();
-        let pid = fixture.processes.start(N1).unwrap();
+        let pid = node.processes.start(N1).unwrap();
         // The initial skew must apply from each process's first line of output.
-        assert_all_are_ahead(&fixture, seen, 0, start.is_some());
+        assert_all_are_ahead(&node, seen, 0, start.is_some());
         for skew in [Some(hour), None, Some(hour)] {
             let reading = clocks.set(N1, skew).unwrap().unwrap();
             let hours = i64::from(skew.is_some());
             let expected = (pid, hours * 3_600_000_000_000);
             assert_eq!((reading.pid, reading.ahead_ns), expected);
-            seen = fixture.log().lines().count();
+            seen = node.log().lines().count();
             // Skip one line each, which may hold a time read before the change.
-            assert_all_are_ahead(&fixture, seen, 1, skew.is_some());
+            assert_all_are_ahead(&node, seen, 1, skew.is_some());
         }
-        let _ = fixture.processes.kill(N1).unwrap();
-        seen = fixture.log().lines().count();
+        node.processes.kill(N1).unwrap();
+        seen = node.log().lines().count();
     }
 }
 
 /// Asserts that all times logged after line `from` are one hour ahead if `an_hour` is true, and
 /// correct otherwise. Ignores the first `skip` times of each process.
-fn assert_all_are_ahead(fixture: &Fixture, from: usize, skip: usize, an_hour: bool) {
+fn assert_all_are_ahead(node: &Single, from: usize, skip: usize, an_hour: bool) {
     for prefix in ["own ", "child ", "date "] {
         let logged = || {
-            let log = fixture.log();
+            let log = node.log();
             // The last line may be incomplete.
             let whole = log.rfind('\n').map_or("", |end| &log[..end]);
             let lines = whole.lines().skip(from);

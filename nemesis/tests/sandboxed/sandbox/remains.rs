@@ -2,6 +2,8 @@
 
 use std::{fs, path::PathBuf, process::Command};
 
+use crate::support;
+
 /// An environment variable that identifies a process and all its descendants.
 pub(crate) struct EnvMarker(String);
 
@@ -19,11 +21,10 @@ impl EnvMarker {
     pub(crate) fn processes(&self) -> Vec<u32> {
         let marked = |pid: &u32| {
             let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-            environment
-                .split(|byte| *byte == 0)
-                .any(|variable| variable == self.0.as_bytes())
+            let mut variables = environment.split(|byte| *byte == 0);
+            variables.any(|variable| variable == self.0.as_bytes())
         };
-        pids().into_iter().filter(marked).collect()
+        support::pids().into_iter().filter(marked).collect()
     }
 }
 
@@ -80,10 +81,9 @@ pub(crate) fn only_child(parent: u32) -> u32 {
 /// Returns the live processes. Zombies are excluded, because they hold no resources and, after the
 /// outer process dies, wait for the host's init to reap them.
 fn pids() -> Vec<u32> {
-    let entries = fs::read_dir("/proc").expect("/proc").flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    pids.filter(|pid| stat(*pid).is_some_and(|(state, _)| state != "Z"))
-        .collect()
+    let mut pids = support::pids();
+    pids.retain(|pid| stat(*pid).is_some_and(|(state, _)| state != "Z"));
+    pids
 }
 
 /// Returns the state letter and parent pid of a process.

@@ -25,16 +25,15 @@ use nix::{
     unistd::Pid,
 };
 use ordeal_nemesis::{
-    Edge, Node, PacketEffect,
-    network::{Network, PacketFaultId, PacketSeed, address},
+    Edge, PacketEffect,
+    network::{Network, NetworkError, PacketFaultId, PacketSeed, address},
 };
 
-use super::{TIMEOUT, eventually};
+use super::{N1, N2, PORT, TIMEOUT, eventually, in_node};
 
 /// The number of datagrams by which the sender may be ahead of the receiver. They fit in every
 /// queue on their way, so none is lost while a thread is delayed.
 const WINDOW: u32 = 100;
-pub(crate) const PORT: u16 = 9000;
 /// The sequence number of the datagram that ends a measurement.
 pub(crate) const FENCE: u32 = u32::MAX;
 
@@ -58,10 +57,9 @@ pub(crate) struct Arrival {
 
 impl Line {
     pub(crate) fn over(network: Box<dyn Network>) -> Self {
-        let sockets = [Node(1), Node(2)].map(|node| {
+        let sockets = [N1, N2].map(|node| {
             let bind = move || UdpSocket::bind((address(node), PORT)).unwrap();
-            let inside = network.namespace(node).spawn("probe", bind).unwrap();
-            let socket = inside.join().unwrap();
+            let socket = in_node(&*network, node, bind);
             socket.set_read_timeout(Some(TIMEOUT)).unwrap();
             setsockopt(&socket, ReceiveTimestampns, &true).unwrap();
             socket
@@ -74,11 +72,19 @@ impl Line {
         Self { network, sockets }
     }
 
-    pub(crate) fn shape(&self, shaping: &str, seed: u64) -> PacketFaultId {
-        let edges = BTreeSet::from([Edge::new(Node(1), Node(2))]);
+    /// Installs a packet fault from n1 to n2.
+    pub(crate) fn try_shape(
+        &self,
+        shaping: &str,
+        seed: u64,
+    ) -> Result<PacketFaultId, NetworkError> {
+        let edges = BTreeSet::from([Edge::new(N1, N2)]);
         let seed = PacketSeed { seed, fault: 1 };
-        let shaping = shaping.parse().unwrap();
-        self.network.shape(&edges, &shaping, seed).unwrap()
+        self.network.shape(&edges, &shaping.parse().unwrap(), seed)
+    }
+
+    pub(crate) fn shape(&self, shaping: &str, seed: u64) -> PacketFaultId {
+        self.try_shape(shaping, seed).unwrap()
     }
 
     /// Sends numbered datagrams, calls `end` once `awaited` of them have arrived, and then sends
@@ -124,9 +130,9 @@ impl Line {
         arrived
     }
 
-    /// Sends numbered datagrams and waits for all of them.
-    pub(crate) fn deliver(&self, send: &Send) -> Vec<Arrival> {
-        self.measure(send, send.count as usize, || {})
+    /// Sends `count` numbered datagrams from n1 to n2, and waits for all of them.
+    pub(crate) fn deliver(&self, count: u32) -> Vec<Arrival> {
+        self.measure(&Send::of(count), count as usize, || {})
     }
 
     /// Waits until `count` packets have hit the fault, heals it, and returns the backend's counter
@@ -139,13 +145,12 @@ impl Line {
         usize::try_from(shaped.effects[&effect]).unwrap()
     }
 
-    /// Measures under a packet fault without delay. Returns the arrivals and the backend's counter
-    /// for `effect`.
-    pub(crate) fn under(&self, shaping: &str, effect: PacketEffect) -> (Vec<Arrival>, usize) {
-        let (id, mut hits) = (self.shape(shaping, 1), 0);
-        let arrived = self.measure(&Send::default(), 0, || {
-            hits = self.heal(id, 1000, effect);
-        });
+    /// Sends 1000 datagrams under the packet fault `id`, which has no delay, and heals it. Returns
+    /// the arrivals and the backend's counter for `effect`.
+    pub(crate) fn under(&self, id: PacketFaultId, effect: PacketEffect) -> (Vec<Arrival>, usize) {
+        let mut hits = 0;
+        let arrived = self.measure(&Send::of(1000), 0, || hits = self.heal(id, 1000, effect));
+        self.assert_clean();
         (arrived, hits)
     }
 
@@ -156,55 +161,14 @@ impl Line {
         self.assert_passes(true);
     }
 
-    fn assert_passes(&self, backwards: bool) {
+    pub(crate) fn assert_passes(&self, backwards: bool) {
         let send = Send {
-            count: 100,
             backwards,
-            ..Send::default()
+            ..Send::of(100)
         };
-        let arrived = self.deliver(&send);
+        let arrived = self.measure(&send, 100, || {});
         assert_eq!(numbers(&arrived), Vec::from_iter(0..100));
         assert!(arrived.iter().all(|arrival| arrival.payload == [0; 52]));
-    }
-
-    /// Asserts that a delay leaves the reverse direction alone, and is gone after its heal. It is
-    /// longer than any wait, so a packet that it affected would not arrive.
-    pub(crate) fn assert_delay_is_confined(&self) {
-        let id = self.shape("delay 60s", 1);
-        self.assert_passes(true);
-        self.network.unshape(id).unwrap();
-        self.assert_clean();
-    }
-
-    /// Asserts that the active fault delays packets by 20 to 40 ms, uniformly. No jitter, half of
-    /// it and twice as much each violate one of these lower bounds.
-    pub(crate) fn assert_jitter(&self) {
-        let arrived = self.deliver(&Send::default());
-        let mut late: Vec<Duration> = arrived.iter().map(|arrival| arrival.late).collect();
-        late.sort();
-        // The percentiles are expected at 22, 30 and 38 ms.
-        for (index, least_ms) in [(0, 20), (100, 21), (500, 27), (900, 36)] {
-            let late = late[index];
-            assert!(
-                late >= Duration::from_millis(least_ms),
-                "{index} ‰: {late:?}"
-            );
-        }
-    }
-
-    /// Asserts that the active fault limits the rate to 1 Mbit/s, and keeps the order.
-    pub(crate) fn assert_one_megabit(&self) {
-        // With 28 bytes of headers, each packet has 1000 bytes and takes 8 ms.
-        let send = Send {
-            count: 50,
-            bytes: 972,
-            backwards: false,
-        };
-        let arrived = self.deliver(&send);
-        assert!(numbers(&arrived).into_iter().eq(0..50));
-        let took = arrived[49].at - (arrived[0].at - arrived[0].late);
-        // A token bucket lets the first few pass at once.
-        assert!(took >= Duration::from_millis(8 * 46), "{took:?}");
     }
 }
 
@@ -234,17 +198,18 @@ fn receive(socket: &UdpSocket) -> nix::Result<Arrival> {
     })
 }
 
-/// The traffic of a measurement. The default is 1000 datagrams of 64 bytes from n1 to n2.
+/// The traffic of a measurement.
 pub(crate) struct Send {
     pub(crate) count: u32,
     pub(crate) bytes: usize,
     pub(crate) backwards: bool,
 }
 
-impl Default for Send {
-    fn default() -> Self {
+impl Send {
+    /// Describes `count` datagrams of 64 bytes from n1 to n2.
+    pub(crate) fn of(count: u32) -> Self {
         Self {
-            count: 1000,
+            count,
             bytes: 64,
             backwards: false,
         }

@@ -11,7 +11,7 @@ use ordeal_nemesis::{
     network::{CLIENT_ADDRESS, Network},
 };
 
-use super::{TIMEOUT, line::PORT};
+use super::{PORT, TIMEOUT, in_node};
 
 pub(crate) fn at(end: Endpoint) -> SocketAddr {
     let address = match end {
@@ -49,10 +49,7 @@ impl Probes {
         };
         let mut sockets = vec![open(Endpoint::Clients)];
         for node in Node::first(network.nodes()) {
-            let inside = network
-                .namespace(node)
-                .spawn("probe", move || open(node.into()));
-            sockets.push(inside.unwrap().join().unwrap());
+            sockets.push(in_node(network, node, move || open(node.into())));
         }
         Self { sockets, round: 0 }
     }
@@ -63,13 +60,9 @@ impl Probes {
         pairs.filter(|edge| edge.from != edge.to).collect()
     }
 
-    pub(crate) fn socket(&self, end: Endpoint) -> &UdpSocket {
-        &self
-            .sockets
-            .iter()
-            .find(|(other, _)| *other == end)
-            .unwrap()
-            .1
+    fn socket(&self, end: Endpoint) -> &UdpSocket {
+        let found = self.sockets.iter().find(|(other, _)| *other == end);
+        &found.unwrap().1
     }
 
     /// Sends one datagram over every edge, and returns the edges on which it arrived.
@@ -100,7 +93,7 @@ impl Probes {
         }
         let mut arrived = BTreeSet::new();
         while let Some((_, next)) = awaited.first().copied() {
-            let (kind, edge) = self.receive(next.to);
+            let (kind, edge) = self.try_receive(next.to).expect("a datagram arrives");
             awaited.remove(&(kind, edge));
             if kind == b'p' {
                 arrived.insert(edge);
@@ -116,25 +109,13 @@ impl Probes {
         arrived
     }
 
-    pub(crate) fn receive(&self, to: Endpoint) -> (u8, Edge) {
-        self.try_receive(to).expect("a datagram arrives")
-    }
-
     pub(crate) fn try_receive(&self, to: Endpoint) -> Option<(u8, Edge)> {
         let mut buffer = [0; 16];
         match self.socket(to).recv_from(&mut buffer) {
             Ok((2, sender)) => {
-                assert_eq!(
-                    buffer[0], self.round,
-                    "received a datagram from an earlier round"
-                );
-                let from = self
-                    .sockets
-                    .iter()
-                    .find(|(end, _)| at(*end) == sender)
-                    .unwrap()
-                    .0;
-                Some((buffer[1], Edge::new(from, to)))
+                assert_eq!(buffer[0], self.round, "the datagram is of an earlier round");
+                let (from, _) = self.sockets.iter().find(|it| at(it.0) == sender).unwrap();
+                Some((buffer[1], Edge::new(*from, to)))
             }
             Ok(other) => panic!("unexpected datagram: {other:?}"),
             Err(error) => {
@@ -146,11 +127,8 @@ impl Probes {
 
     /// Asserts that exactly the edges of `blocked` are blocked.
     pub(crate) fn assert_blocked(&mut self, blocked: &Grudge, when: &str) {
-        let expected: BTreeSet<Edge> = self
-            .edges()
-            .into_iter()
-            .filter(|edge| !blocked.contains(*edge))
-            .collect();
+        let mut expected = self.edges();
+        expected.retain(|edge| !blocked.contains(*edge));
         let arrived = self.arrivals(|edge| !blocked.contains(edge));
         assert_eq!(arrived, expected, "{when}");
     }
