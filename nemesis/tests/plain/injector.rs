@@ -12,18 +12,18 @@ mod shaping;
 mod stimulus;
 
 use std::{
-    collections::BTreeSet,
     sync::{Arc, Mutex, atomic::Ordering::Relaxed, mpsc},
     time::{Duration, Instant},
 };
 
-use fakes::{FakeNetwork, FakeObserver, FakeProcesses, NODES};
+use fakes::{BROKEN, FakeNetwork, FakeObserver, FakeProcesses, NODES};
 use ordeal_nemesis::{
     Effect, Grudge, Node, PlannedFault, Proof, Schedule,
     backend::{FaultBackends, Observer},
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     network::Network,
     process::{Lifecycle, State},
+    proof::Killed,
 };
 
 // ---------------------------------------------------------------- running
@@ -74,18 +74,68 @@ impl Fixture {
         }
     }
 
+    fn with_network(network: FakeNetwork) -> Self {
+        Self {
+            network: Arc::new(network),
+            ..Self::default()
+        }
+    }
+
+    fn with_processes(processes: FakeProcesses) -> Self {
+        Self {
+            processes: Arc::new(processes),
+            ..Self::default()
+        }
+    }
+
+    /// Returns a fixture whose network and processes fail the named `call`.
+    fn failing(call: &'static str) -> Self {
+        let network = FakeNetwork {
+            failing: call,
+            ..FakeNetwork::default()
+        };
+        let processes = FakeProcesses {
+            failing: call,
+            ..FakeProcesses::default()
+        };
+        Self {
+            network: Arc::new(network),
+            ..Self::with_processes(processes)
+        }
+    }
+
+    /// Returns a fixture in which each `kill` blocks, and the sender that unblocks one.
+    fn with_blocked_kill() -> (Self, mpsc::Sender<()>) {
+        let (release, wait) = mpsc::channel();
+        let fixture = Self::with_processes(FakeProcesses {
+            kill_waits: Some(Mutex::new(wait)),
+            ..FakeProcesses::default()
+        });
+        (fixture, release)
+    }
+
+    fn set_leader(&self, leader: Option<Node>) {
+        *self.observer.leader.lock().unwrap() = leader;
+    }
+
     fn backends(&self) -> FaultBackends {
         FaultBackends {
             processes: Some(self.processes.clone()),
             network: Some(self.network.clone()),
-            disks: None,
-            admin: None,
-            clocks: None,
+            ..FaultBackends::default()
         }
     }
 
     fn run(&self, faults: &[&str]) -> Vec<FaultRecord> {
         self.run_with(&self.backends(), faults)
+    }
+
+    /// Runs `faults` while `meanwhile` runs on another thread.
+    fn run_while(&self, faults: &[&str], meanwhile: impl FnOnce() + Send) -> Vec<FaultRecord> {
+        std::thread::scope(|scope| {
+            scope.spawn(meanwhile);
+            self.run(faults)
+        })
     }
 
     /// Runs `faults`, each written as `AT+FOR FAULT` with times in milliseconds. If `FOR` is `*`,
@@ -110,17 +160,17 @@ impl Fixture {
         run: impl FnOnce(&Injector<'_>, &Schedule) -> T,
     ) -> T {
         let began = Instant::now();
-        let faults: Vec<_> = (1..)
-            .zip(faults)
-            .map(|(id, text)| planned(id, text))
-            .collect();
+        let faults = (1..).zip(faults).map(|(id, text)| planned(id, text));
+        let schedule = Schedule {
+            faults: faults.collect(),
+        };
         let injector = Injector {
             nodes,
             spares: u16::from(backends.admin.is_some()),
             levers: backends,
             observer: &self.observer,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
-            sink: &|event| self.record(event, &faults),
+            sink: &|event| self.record(event, &schedule.faults),
             stop: &self.stop,
             seed: 1,
             patience: Timeouts {
@@ -130,19 +180,14 @@ impl Fixture {
                 members: self.members_timeout.unwrap_or(Duration::from_millis(200)),
             },
         };
-        run(
-            &injector,
-            &Schedule {
-                faults: faults.clone(),
-            },
-        )
+        run(&injector, &schedule)
     }
 
     /// Stores `event`, and stops the run once only confirmed open-ended faults are left.
     fn record(&self, event: FaultEvent, faults: &[PlannedFault]) {
         if let (1, FaultPhase::Injecting, Some(node)) = (event.fault, event.what, self.next_leader)
         {
-            *self.observer.leader.lock().unwrap() = Some(node);
+            self.set_leader(Some(node));
         }
         let mut events = self.events.lock().unwrap();
         events.push(event);
@@ -160,20 +205,18 @@ impl Fixture {
         }
     }
 
-    fn has_reached(&self, fault: u32, phase: FaultPhase) -> bool {
-        let events = self.events.lock().unwrap();
+    fn events_of(&self, fault: u32) -> Vec<FaultEvent> {
+        let mut events = self.events.lock().unwrap().clone();
+        events.retain(|event| event.fault == fault);
         events
-            .iter()
-            .any(|it| (it.fault, it.what) == (fault, phase))
     }
 
-    fn steps(&self) -> Vec<FaultPhase> {
-        self.events
-            .lock()
-            .unwrap()
-            .iter()
-            .map(|event| event.what)
-            .collect()
+    fn steps_of(&self, fault: u32) -> Vec<FaultPhase> {
+        self.events_of(fault).iter().map(|it| it.what).collect()
+    }
+
+    fn has_reached(&self, fault: u32, phase: FaultPhase) -> bool {
+        self.steps_of(fault).contains(&phase)
     }
 
     fn last_message(&self) -> String {
@@ -198,6 +241,11 @@ fn planned(id: u32, text: &str) -> PlannedFault {
         },
         fault: fault.parse().unwrap(),
     }
+}
+
+#[track_caller]
+fn assert_status(record: &FaultRecord, status: &str) {
+    assert_eq!(record.effect.status(), status, "{record:?}");
 }
 
 fn why(record: &FaultRecord) -> &str {
@@ -228,6 +276,11 @@ const LIFECYCLE: [FaultPhase; 4] = [
     FaultPhase::Healed,
 ];
 
+/// Returns the phases of a fault that is never confirmed.
+fn unconfirmed(last: FaultPhase) -> [FaultPhase; 3] {
+    [FaultPhase::Injecting, FaultPhase::Healing, last]
+}
+
 // ---------------------------------------------------------------- partitions
 
 #[test]
@@ -238,66 +291,37 @@ fn dropped_packets_confirm_a_partition() {
     let Effect::Installed(Proof::Cut(dropped)) = &records[0].effect else {
         panic!("{records:?}")
     };
-    assert_eq!(
-        dropped.packets.keys().copied().collect::<Grudge>(),
-        Grudge::isolate(Node(2), 3)
-    );
-    assert_eq!(fixture.steps(), LIFECYCLE);
+    let blocked: Grudge = dropped.packets.keys().copied().collect();
+    assert_eq!(blocked, Grudge::isolate(Node(2), 3));
+    assert_eq!(fixture.steps_of(1), LIFECYCLE);
     assert!(records[0].healed && fixture.all_run());
-    let (from, to) = Fixture::default().run(&["0+20 isolate n1"])[0]
-        .window_ns
-        .unwrap();
+    let records = Fixture::default().run(&["0+20 isolate n1"]);
+    let (from, to) = records[0].window_ns.unwrap();
     assert!(from <= to && to >= 20_000_000, "from {from} to {to} ns");
 }
 
 #[test]
 fn partition_without_drops_has_no_effect() {
-    let fixture = Fixture {
-        network: Arc::new(FakeNetwork {
-            quiet: true.into(),
-            ..FakeNetwork::default()
-        }),
-        ..Fixture::default()
-    };
+    let fixture = Fixture::default();
+    fixture.network.quiet.store(true, Relaxed);
     let records = fixture.run(&["0+20 halves n1 | n2 n3"]);
     assert_eq!(records[0].effect.status(), "no effect");
-    assert_eq!(
-        fixture.steps(),
-        [
-            FaultPhase::Injecting,
-            FaultPhase::Healing,
-            FaultPhase::NoEffect
-        ]
-    );
+    assert_eq!(fixture.steps_of(1), unconfirmed(FaultPhase::NoEffect));
     assert!(records[0].healed && fixture.all_run());
 }
 
 #[test]
 fn failed_partition_is_indeterminate_and_run_continues() {
-    let network = FakeNetwork {
-        install_fails: true,
-        ..FakeNetwork::default()
-    };
-    let fixture = Fixture {
-        network: Arc::new(network),
-        ..Fixture::default()
-    };
+    let fixture = Fixture::failing("cut");
     let records = fixture.run(&["0+20 isolate n1", "5+20 pause n1"]);
     assert_eq!(records[0].effect.status(), "indeterminate");
-    assert!(why(&records[0]).contains("broken"));
+    assert!(why(&records[0]).contains(BROKEN));
     assert!(records[1].effect.is_installed());
 }
 
 #[test]
 fn failed_heal_is_reported_and_retried() {
-    let network = FakeNetwork {
-        healing_fails: true,
-        ..FakeNetwork::default()
-    };
-    let fixture = Fixture {
-        network: Arc::new(network),
-        ..Fixture::default()
-    };
+    let fixture = Fixture::failing("heal");
     let records = fixture.run(&["0+20 isolate n1"]);
     assert_eq!(records[0].effect.status(), "indeterminate");
     assert!(!records[0].healed);
@@ -308,9 +332,8 @@ fn failed_heal_is_reported_and_retried() {
     };
     let lines = [first, last].map(|event| {
         assert_eq!(event.what, FaultPhase::Indeterminate);
-        event
-            .message
-            .replace(&fakes::broken().to_string(), "[backend error]")
+        let error = fakes::broken("heal").to_string();
+        event.message.replace(&error, "[backend error]")
     });
     insta::assert_snapshot!(lines.join("\n"));
 }
@@ -320,23 +343,20 @@ fn failed_heal_is_reported_and_retried() {
 #[test]
 fn leader_fault_is_skipped_without_a_leader() {
     let fixture = Fixture::default();
-    *fixture.observer.leader.lock().unwrap() = None;
+    fixture.set_leader(None);
     let records = fixture.run(&["0+200 kill leader"]);
     insta::assert_snapshot!(records[0].effect);
-    assert_eq!(fixture.steps(), [FaultPhase::Skipped]);
+    assert_eq!(fixture.steps_of(1), [FaultPhase::Skipped]);
     assert!(fixture.all_run());
 }
 
 #[test]
 fn leader_fault_waits_for_a_late_leader() {
     let fixture = Fixture::patient();
-    *fixture.observer.leader.lock().unwrap() = None;
-    let records = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            std::thread::sleep(Duration::from_millis(10));
-            *fixture.observer.leader.lock().unwrap() = Some(Node(3));
-        });
-        fixture.run(&["0+200 pause leader"])
+    fixture.set_leader(None);
+    let records = fixture.run_while(&["0+200 pause leader"], || {
+        std::thread::sleep(Duration::from_millis(10));
+        fixture.set_leader(Some(Node(3)));
     });
     assert!(records[0].effect.is_installed(), "{records:?}");
     assert_eq!(records[0].nodes, [Node(3)]);
@@ -346,7 +366,6 @@ fn leader_fault_waits_for_a_late_leader() {
 fn roles_are_resolved_at_injection_time() {
     let hit = |fault: &str| {
         let fixture = Fixture::default();
-        *fixture.observer.leader.lock().unwrap() = Some(Node(2));
         let records = fixture.run(&[&format!("0+20 {fault}")]);
         assert!(records[0].effect.is_installed(), "{records:?}");
         assert!(fixture.all_run());
@@ -384,22 +403,22 @@ fn fault_on_unmatched_role_is_skipped() {
         (1, Some(Node(1)), "isolate leader"),
     ] {
         let fixture = Fixture::default();
-        *fixture.observer.leader.lock().unwrap() = leader;
+        fixture.set_leader(leader);
         let faults = [&*format!("0+200 {fault}")];
         let records = fixture.run_among(nodes, &fixture.backends(), &faults);
-        assert_eq!(
-            records[0].effect.status(),
-            "skipped",
-            "{fault}: {records:?}"
-        );
+        assert_status(&records[0], "skipped");
         lines.push(format!("{fault} in {nodes} nodes => {}", why(&records[0])));
-        assert_eq!(fixture.steps(), [FaultPhase::Skipped], "{fault}");
+        assert_eq!(fixture.steps_of(1), [FaultPhase::Skipped], "{fault}");
         assert!(fixture.all_run());
     }
     insta::assert_snapshot!(lines.join("\n"));
 }
 
 // ---------------------------------------------------------------- processes
+
+fn old_and_new_pid(killed: &Killed) -> (u32, u32) {
+    (killed.pid, killed.successor.as_ref().unwrap().pid)
+}
 
 #[test]
 fn kill_records_old_and_new_pids() {
@@ -408,12 +427,11 @@ fn kill_records_old_and_new_pids() {
     let Effect::Installed(Proof::Killed { processes }) = &records[0].effect else {
         panic!("{records:?}")
     };
-    let pids: Vec<_> = processes
-        .iter()
-        .map(|one| (one.pid, one.successor.as_ref().unwrap().pid))
-        .collect();
-    assert_eq!(pids, [(1, 100), (3, 101)]);
-    assert_eq!(fixture.steps(), LIFECYCLE);
+    assert_eq!(
+        Vec::from_iter(processes.iter().map(old_and_new_pid)),
+        [(1, 100), (3, 101)]
+    );
+    assert_eq!(fixture.steps_of(1), LIFECYCLE);
     assert!(records[0].healed && fixture.all_run());
 }
 
@@ -429,14 +447,10 @@ fn kill_without_recovery_is_indeterminate() {
 
 #[test]
 fn kill_is_confirmed_if_the_restarted_node_crashes() {
-    let processes = FakeProcesses {
+    let fixture = Fixture::with_processes(FakeProcesses {
         dies_after_start: Some("corrupt log"),
         ..FakeProcesses::default()
-    };
-    let fixture = Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    };
+    });
     fixture.observer.serving.store(false, Relaxed);
     let records = fixture.run(&["0+20 kill n1"]);
     let Effect::Installed(Proof::Killed { processes }) = &records[0].effect else {
@@ -483,10 +497,7 @@ fn node_killed_twice_recovers_with_latest_process() {
         [kill(2), first.join().unwrap()]
     });
     let pids = records.iter().map(|record| match &record.effect {
-        Effect::Installed(Proof::Killed { processes }) => (
-            processes[0].pid,
-            processes[0].successor.as_ref().unwrap().pid,
-        ),
+        Effect::Installed(Proof::Killed { processes }) => old_and_new_pid(&processes[0]),
         other => panic!("{other}"),
     });
     assert_eq!(pids.collect::<Vec<_>>(), [(100, 101), (1, 101)]);
@@ -514,16 +525,15 @@ fn pause_resumes_only_nodes_that_it_paused() {
 
 #[test]
 fn timed_out_pause_is_resumed_and_indeterminate() {
-    let processes = FakeProcesses {
+    let fixture = Fixture::with_processes(FakeProcesses {
         unpausable: Some(Node(1)),
         ..FakeProcesses::default()
-    };
-    let fixture = Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    };
+    });
     let records = fixture.run(&["0+20 pause n1"]);
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
-    assert_eq!(why(&records[0]), fakes::late_pause(Node(1), 1).to_string());
+    assert_eq!(
+        why(&records[0]),
+        fakes::late("stop", Node(1), 1).to_string()
+    );
     assert!(records[0].healed && fixture.all_run());
 }

@@ -115,20 +115,11 @@ fn schedules_are_valid_and_heal_early() {
 
 #[test]
 fn mixed_plans_every_class_in_30_seconds() {
+    use FaultClass::{Disk, Kill, Partition, Pause, PowerLoss};
+    let all = BTreeSet::from([Kill, Pause, Partition, PowerLoss, Disk]);
     for_many_specs(|spec, schedule| {
         if spec.nemesis == Nemesis::Mixed {
-            assert_eq!(
-                schedule.classes(),
-                [
-                    FaultClass::Kill,
-                    FaultClass::Pause,
-                    FaultClass::Partition,
-                    FaultClass::PowerLoss,
-                    FaultClass::Disk
-                ]
-                .into(),
-                "{spec:?}\n{schedule}"
-            );
+            assert_eq!(schedule.classes(), all, "{spec:?}\n{schedule}");
         }
     });
 }
@@ -325,13 +316,8 @@ fn faults_needing_a_running_node_get_one() {
 
 #[test]
 fn only_combined_nemeses_omit_excluded_classes() {
-    let without: BTreeSet<FaultClass> = [
-        FaultClass::PowerLoss,
-        FaultClass::Damage,
-        FaultClass::Membership,
-        FaultClass::Admin,
-    ]
-    .into();
+    use FaultClass::{Admin, Damage, Membership, PowerLoss};
+    let without = BTreeSet::from([PowerLoss, Damage, Membership, Admin]);
     for nemesis in [Nemesis::Mixed, Nemesis::Swarm, Nemesis::FlipFlop] {
         for seed in 0..50 {
             let all = PlanSpec::new(nemesis, 5, 60_000, seed);
@@ -350,7 +336,7 @@ fn only_combined_nemeses_omit_excluded_classes() {
         ..PlanSpec::new(Nemesis::PowerLoss, 5, 60_000, 1)
     };
     let classes = plan(&named).unwrap().classes();
-    assert_eq!(classes, [FaultClass::PowerLoss].into());
+    assert_eq!(classes, [PowerLoss].into());
 }
 
 #[test]
@@ -412,45 +398,23 @@ fn faults_fit_the_cluster_size() {
 
 #[test]
 fn rejects_impossible_specs() {
+    let mut instant = PlanSpec::new(Nemesis::Kill, 3, 30_000, 1);
+    instant.interval_ms = 0..=5;
     let errors = [
         PlanSpec::new(Nemesis::Mixed, 0, 30_000, 1),
         PlanSpec::new(Nemesis::None, 2000, 30_000, 1),
         PlanSpec::new(Nemesis::Ring, 3, 30_000, 1),
         PlanSpec::new(Nemesis::Kill, 3, 2000, 1),
-        PlanSpec {
-            interval_ms: 0..=5,
-            ..PlanSpec::new(Nemesis::Kill, 3, 30_000, 1)
-        },
+        instant,
     ]
     .map(|spec| plan(&spec).unwrap_err());
-    assert!(
-        matches!(
-            errors,
-            [
-                PlanError::Nodes {
-                    least: 1,
-                    most: 50,
-                    ..
-                },
-                PlanError::Nodes {
-                    least: 1,
-                    most: 50,
-                    ..
-                },
-                PlanError::Nodes {
-                    least: 4,
-                    most: 50,
-                    ..
-                },
-                PlanError::Time { least_ms: 2500, .. },
-                PlanError::Range {
-                    name: "interval_ms",
-                    ..
-                },
-            ]
-        ),
-        "{errors:?}"
-    );
+    let sizes = errors[..3].iter().map(|error| match error {
+        PlanError::Nodes { least, most, .. } => *least..=*most,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(Vec::from_iter(sizes), [1..=50, 1..=50, 4..=50]);
+    assert!(matches!(errors[3], PlanError::Time { least_ms: 2500, .. }));
+    assert!(matches!(errors[4], PlanError::Range { name, .. } if name == "interval_ms"));
     insta::assert_snapshot!(errors.map(|error| error.to_string()).join("\n"));
     assert_eq!(
         plan(&PlanSpec::new(Nemesis::None, 3, 0, 1)).unwrap(),

@@ -16,7 +16,9 @@ use ordeal_nemesis::{
     proof::LogIndexes,
 };
 
-use super::{Fixture, LIFECYCLE, TIMEOUT, eventually, fakes::FakeNetwork, why};
+use super::{
+    BROKEN, Fixture, LIFECYCLE, TIMEOUT, assert_status, eventually, fakes::FakeNetwork, why,
+};
 
 /// A three-node cluster, initially led by n2, that applies commands immediately.
 pub(crate) struct FakeAdmin {
@@ -49,6 +51,8 @@ pub(crate) enum Behavior {
     Loses(u64),
     /// Elects the node that receives a command, but does not acknowledge the command.
     ElectsSilently,
+    /// Fails the named call. `order back` fails only the commands that restore the members.
+    Fails(&'static str),
 }
 
 impl FakeAdmin {
@@ -83,6 +87,14 @@ impl FakeAdmin {
         })
     }
 
+    fn call(&self, call: &'static str, node: Node, order: &str) -> Result<(), AdminError> {
+        if self.behavior != Behavior::Fails(call) {
+            return Ok(());
+        }
+        let (order, why) = (order.to_owned(), BROKEN.to_owned());
+        Err(AdminError::Unclear { node, order, why })
+    }
+
     fn commands(&self) -> Vec<String> {
         self.commands.lock().unwrap().clone()
     }
@@ -94,24 +106,24 @@ impl FakeAdmin {
 
 impl Admin for FakeAdmin {
     fn order(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
+        let text = command.to_string();
+        self.call("order", node, &text)?;
+        if let AdminCommand::Remove(Node(4)) | AdminCommand::AddLearner(Node(1)) = command {
+            self.call("order back", node, &text)?;
+        }
         if let (Some(network), AdminCommand::AddLearner(_)) = (&self.network, command) {
             eventually("the partition is installed", || !network.cuts().is_empty());
         }
-        self.commands
-            .lock()
-            .unwrap()
-            .push(format!("{node}: {command}"));
+        let line = format!("{node}: {command}");
+        self.commands.lock().unwrap().push(line);
         let mut state = self.state.lock().unwrap();
-        let (text, why) = (command.to_string(), "test reason".to_owned());
+        let why = "test reason".to_owned();
         let refused = Err(AdminError::Refused {
             node,
             order: text.clone(),
             why: why.clone(),
         });
-        let is_partitioned = self
-            .network
-            .as_ref()
-            .is_some_and(|network| !network.cuts().is_empty());
+        let is_partitioned = self.network.iter().any(|it| !it.cuts().is_empty());
         match (self.behavior, command) {
             (_, AdminCommand::Remove(Node(4))) if is_partitioned => return refused,
             (Behavior::Rejects, _) | (Behavior::OneByOne, AdminCommand::Change(_)) => {
@@ -165,6 +177,7 @@ impl Admin for FakeAdmin {
     }
 
     fn standing(&self, node: Node) -> Result<NodeStatus, AdminError> {
+        self.call("standing", node, "status")?;
         let state = self.state.lock().unwrap().clone();
         let status_requests = self.status_requests.fetch_add(1, Ordering::Relaxed);
         let has_leader =
@@ -236,7 +249,7 @@ fn membership_changes_and_is_restored() {
         assert_ne!(during.voters, first());
         assert_eq!(admin.commands(), commands);
         assert_eq!((admin.voters(), records[0].healed), (first(), true));
-        assert_eq!(fixture.steps(), LIFECYCLE);
+        assert_eq!(fixture.steps_of(1), LIFECYCLE);
     }
 }
 
@@ -259,7 +272,7 @@ fn leader_that_cannot_remove_itself_hands_over_first() {
     let records = std::thread::scope(|scope| {
         scope.spawn(|| {
             eventually("the transfer is sent", || admin.commands().len() >= 2);
-            *fixture.observer.leader.lock().unwrap() = Some(Node(1));
+            fixture.set_leader(Some(Node(1)));
         });
         run(&admin, &fixture, &["0+20 shrink n2"])
     });
@@ -280,32 +293,16 @@ fn waits_for_leader_past_fault_duration() {
 #[test]
 fn rejected_has_no_effect_and_unacknowledged_is_indeterminate() {
     let fixture = Fixture::default();
-    let refused = run(
-        &FakeAdmin::new(Behavior::Rejects),
-        &fixture,
-        &["0+30 shrink n1"],
-    );
-    assert!(matches!(refused[0].effect, Effect::NoEffect(_)));
-    assert!(refused[0].healed);
-    let unclear = run(
-        &FakeAdmin::new(Behavior::NeverResponds),
-        &fixture,
-        &["0+30 shrink n1"],
-    );
-    assert!(matches!(unclear[0].effect, Effect::Indeterminate(_)));
-    insta::assert_snapshot!([why(&refused[0]), why(&unclear[0])].join("\n"));
-    let refused = run(
-        &FakeAdmin::new(Behavior::Rejects),
-        &fixture,
-        &["0+30 transfer any"],
-    );
-    assert!(matches!(refused[0].effect, Effect::NoEffect(_)));
-    let refused = run(
-        &FakeAdmin::new(Behavior::Rejects),
-        &fixture,
-        &["0+30 compact n1"],
-    );
-    assert!(matches!(refused[0].effect, Effect::NoEffect(_)));
+    let record = |behavior, fault| run(&FakeAdmin::new(behavior), &fixture, &[fault]).remove(0);
+    let refused = record(Behavior::Rejects, "0+30 shrink n1");
+    assert_status(&refused, "no effect");
+    assert!(refused.healed);
+    let unclear = record(Behavior::NeverResponds, "0+30 shrink n1");
+    assert_status(&unclear, "indeterminate");
+    insta::assert_snapshot!([why(&refused), why(&unclear)].join("\n"));
+    for fault in ["0+30 transfer any", "0+30 compact n1"] {
+        assert_status(&record(Behavior::Rejects, fault), "no effect");
+    }
 }
 
 #[test]
@@ -407,8 +404,7 @@ fn membership_is_restored_after_partition_heals() {
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
     assert!(records[0].healed, "{records:?}");
     assert_eq!(admin.voters(), first());
-    let events = fixture.events.lock().unwrap();
-    let last = events.iter().rfind(|event| event.fault == 1).unwrap();
+    let last = fixture.events_of(1).pop().unwrap();
     assert_eq!(last.what, FaultPhase::Indeterminate);
     insta::assert_snapshot!([why(&records[0]), &last.message].join("\n"));
 }

@@ -20,7 +20,6 @@ struct ReportingClocks {
     unskewed: &'static [Node],
     /// The nodes that report their time at all.
     reporting: &'static [Node],
-    events: Mutex<Vec<FaultEvent>>,
 }
 
 const MS: u64 = 1_000_000;
@@ -57,32 +56,25 @@ impl ReportingClocks {
             skew: Mutex::default(),
             unskewed,
             reporting,
-            events: Mutex::default(),
         });
         let backends = FaultBackends {
             clocks: Some(clocks.clone()),
             ..FaultBackends::default()
         };
-        let stop = Stop::new();
-        let faults = vec![planned(1, &format!("0+40 {fault}"))];
-        let records = Injector {
-            nodes: NODES,
-            spares: 0,
-            levers: &backends,
-            observer: &*clocks,
-            clock: &|| clocks.now_ns(),
-            sink: &|event| clocks.events.lock().unwrap().push(event),
-            stop: &stop,
-            seed: 1,
-            patience: Timeouts::default(),
-        }
-        .run(&Schedule { faults });
-        let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();
-        let events = clocks.events.lock().unwrap();
-        let was_confirmed = events
-            .iter()
-            .any(|event| event.what == FaultPhase::Installed);
-        (record, was_confirmed)
+        let fault = format!("0+40 {fault}");
+        let fixture = Fixture::default();
+        let mut records =
+            fixture.with_injector(NODES, &backends, &[&fault], |injector, schedule| {
+                let injector = Injector {
+                    observer: &*clocks,
+                    clock: &|| clocks.now_ns(),
+                    patience: Timeouts::default(),
+                    ..*injector
+                };
+                injector.run(schedule)
+            });
+        let was_confirmed = fixture.has_reached(1, FaultPhase::Installed);
+        (records.remove(0), was_confirmed)
     }
 }
 
@@ -151,11 +143,7 @@ fn skew_contradicted_by_node_is_indeterminate() {
         assert_ne!(nodes[0].told_ns.unwrap(), 0, "{fault}");
 
         let (record, was_confirmed) = ReportingClocks::run(fault, &[N1], &[N1]);
-        assert_eq!(
-            record.effect.status(),
-            "indeterminate",
-            "{fault}: {record:?}"
-        );
+        assert_eq!(record.effect.status(), "indeterminate", "{fault}");
         lines.push(format!("{fault} => {}", without_measurements(why(&record))));
         assert!(record.healed && !was_confirmed, "{fault}: {record:?}");
     }

@@ -22,6 +22,15 @@ use ordeal_nemesis::{
 
 pub(crate) const NODES: u16 = 3;
 
+/// The text of the errors that a failing backend returns.
+pub(crate) const BROKEN: &str = "injected backend failure";
+
+/// A pseudo-call that makes the namespace renewal of a power loss slow instead of failing.
+pub(crate) const SLOW_RENEWAL: &str = "a slow renewal";
+
+/// A pseudo-call that makes the kill of n1 time out, so the process may still exit later.
+pub(crate) const LATE_KILL: &str = "a late kill";
+
 /// A fake network. By default, a partition immediately drops one packet on each edge.
 #[derive(Default)]
 pub(crate) struct FakeNetwork {
@@ -31,8 +40,8 @@ pub(crate) struct FakeNetwork {
     pub(crate) quiet: AtomicBool,
     /// If true, no packet reaches a packet fault while there is a partition.
     pub(crate) cuts_drop_everything: bool,
-    pub(crate) install_fails: bool,
-    pub(crate) healing_fails: bool,
+    /// The name of a call that fails.
+    pub(crate) failing: &'static str,
     pub(crate) shapings: Mutex<BTreeMap<PacketFaultId, (BTreeSet<Edge>, Shaping)>>,
     /// The seeds passed to `shape`.
     pub(crate) seeds: Mutex<Vec<PacketSeed>>,
@@ -41,18 +50,22 @@ pub(crate) struct FakeNetwork {
 }
 
 impl FakeNetwork {
+    fn call(&self, call: &'static str) -> Result<(), NetworkError> {
+        if self.failing == call {
+            Err(broken(call))
+        } else {
+            Ok(())
+        }
+    }
+
     fn dropped_by(&self, grudge: &Grudge) -> Dropped {
+        let count = u64::from(!self.quiet.load(Relaxed));
         Dropped {
-            packets: grudge
-                .edges()
-                .map(|edge| (edge, u64::from(!self.quiet.load(Relaxed))))
-                .collect(),
+            packets: grudge.edges().map(|edge| (edge, count)).collect(),
             resumed_after_ms: None,
         }
     }
-}
 
-impl FakeNetwork {
     fn counts(&self, (edges, shaping): &(BTreeSet<Edge>, Shaping)) -> Shaped {
         let unhit = *self.unhit.lock().unwrap();
         let has_traffic = !self.cuts_drop_everything || self.cuts().is_empty();
@@ -67,19 +80,15 @@ impl FakeNetwork {
     }
 }
 
-pub(crate) fn broken() -> NetworkError {
-    let source = io::Error::other("broken");
-    NetworkError::Call {
-        of: "n1".to_owned(),
-        call: "cut",
-        source,
-    }
+pub(crate) fn broken(call: &'static str) -> NetworkError {
+    let (of, source) = ("n1".to_owned(), io::Error::other(BROKEN));
+    NetworkError::Call { of, call, source }
 }
 
-/// Returns the error of a pause that timed out.
-pub(crate) fn late_pause(node: Node, pid: u32) -> ProcessError {
+/// Returns the error for a process that did not `verb` in time.
+pub(crate) fn late(verb: &'static str, node: Node, pid: u32) -> ProcessError {
     ProcessError::Deadline {
-        verb: "stop",
+        verb,
         node,
         pid,
         deadline: Duration::from_millis(1),
@@ -103,19 +112,22 @@ impl Network for FakeNetwork {
         true
     }
 
-    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
-        if self.install_fails {
-            return Err(broken());
+    fn renew(&self, _: Node) -> Result<(), NetworkError> {
+        if self.failing == SLOW_RENEWAL {
+            std::thread::sleep(Duration::from_millis(60));
         }
+        self.call("renew")
+    }
+
+    fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
+        self.call("cut")?;
         let id = PartitionId(self.next.fetch_add(1, Relaxed));
         self.installed.lock().unwrap().insert(id, grudge.clone());
         Ok(id)
     }
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
-        if self.healing_fails {
-            return Err(broken());
-        }
+        self.call("heal")?;
         let healed = self.installed.lock().unwrap().remove(&cut).unwrap();
         Ok(self.dropped_by(&healed))
     }
@@ -134,9 +146,7 @@ impl Network for FakeNetwork {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Result<PacketFaultId, NetworkError> {
-        if self.install_fails {
-            return Err(broken());
-        }
+        self.call("shape")?;
         self.seeds.lock().unwrap().push(seed);
         let id = PacketFaultId(self.next.fetch_add(1, Relaxed));
         if shaping.to_string() == "reset 100%" {
@@ -148,9 +158,7 @@ impl Network for FakeNetwork {
     }
 
     fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
-        if self.healing_fails {
-            return Err(broken());
-        }
+        self.call("unshape")?;
         let healed = self.shapings.lock().unwrap().remove(&shaping).unwrap();
         Ok(self.counts(&healed))
     }
@@ -176,12 +184,10 @@ pub(crate) struct FakeProcesses {
     pub(crate) dies_after_start: Option<&'static str>,
     /// If true, no process exits gracefully on SIGTERM.
     pub(crate) ignores_sigterm: bool,
-    /// If true, every process listens as soon as it starts.
-    pub(crate) listens_immediately: bool,
     /// Whether a throttled process is ever observed to stop.
     pub(crate) stops_and_goes: bool,
-    /// If true, lifting a memory limit fails.
-    pub(crate) stays_limited: bool,
+    /// The name of a call that fails for n1.
+    pub(crate) failing: &'static str,
     /// If set, a process exits when its memory is limited, with this status and last line of
     /// output.
     pub(crate) exits_when_limited: Option<(&'static str, &'static str)>,
@@ -197,15 +203,22 @@ impl Default for FakeProcesses {
             kill_waits: None,
             dies_after_start: None,
             ignores_sigterm: false,
-            listens_immediately: false,
             stops_and_goes: true,
-            stays_limited: false,
+            failing: "",
             exits_when_limited: None,
         }
     }
 }
 
 impl FakeProcesses {
+    fn call(&self, call: &'static str, node: Node) -> Result<(), ProcessError> {
+        if self.failing != call || node != Node(1) {
+            return Ok(());
+        }
+        let source = io::Error::other(BROKEN);
+        Err(ProcessError::Call { node, call, source })
+    }
+
     fn expect_running(&self, verb: &'static str, node: Node) -> Result<u32, ProcessError> {
         match self.state(node) {
             State::Running { pid } => Ok(pid),
@@ -235,6 +248,7 @@ impl FakeProcesses {
 
 impl Lifecycle for FakeProcesses {
     fn start(&self, node: Node) -> Result<u32, ProcessError> {
+        self.call("start", node)?;
         let pid = u32::try_from(self.next_pid.fetch_add(1, Relaxed)).unwrap();
         let (State::Ended { .. } | State::Died(_)) = self.state(node) else {
             panic!("{node} was not killed")
@@ -247,6 +261,10 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn kill(&self, node: Node) -> Result<Killed, ProcessError> {
+        self.call("kill", node)?;
+        if self.failing == LATE_KILL && node == Node(1) {
+            return Err(late("exit", node, 1));
+        }
         if let Some(wait) = &self.kill_waits {
             wait.lock().unwrap().recv().unwrap();
         }
@@ -264,10 +282,11 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn pause(&self, node: Node) -> Result<Paused, ProcessError> {
+        self.call("pause", node)?;
         let pid = self.expect_running("pause", node)?;
         self.set(node, State::Paused { pid });
         if self.unpausable == Some(node) {
-            return Err(late_pause(node, pid));
+            return Err(late("stop", node, pid));
         }
         Ok(Paused {
             node,
@@ -279,6 +298,7 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn resume(&self, node: Node) -> Result<u32, ProcessError> {
+        self.call("resume", node)?;
         let State::Paused { pid } = self.state(node) else {
             panic!("{node} was not paused")
         };
@@ -287,6 +307,7 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn terminate(&self, node: Node, _: Duration) -> Result<Stopped, ProcessError> {
+        self.call("terminate", node)?;
         let pid = self.expect_running("stop", node)?;
         self.set(node, State::Ended { pid });
         Ok(Stopped {
@@ -300,10 +321,11 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn listens(&self, _: Node) -> Result<bool, ProcessError> {
-        Ok(self.listens_immediately)
+        Ok(false)
     }
 
     fn slow(&self, node: Node, _: u8) -> Result<u32, ProcessError> {
+        self.call("slow", node)?;
         self.expect_running("slow down", node)
     }
 
@@ -319,10 +341,12 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn hasten(&self, node: Node) -> Result<Slowed, ProcessError> {
+        self.call("hasten", node)?;
         Ok(self.slowed(node).unwrap())
     }
 
     fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError> {
+        self.call("limit_memory", node)?;
         let pid = self.expect_running("limit the memory of", node)?;
         if let Some((status, last_line)) = self.exits_when_limited {
             self.die(node, pid, status, last_line);
@@ -343,15 +367,7 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn allow_memory(&self, node: Node) -> Result<(), ProcessError> {
-        if self.stays_limited {
-            Err(ProcessError::Call {
-                node,
-                call: "prlimit",
-                source: io::Error::other("the limit is still there"),
-            })
-        } else {
-            Ok(())
-        }
+        self.call("allow_memory", node)
     }
 
     fn state(&self, node: Node) -> State {

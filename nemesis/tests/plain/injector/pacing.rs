@@ -60,9 +60,9 @@ fn leader_fault_lasts_until_another_node_leads() {
     ];
     let run = thread::scope(|scope| {
         scope.spawn(|| {
-            eventually("the first fault starts", || !fixture.steps().is_empty());
+            eventually("the first fault starts", || !fixture.steps_of(1).is_empty());
             thread::sleep(Duration::from_millis(100));
-            *fixture.observer.leader.lock().unwrap() = Some(Node(1));
+            fixture.set_leader(Some(Node(1)));
         });
         run(&fixture, &faults, 60_000, &steady_writes())
     });

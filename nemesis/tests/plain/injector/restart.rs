@@ -1,14 +1,6 @@
 //! The outcomes of stops, crash loops, startup kills, CPU throttling and memory limits.
 
 use super::*;
-use fakes::FakeProcesses;
-
-fn with(processes: FakeProcesses) -> Fixture {
-    Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    }
-}
 
 #[test]
 fn graceful_exit_and_restart_confirm_a_stop() {
@@ -19,14 +11,14 @@ fn graceful_exit_and_restart_confirm_a_stop() {
             panic!("{records:?}")
         };
         assert!(processes[0].node == Node(2) && processes[0].successor.is_some());
-        assert_eq!(fixture.steps(), LIFECYCLE);
+        assert_eq!(fixture.steps_of(1), LIFECYCLE);
         assert!(fixture.all_run() && records[0].healed);
     }
 }
 
 #[test]
 fn unclean_exit_is_indeterminate_and_restarted() {
-    let fixture = with(FakeProcesses {
+    let fixture = Fixture::with_processes(FakeProcesses {
         ignores_sigterm: true,
         ..FakeProcesses::default()
     });
@@ -43,12 +35,10 @@ fn crash_loop_kills_repeatedly_then_recovers() {
     let Effect::Installed(Proof::CrashLooped { nodes }) = &records[0].effect else {
         panic!("{records:?}")
     };
-    assert!(
-        nodes
-            .iter()
-            .all(|process| process.pids.len() == 4 && process.successor.is_some())
-    );
-    assert_eq!(fixture.steps(), LIFECYCLE);
+    for node in nodes {
+        assert!(node.pids.len() == 4 && node.successor.is_some());
+    }
+    assert_eq!(fixture.steps_of(1), LIFECYCLE);
     assert!(fixture.all_run());
 }
 
@@ -58,10 +48,7 @@ fn crash_loop_without_recovery_is_indeterminate() {
     fixture.observer.serving.store(false, Relaxed);
     let records = fixture.run(&["0+30 crash-loop n1: 4"]);
     // The node is killed once and never serves again, which is worse than no effect.
-    assert!(
-        matches!(records[0].effect, Effect::Indeterminate(_)),
-        "{records:?}"
-    );
+    assert_status(&records[0], "indeterminate");
     insta::assert_snapshot!(why(&records[0]));
     assert!(fixture.all_run() && records[0].healed);
 }
@@ -78,7 +65,7 @@ fn kill_after_startup_has_no_effect() {
 
 #[test]
 fn throttle_without_observed_stop_has_no_effect() {
-    let fixture = with(FakeProcesses {
+    let fixture = Fixture::with_processes(FakeProcesses {
         stops_and_goes: false,
         ..FakeProcesses::default()
     });
@@ -86,10 +73,8 @@ fn throttle_without_observed_stop_has_no_effect() {
     assert!(matches!(records[0].effect, Effect::NoEffect(_)));
     insta::assert_snapshot!(why(&records[0]));
     let records = Fixture::default().run(&["0+20 slow-cpu leader: 20%"]);
-    assert!(
-        records[0].effect.is_installed() && records[0].healed,
-        "{records:?}"
-    );
+    assert_status(&records[0], "installed");
+    assert!(records[0].healed);
 }
 
 #[test]
@@ -98,22 +83,15 @@ fn memory_limit_must_be_reached_and_lifted() {
     assert!(met[0].effect.is_installed() && met[0].healed, "{met:?}");
     let unhit = Fixture::default().run(&["0+20 memory n1: 100mb"]);
     assert!(matches!(unhit[0].effect, Effect::NoEffect(_)), "{unhit:?}");
-    let fixture = with(FakeProcesses {
-        stays_limited: true,
-        ..FakeProcesses::default()
-    });
-    let stuck = fixture.run(&["0+20 memory n1: 1mb"]);
-    assert!(
-        why(&stuck[0]).contains("the limit is still there"),
-        "{stuck:?}"
-    );
+    let stuck = Fixture::failing("allow_memory").run(&["0+20 memory n1: 1mb"]);
+    assert!(why(&stuck[0]).contains(BROKEN), "{stuck:?}");
     assert!(!stuck[0].healed);
 }
 
 #[test]
 fn only_out_of_memory_exit_confirms_limit() {
     let limited = |status, last_line| {
-        let fixture = with(FakeProcesses {
+        let fixture = Fixture::with_processes(FakeProcesses {
             exits_when_limited: Some((status, last_line)),
             ..FakeProcesses::default()
         });

@@ -2,69 +2,47 @@
 
 use super::*;
 
+fn statuses(records: &[FaultRecord]) -> Vec<&str> {
+    records.iter().map(|it| it.effect.status()).collect()
+}
+
 #[test]
 fn fault_without_backend_is_skipped() {
-    let fixture = Fixture::default();
-    let records = fixture.run_with(
-        &FaultBackends::default(),
-        &["0+9 isolate n1", "1+9 kill n1", "2+9 pause n1"],
-    );
-    let statuses: BTreeSet<_> = records
-        .iter()
-        .map(|record| record.effect.status())
-        .collect();
-    assert_eq!(statuses, ["skipped"].into());
+    let faults = ["0+9 isolate n1", "1+9 kill n1", "2+9 pause n1"];
+    let records = Fixture::default().run_with(&FaultBackends::default(), &faults);
+    assert_eq!(statuses(&records), ["skipped"; 3]);
 }
 
 #[test]
 fn slow_backend_does_not_delay_other_faults() {
-    let (release, wait) = mpsc::channel();
-    let processes = FakeProcesses {
-        kill_waits: Some(Mutex::new(wait)),
-        ..FakeProcesses::default()
-    };
-    let fixture = Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    };
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            // Release the kill only after the later partition has been injected and healed.
-            eventually("the partition is healed", || {
-                fixture.has_reached(2, FaultPhase::Healed)
-            });
-            release.send(()).unwrap();
+    let (fixture, release) = Fixture::with_blocked_kill();
+    let records = fixture.run_while(&["0+20 kill n1", "5+20 isolate n2"], || {
+        // Release the kill only after the later partition has been injected and healed.
+        eventually("the partition is healed", || {
+            fixture.has_reached(2, FaultPhase::Healed)
         });
-        let records = fixture.run(&["0+20 kill n1", "5+20 isolate n2"]);
-        assert!(
-            records.iter().all(|record| record.effect.is_installed()),
-            "{records:?}"
-        );
+        release.send(()).unwrap();
     });
+    assert_eq!(statuses(&records), ["installed"; 2], "{records:?}");
 }
 
 #[test]
 fn stop_heals_active_faults_and_skips_the_rest() {
     let fixture = Fixture::default();
     let began = Instant::now();
-    let records = std::thread::scope(|scope| {
-        scope.spawn(|| {
-            let is_active = |fault| fixture.has_reached(fault, FaultPhase::Installed);
-            eventually("three faults are active", || (1..=3).all(is_active));
-            fixture.stop.request();
-        });
-        fixture.run(&[
-            "0+* isolate n1",
-            "1+* kill n1",
-            "2+* pause n2",
-            "50000+9 kill n3",
-        ])
+    let faults = [
+        "0+* isolate n1",
+        "1+* kill n1",
+        "2+* pause n2",
+        "50000+9 kill n3",
+    ];
+    let records = fixture.run_while(&faults, || {
+        let is_active = |fault| fixture.has_reached(fault, FaultPhase::Installed);
+        eventually("three faults are active", || (1..=3).all(is_active));
+        fixture.stop.request();
     });
     assert!(began.elapsed() < TIMEOUT, "the run waited for its schedule");
-    let statuses: Vec<_> = records
-        .iter()
-        .map(|record| record.effect.status())
-        .collect();
+    let statuses = statuses(&records);
     assert_eq!(statuses, ["installed", "installed", "installed", "skipped"]);
     insta::assert_snapshot!(why(&records[3]));
     assert!(records.iter().all(|record| record.healed) && fixture.all_run());
@@ -73,15 +51,7 @@ fn stop_heals_active_faults_and_skips_the_rest() {
 #[test]
 fn backend_panic_is_indeterminate_and_unhealed() {
     // The channel is closed, so `kill` panics.
-    let (_, wait) = mpsc::channel();
-    let processes = FakeProcesses {
-        kill_waits: Some(Mutex::new(wait)),
-        ..FakeProcesses::default()
-    };
-    let fixture = Fixture {
-        processes: Arc::new(processes),
-        ..Fixture::default()
-    };
+    let (fixture, _) = Fixture::with_blocked_kill();
     let records = fixture.run(&["0+20 kill n1", "1+20 pause n2"]);
     assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
     insta::assert_snapshot!(why(&records[0]));
@@ -98,14 +68,9 @@ fn event_round_trips_as_one_json_line() {
         assert!(!line.contains('\n'));
         assert_eq!(serde_json::from_str::<FaultEvent>(&line).unwrap(), *event);
     }
-    let events = fixture.events.lock().unwrap();
-    let first = events.iter().find(|it| it.fault == 1).unwrap().clone();
-    let line = serde_json::to_string(&FaultEvent {
-        time_ns: 7,
-        message: "text".to_owned(),
-        ..first
-    })
-    .unwrap();
+    let mut first = fixture.events_of(1).remove(0);
+    (first.time_ns, first.message) = (7, "text".to_owned());
+    let line = serde_json::to_string(&first).unwrap();
     assert_eq!(
         line,
         concat!(

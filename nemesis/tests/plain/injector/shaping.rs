@@ -4,16 +4,9 @@ use ordeal_nemesis::{fault::PacketEffect, network::PacketSeed};
 
 use super::*;
 
-fn fixture(network: FakeNetwork) -> Fixture {
-    Fixture {
-        network: Arc::new(network),
-        ..Fixture::default()
-    }
-}
-
 #[test]
 fn packet_counts_confirm_a_packet_fault() {
-    let fixture = fixture(FakeNetwork::default());
+    let fixture = Fixture::default();
     let records = fixture.run(&["0+* packets leader: delay 50ms, loss 10%"]);
     let Effect::Installed(Proof::Shaped(shaped)) = &records[0].effect else {
         panic!("{records:?}")
@@ -22,7 +15,7 @@ fn packet_counts_confirm_a_packet_fault() {
     assert_eq!(edges, ["n1 -> n2", "n2 -> n1", "n2 -> n3", "n3 -> n2"]);
     assert_eq!(shaped.total().packets, 8);
     insta::assert_snapshot!(records[0].effect);
-    assert_eq!(fixture.steps(), LIFECYCLE);
+    assert_eq!(fixture.steps_of(1), LIFECYCLE);
     assert!(records[0].healed && fixture.network.shapings().is_empty());
     let seed = PacketSeed { seed: 1, fault: 1 };
     assert_eq!(*fixture.network.seeds.lock().unwrap(), [seed]);
@@ -30,7 +23,7 @@ fn packet_counts_confirm_a_packet_fault() {
 
 #[test]
 fn one_unhit_effect_means_no_effect() {
-    let fixture = fixture(FakeNetwork {
+    let fixture = Fixture::with_network(FakeNetwork {
         unhit: Mutex::new(Some(PacketEffect::Reorder)),
         ..FakeNetwork::default()
     });
@@ -42,27 +35,17 @@ fn one_unhit_effect_means_no_effect() {
 
 #[test]
 fn failed_install_or_heal_is_indeterminate() {
-    let fixture_with = |install_fails, healing_fails| {
-        fixture(FakeNetwork {
-            install_fails,
-            healing_fails,
-            ..FakeNetwork::default()
-        })
-    };
-    for (fixture, healed) in [
-        (fixture_with(true, false), true),
-        (fixture_with(false, true), false),
-    ] {
-        let records = fixture.run(&["0+20 packets all: loss 5%"]);
+    for (call, healed) in [("shape", true), ("unshape", false)] {
+        let records = Fixture::failing(call).run(&["0+20 packets all: loss 5%"]);
         assert_eq!(records[0].effect.status(), "indeterminate");
-        assert!(why(&records[0]).contains("broken"));
+        assert!(why(&records[0]).contains(BROKEN));
         assert_eq!(records[0].healed, healed);
     }
 }
 
 #[test]
 fn packet_event_round_trips_through_json() {
-    let fixture = fixture(FakeNetwork::default());
+    let fixture = Fixture::default();
     let _ = fixture.run(&["0+5 packets n1 -> n2: loss 5%"]);
     let last = fixture.events.lock().unwrap().last().unwrap().clone();
     let line = serde_json::to_string(&last).unwrap();
@@ -77,14 +60,11 @@ fn packet_event_round_trips_through_json() {
 
 #[test]
 fn packet_fault_outlasts_a_partition_that_hides_it() {
-    let fixture = Fixture {
-        network: Arc::new(FakeNetwork {
-            cuts_drop_everything: true,
-            ..FakeNetwork::default()
-        }),
-        serving_timeout: Some(TIMEOUT),
-        ..Fixture::default()
-    };
+    let mut fixture = Fixture::with_network(FakeNetwork {
+        cuts_drop_everything: true,
+        ..FakeNetwork::default()
+    });
+    fixture.serving_timeout = Some(TIMEOUT);
     let records = fixture.run(&["0+1200 isolate n1", "300+300 packets all: delay 10ms"]);
     assert!(records[1].effect.is_installed(), "{records:?}");
     assert!(

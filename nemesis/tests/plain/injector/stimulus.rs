@@ -103,11 +103,7 @@ fn read_error_restarts_an_idle_node() {
     let (record, _) = run(&fixture, false, "0+* disk n1: read-error");
     assert!(record.effect.is_installed(), "{record:?}");
     insta::assert_snapshot!(without_measurements(&fixture.last_message()));
-    let restarted = record
-        .met_by
-        .iter()
-        .any(|(node, pid)| (*node, *pid) == (Node(1), 100));
-    assert!(restarted, "{record:?}");
+    assert!(record.met_by.contains(&(Node(1), 100)), "{record:?}");
     let (record, _) = run(&Fixture::default(), false, "0+200 disk n1: slow-fsync 5ms");
     assert!(
         !record.effect.is_installed(),
@@ -138,13 +134,8 @@ fn idle_partition_requests_an_election() {
 
 #[test]
 fn refuse_resets_open_connections() {
-    let fixture = Fixture {
-        network: Arc::new(FakeNetwork {
-            unhit: Mutex::new(Some(PacketEffect::Refuse)),
-            ..FakeNetwork::default()
-        }),
-        ..Fixture::default()
-    };
+    let fixture = Fixture::default();
+    *fixture.network.unhit.lock().unwrap() = Some(PacketEffect::Refuse);
     let (record, _) = run(&fixture, false, "0+* packets n1: refuse 100%");
     assert!(record.effect.is_installed(), "{record:?}");
     assert!(fixture.network.shapings().is_empty());
@@ -155,11 +146,8 @@ fn leader_partition_events_name_the_leader() {
     let fixture = Fixture::default();
     let (record, _) = run(&fixture, false, "0+* isolate leader");
     assert_eq!(record.nodes, [Node(2)]);
-    let events = fixture.events.lock().unwrap();
-    for event in events
-        .iter()
-        .filter(|event| event.what != FaultPhase::Healing)
-    {
+    let events = fixture.events_of(1);
+    for event in events.iter().filter(|it| it.what != FaultPhase::Healing) {
         assert!(event.message.contains("n2"), "{}", event.message);
     }
 }
