@@ -15,9 +15,11 @@ pub(crate) mod snapshot;
 pub(crate) mod starting;
 pub(crate) mod trace;
 
+use std::fmt::Debug;
+use std::thread;
 use std::time::Duration;
 
-use process::{Cluster, TIMEOUT, eventually, exchange};
+use process::{Cluster, TIMEOUT, assert_has, exchange};
 use serde_json::{Value, json};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
@@ -26,35 +28,40 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         acknowledged_writes_survive_crash_of_all_nodes,
         every_node_accepts_writes_and_serves_fresh_reads,
         minority_has_no_leader_and_rejects_requests,
-        isolated_leader_serves_nothing_without_a_defect: 6,
+        isolated_leader_serves_nothing_without_a_defect: 3,
         status_reports_identity_role_and_defects,
     ]
+}
+
+/// Runs `test` for each of `cases` at the same time, because clusters mostly wait.
+fn concurrently<T: Debug + Send>(cases: impl IntoIterator<Item = T>, test: fn(T)) {
+    thread::scope(|scope| {
+        for case in cases {
+            let thread = thread::Builder::new().name(format!("{case:?}"));
+            thread.spawn_scoped(scope, move || test(case)).unwrap();
+        }
+    });
 }
 
 fn acknowledged_write_survives_leader_crash() {
     let mut cluster = Cluster::start(3, &[]);
     let first = cluster.leader();
-    let written = cluster.node(first).put("x", &json!("kept")).ok();
+    let written = cluster.node(first).put("x", "kept").ok();
     assert_eq!(written["meta"]["leader"], first);
 
     cluster.kill(first);
     let second = cluster.leader();
     assert_ne!(second, first);
     let read = cluster.node(second).get("x").ok();
-    assert_eq!(
-        (&read["value"], &read["mod_index"]),
-        (&json!("kept"), &written["meta"]["index"])
-    );
-    let missed = cluster.node(second).put("y", &json!("missed")).ok();
+    assert_eq!(read["value"], "kept");
+    assert_eq!(read["mod_index"], written["meta"]["index"]);
+    let missed = cluster.node(second).put("y", "missed").ok();
 
     cluster.restart(first);
     let index = missed["meta"]["index"].as_u64();
-    eventually("the old leader catches up", || {
-        (cluster.node(first).status()?["applied"].as_u64() >= index).then_some(())
-    });
-    let local = json!({"key": "y", "consistency": "local"});
-    let read = cluster.node(first).post("/v1/kv/get", &local).ok();
-    assert_eq!(read["value"], "missed");
+    let node = cluster.node(first);
+    node.await_status("it catches up", |it| it["applied"].as_u64() >= index);
+    assert_eq!(node.get_local("y").ok()["value"], "missed");
 }
 
 fn acknowledged_writes_survive_crash_of_all_nodes() {
@@ -66,12 +73,8 @@ fn acknowledged_writes_survive_crash_of_all_nodes() {
         assert_eq!(appended["length"], number + 1);
     }
     let before = cluster.node(leader).status().unwrap();
-    for id in 1..=3 {
-        cluster.kill(id);
-    }
-    for id in 1..=3 {
-        cluster.restart(id);
-    }
+    (1..=3).for_each(|id| cluster.kill(id));
+    (1..=3).for_each(|id| cluster.restart(id));
     let leader = cluster.leader();
     let read = cluster.node(leader).get("list").ok();
     assert_eq!(read["value"], Value::from((0..50).collect::<Vec<_>>()));
@@ -88,27 +91,19 @@ fn every_node_accepts_writes_and_serves_fresh_reads() {
     cluster.leader();
     for round in 0..30 {
         let (writer, reader) = (round % 3 + 1, (round + 1) % 3 + 1);
-        cluster.node(writer).put("x", &json!(round)).ok();
+        cluster.node(writer).put("x", round).ok();
         let read = cluster.node(reader).get("x").ok();
-        assert_eq!(
-            (&read["value"], &read["meta"]["node"]),
-            (&json!(round), &json!(reader))
-        );
+        assert_eq!(read["value"], round);
+        assert_eq!(read["meta"]["node"], reader);
     }
     let cas = |node: usize, expect: Value, value: i32| {
         let cas = json!({"key": "x", "expect": expect, "value": value});
         cluster.node(node).post("/v1/kv/cas", &cas).ok()
     };
     let won = cas(1, json!(29), 100);
-    assert_eq!(
-        (&won["succeeded"], &won["current"]),
-        (&json!(true), &json!(29))
-    );
+    assert_has(&won, &json!({"succeeded": true, "current": 29}));
     let lost = cas(2, json!(29), 101);
-    assert_eq!(
-        (&lost["succeeded"], &lost["current"]),
-        (&json!(false), &json!(100))
-    );
+    assert_has(&lost, &json!({"succeeded": false, "current": 100}));
     let absent = cas(3, Value::Null, 102);
     assert_eq!(absent["succeeded"], false);
 }
@@ -121,20 +116,18 @@ fn minority_has_no_leader_and_rejects_requests() {
     }
     cluster.resume_clocks();
     let node = cluster.node(survivor);
-    eventually("the surviving node reports no leader", || {
-        node.status()?.get("leader").is_none().then_some(())
-    });
-    assert_eq!(node.put("x", &json!(1)).error(), (503, "NO_LEADER", true));
+    node.await_status("it reports no leader", |it| it.get("leader").is_none());
+    assert_eq!(node.put("x", 1).error(), (503, "NO_LEADER", true));
     assert_eq!(node.get("x").error(), (503, "NO_LEADER", true));
 }
 
 /// Kills both followers of a leader that runs without check-quorum. Checks whether the leader
 /// acknowledges a write and whether it serves a read, against `expected`.
-fn check_isolated_leader(extra: &[&str], expected: (bool, bool)) {
+fn check_isolated_leader((extra, expected): (&[&str], (bool, bool))) {
     let flags = [&["--check-quorum", "off"], extra].concat();
     let mut cluster = Cluster::start(3, &flags);
     let leader = cluster.leader();
-    cluster.node(leader).put("x", &json!(0)).ok();
+    cluster.node(leader).put("x", 0).ok();
     for id in (1..=3).filter(|&id| id != leader) {
         cluster.kill(id);
     }
@@ -154,27 +147,21 @@ fn check_isolated_leader(extra: &[&str], expected: (bool, bool)) {
 }
 
 fn isolated_leader_serves_nothing_without_a_defect() {
-    check_isolated_leader(&[], (false, false));
+    let mut cases = vec![(&[][..], (false, false))];
     if target_node::defect::Defects::COMPILED_IN {
-        check_isolated_leader(&["--defect", "ack_on_append"], (true, false));
-        check_isolated_leader(&["--defect", "read_leader_local"], (false, true));
+        cases.push((&["--defect", "ack_on_append"], (true, false)));
+        cases.push((&["--defect", "read_leader_local"], (false, true)));
     }
+    concurrently(cases, check_isolated_leader);
 }
 
 fn status_reports_identity_role_and_defects() {
     let defect = ["--defect", "read_leader_local"];
     let has_defects = target_node::defect::Defects::COMPILED_IN;
-    let cluster = Cluster::start(1, if has_defects { &defect } else { &[] });
-    cluster.leader();
+    let cluster = Cluster::single(if has_defects { &defect } else { &[] });
     let status = cluster.node(1).status().unwrap();
-    assert_eq!(
-        (&status["id"], &status["cluster"]),
-        (&json!(1), &json!("test"))
-    );
-    assert_eq!(
-        (&status["role"], &status["voters"]),
-        (&json!("leader"), &json!([1]))
-    );
+    assert_has(&status, &json!({"id": 1, "cluster": "test"}));
+    assert_has(&status, &json!({"role": "leader", "voters": [1]}));
     if has_defects {
         assert_eq!(status["defects"], json!(["read_leader_local"]));
         assert!(cluster.log(1).contains("read_leader_local"));

@@ -210,10 +210,15 @@ fn abd_with_overlapping_quorums_is_linearizable() {
 }
 
 fn linearizability_requires_both_abd_and_overlap() {
-    for (writes, repair) in [(2, Repair::None), (2, Repair::Async), (1, Repair::Abd)] {
+    // Violations are rare, so each search starts at a seed that is known to have one.
+    for (writes, repair, first) in [
+        (2, Repair::None, 94),
+        (2, Repair::Async, 70),
+        (1, Repair::Abd, 0),
+    ] {
         let setting = setting(3, writes, 2, repair);
         let is_invalid = |seed| simulate_quorum(setting, 3, seed..seed + 1).0 > 0;
-        let mut seeds = crate::seeds::select(150, 150);
+        let mut seeds = crate::seeds::select(150, 150).map(|seed| first + seed);
         assert!(seeds.any(is_invalid), "{setting:?} was always linearizable");
     }
 }

@@ -48,8 +48,9 @@ fn workers() -> usize {
     thread::available_parallelism().map_or(1, NonZero::get)
 }
 
-/// Simulates `seeds` on all cores. Returns the total counts, or the violation with the lowest seed.
-fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Result<Summary, Violation> {
+/// Simulates `seeds` on all cores, and returns the total counts. Panics with the violation that has
+/// the lowest seed.
+fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Summary {
     let next = AtomicU64::new(seeds.start);
     let work = || -> Result<Summary, Violation> {
         let mut total = Summary::default();
@@ -61,41 +62,27 @@ fn simulate_all(seeds: std::ops::Range<u64>, plan: &Plan) -> Result<Summary, Vio
             total += simulate(seed, plan)?;
         }
     };
+    let (mut total, mut violations) = (Summary::default(), Vec::new());
     thread::scope(|scope| {
         let workers: Vec<_> = (0..workers()).map(|_| scope.spawn(work)).collect();
-        let ends = workers.into_iter().map(|worker| {
-            worker
-                .join()
-                .unwrap_or_else(|cause| panic::resume_unwind(cause))
-        });
-        let mut total = Summary::default();
-        let mut violations = Vec::new();
-        for end in ends {
-            match end {
+        for worker in workers {
+            match worker.join().expect("the core does not panic") {
                 Ok(summary) => total += summary,
                 Err(violation) => violations.push(violation),
             }
         }
-        match violations
-            .into_iter()
-            .min_by_key(|violation| violation.seed)
-        {
-            None => Ok(total),
-            Some(violation) => Err(violation),
-        }
-    })
+    });
+    if let Some(first) = violations.iter().min_by_key(|it| it.seed) {
+        let (from, to) = (first.seed, first.seed + 1);
+        panic!("{first}; reproduce with ORDEAL_SEEDS={from}..{to}");
+    }
+    total
 }
 
 fn invariants_hold_with_the_disk_model() {
     let seeds = seeds(DEFAULT_SEEDS);
     let (begin, workers) = (Instant::now(), workers());
-    let total = simulate_all(seeds.clone(), &Plan::default()).unwrap_or_else(|violation| {
-        let seed = violation.seed;
-        panic!(
-            "{violation}; reproduce with ORDEAL_SEEDS={seed}..{}",
-            seed + 1
-        )
-    });
+    let total = simulate_all(seeds.clone(), &Plan::default());
     let seconds = begin.elapsed().as_secs_f64();
     let count = total.of(Count::Schedules);
     println!(
@@ -120,9 +107,6 @@ fn monitor_reports_nothing_without_defects() {
 }
 
 fn monitor_identifies_each_defect() {
-    if !has_defects() {
-        return;
-    }
     for (defect, rule) in [
         ("no_log_check_in_vote", "vote_undeserved"),
         ("log_check_each_part", "vote_refused"),
@@ -146,13 +130,9 @@ fn monitor_identifies_each_defect() {
         ("joint_lost_on_restart", "configuration_not_in_log"),
         ("leader_leaves_early", "left_early"),
     ] {
-        let defects = [defect.parse::<SeededDefect>().unwrap()]
-            .into_iter()
-            .collect();
-        let plan = Plan {
-            defects,
-            ..Plan::default()
-        };
+        let plan = plan_with(Defects::from_iter([defect
+            .parse::<SeededDefect>()
+            .unwrap()]));
         let first = (0..100).find_map(|seed| first_lapse(seed, &plan));
         assert_eq!(first.map(|(name, _)| name), Some(rule), "{defect}");
     }
@@ -199,13 +179,7 @@ fn invariants_hold_with_the_real_storage_layer() {
         disks: Disks::Files,
         ..Plan::default()
     };
-    let total = simulate_all(seeds(DEFAULT_SEEDS), &plan).unwrap_or_else(|violation| {
-        let seed = violation.seed;
-        panic!(
-            "{violation}; reproduce with ORDEAL_SEEDS={seed}..{}",
-            seed + 1
-        )
-    });
+    let total = simulate_all(seeds(DEFAULT_SEEDS), &plan);
     println!("{total}");
     assert!(has_coverage(&total), "{total}");
     let torn = total.of(Count::TornTails);
@@ -224,46 +198,36 @@ fn simulation_is_deterministic() {
     }
 }
 
-/// Returns true if the defects are compiled in. Otherwise marks the test as ignored.
-fn has_defects() -> bool {
+/// Returns a plan with `defects`. Skips the test if they are not compiled in.
+fn plan_with(defects: Defects) -> Plan {
     if !Defects::COMPILED_IN {
-        crate::runner::lacks("defects", "the node was built without this feature");
+        crate::runner::skip("defects", "the node was built without this feature");
     }
-    Defects::COMPILED_IN
+    Plan {
+        defects,
+        ..Plan::default()
+    }
 }
 
 /// Returns the invariants that `defect` violates in the first `seeds` seeds.
 fn broken_by(defect: Defect, seeds: u64) -> impl Iterator<Item = Invariant> {
-    let defects: Defects = [defect].into_iter().collect();
-    let plan = Plan {
-        defects,
-        ..Plan::default()
-    };
+    let plan = plan_with(Defects::from_iter([defect]));
     (0..seeds)
         .filter_map(move |seed| simulate(seed, &plan).err())
         .map(|violation| violation.broken.invariant)
 }
 
 fn vote_without_log_check_violates_leader_completeness() {
-    if has_defects() {
-        assert!(
-            broken_by(Defect::NoLogCheckInVote, 100).any(|it| it == Invariant::LeaderCompleteness)
-        );
-    }
+    assert!(broken_by(Defect::NoLogCheckInVote, 100).any(|it| it == Invariant::LeaderCompleteness));
 }
 
 fn acknowledging_before_commit_violates_durability() {
-    if has_defects() {
-        assert!(broken_by(Defect::AckOnAppend, 400).any(|it| it == Invariant::Durability));
-    }
+    assert!(broken_by(Defect::AckOnAppend, 400).any(|it| it == Invariant::Durability));
 }
 
 fn local_leader_reads_can_be_stale() {
-    if has_defects() {
-        let broken: BTreeSet<_> =
-            broken_by(Defect::ReadLeaderLocal, seeds(60).end.min(200)).collect();
-        assert_eq!(broken, BTreeSet::from([Invariant::FreshReads]));
-    }
+    let broken: BTreeSet<_> = broken_by(Defect::ReadLeaderLocal, seeds(60).end.min(200)).collect();
+    assert_eq!(broken, BTreeSet::from([Invariant::FreshReads]));
 }
 
 fn retries_without_a_session_are_applied_twice() {
@@ -295,7 +259,5 @@ fn excessive_clock_drift_causes_stale_lease_reads() {
 }
 
 fn committing_prior_term_violates_commit_on_quorum() {
-    if has_defects() {
-        assert!(broken_by(Defect::CommitPriorTerm, 400).any(|it| it == Invariant::CommitOnQuorum));
-    }
+    assert!(broken_by(Defect::CommitPriorTerm, 400).any(|it| it == Invariant::CommitOnQuorum));
 }

@@ -5,12 +5,15 @@ use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::cluster::process::{self, Cluster, eventually, exchange, free_addresses, node_command};
-use crate::runner::can_run;
+use crate::cluster::process::{
+    self, Cluster, assert_exits, assert_has, eventually, free_addresses, inspect, lone_node,
+    node_command, try_post,
+};
+use crate::runner::require;
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -25,49 +28,27 @@ pub(crate) fn cases() -> Vec<crate::Case> {
     ]
 }
 
-/// Runs `inspect` on `dir`, and returns its exit code and JSON report.
-fn inspect(dir: &Path, extra: &[&str]) -> (i32, Value) {
-    let mut command = node_command();
-    command.stdout(std::process::Stdio::piped());
-    let output = command
-        .arg("inspect")
-        .arg(dir)
-        .args(extra)
-        .output()
-        .unwrap();
-    let code = output.status.code().unwrap();
-    (
-        code,
-        serde_json::from_slice(&output.stdout).unwrap_or(Value::Null),
-    )
-}
-
 /// Returns the contents of every file under `dir`, by path.
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let entries = fs::read_dir(dir)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    entries
-        .flat_map(|path| {
-            if path.is_dir() {
-                contents(&path)
-            } else {
-                BTreeMap::from([(path.clone(), fs::read(&path).unwrap())])
-            }
-        })
-        .collect()
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(contents(&path));
+        } else {
+            files.insert(path.clone(), fs::read(&path).unwrap());
+        }
+    }
+    files
 }
 
 /// Starts a single node, sends it `writes` puts and kills it. Returns the cluster and the node's
 /// data directory.
 fn stopped(writes: usize, flags: &[&str]) -> (Cluster, PathBuf) {
-    let mut cluster = Cluster::start(1, flags);
-    cluster.leader();
+    let mut cluster = Cluster::single(flags);
     for number in 0..writes {
-        cluster
-            .node(1)
-            .put(&format!("key-{}", number % 7), &json!(number))
-            .ok();
+        let key = format!("key-{}", number % 7);
+        cluster.node(1).put(&key, number).ok();
     }
     cluster.kill(1);
     let data = cluster.data(1);
@@ -97,29 +78,15 @@ fn inspect_reports_a_sound_directory_without_modifying_it() {
     let (code, report) = inspect(&data, &["--entries"]);
     assert_eq!(code, 0, "{report}");
     assert_eq!(contents(&data), before);
-    assert_eq!(
-        (&report["cluster"], &report["node"]),
-        (&json!("test"), &json!(1))
-    );
-    assert_eq!(
-        (&report["condition"], &report["damage"]),
-        (&json!("sound"), &json!([]))
-    );
-    assert_eq!(
-        (&report["is_in_use"], &report["founders"]),
-        (&json!(false), &json!([1]))
-    );
+    assert_has(&report, &json!({"cluster": "test", "node": 1}));
+    assert_has(&report, &json!({"condition": "sound", "damage": []}));
+    assert_has(&report, &json!({"is_in_use": false, "founders": [1]}));
     assert_eq!(report["hard_state"]["vote"], 1);
     let last = report["last"]["index"].as_u64().unwrap();
     assert!(last > 30, "{report}");
-    let entries = report["entries"].as_array().unwrap();
-    assert_eq!(entries.last().unwrap()["index"], last);
-    assert!(
-        entries.last().unwrap()["command"]
-            .as_str()
-            .unwrap()
-            .contains("29")
-    );
+    let entry = report["entries"].as_array().unwrap().last().unwrap();
+    assert_eq!(entry["index"], last);
+    assert!(entry["command"].as_str().unwrap().contains("29"));
     assert_eq!(
         report["snapshots"].as_array().unwrap().len(),
         2,
@@ -129,7 +96,7 @@ fn inspect_reports_a_sound_directory_without_modifying_it() {
     cluster.restart(1);
     cluster.leader();
     assert_eq!(inspect(&data, &[]).1["is_in_use"], true);
-    assert_eq!(cluster.node(1).get("key-1").ok()["value"], 29);
+    assert_eq!(cluster.node(1).value("key-1"), 29);
 }
 
 fn corruption_is_located_and_exits_with_65() {
@@ -162,10 +129,8 @@ fn corruption_is_located_and_exits_with_65() {
 
     fs::write(data.join("identity"), "garbage").unwrap();
     let (code, report) = inspect(&data, &[]);
-    assert_eq!(
-        (code, &report["damage"][0]["file"]),
-        (65, &json!("identity"))
-    );
+    assert_eq!(code, 65);
+    assert_eq!(report["damage"][0]["file"], "identity");
     let message = check_startup_reports_damage(&mut cluster, &report);
     let identity = data.join("identity");
     assert!(message.contains(identity.to_str().unwrap()), "{message}");
@@ -187,15 +152,14 @@ fn snapshot_reveals_a_lost_log_suffix() {
 /// JSON parsers have a recursion limit. The deepest value that a client may write must stay well
 /// below it, even when wrapped in a list, a snapshot or a peer message.
 fn most_deeply_nested_value_survives_snapshot_and_restart() {
-    let mut cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let mut cluster = Cluster::single(&[]);
     let nested = |levels| (0..levels).fold(json!("x"), |inner, _| json!([inner]));
     let node = cluster.node(1);
     let append = |levels| json!({"key": "deep", "element": nested(levels)});
     node.post("/v1/kv/append", &append(63)).ok();
     let rejected = node.post("/v1/kv/append", &append(64));
     assert_eq!(rejected.error(), (400, "INVALID", true));
-    node.admin_post("/v1/admin/snapshot", &Value::Null).ok();
+    node.command("/v1/admin/snapshot", &Value::Null);
     cluster.stop(1);
     cluster.restart(1);
     cluster.leader();
@@ -215,47 +179,32 @@ fn log_without_identity_is_rejected() {
 
 fn corrupt_snapshot_falls_back_without_data_loss() {
     let (mut cluster, data) = stopped(35, &["--snapshot-entries", "10"]);
-    let (_, report) = inspect(&data, &[]);
-    let files: Vec<PathBuf> = report["snapshots"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|snapshot| data.join(snapshot["file"].as_str().unwrap()))
-        .collect();
-    let damage = |path: &Path| {
-        let length = fs::metadata(path).unwrap().len();
-        fs::OpenOptions::new()
-            .write(true)
-            .open(path)
-            .unwrap()
-            .set_len(length - 1)
-            .unwrap();
+    let snapshots = || {
+        let (_, report) = inspect(&data, &[]);
+        let snapshots = report["snapshots"].as_array().unwrap().iter();
+        Vec::from_iter(snapshots.map(|it| data.join(it["file"].as_str().unwrap())))
     };
+    let damage = |path: &Path| {
+        let file = fs::File::options().write(true).open(path).unwrap();
+        file.set_len(file.metadata().unwrap().len() - 1).unwrap();
+    };
+    let files = snapshots();
     damage(&files[1]);
     let (code, report) = inspect(&data, &[]);
-    assert_eq!(
-        (code, &report["condition"]),
-        (0, &json!("snapshot_unreadable"))
-    );
+    assert_eq!(code, 0);
+    assert_eq!(report["condition"], "snapshot_unreadable");
     assert_eq!(report["damage"].as_array().unwrap().len(), 1);
     cluster.restart(1);
     cluster.leader();
     for key in 0..7 {
         let last = (0..35).filter(|number| number % 7 == key).max();
-        assert_eq!(
-            cluster.node(1).get(&format!("key-{key}")).ok()["value"],
-            json!(last)
-        );
+        assert_eq!(cluster.node(1).value(&format!("key-{key}")), json!(last));
     }
     assert!(files[1].with_extension("snap.broken").exists());
     cluster.kill(1);
 
-    let (_, report) = inspect(&data, &[]);
-    for snapshot in report["snapshots"].as_array().unwrap() {
-        let path = data.join(snapshot["file"].as_str().unwrap());
-        if path.exists() {
-            damage(&path);
-        }
+    for path in snapshots().iter().filter(|path| path.exists()) {
+        damage(path);
     }
     let (code, message) = failed_startup(&mut cluster);
     assert!(code == 65 && message.contains(".snap"), "{code} {message}");
@@ -265,54 +214,23 @@ fn foreign_directory_exits_with_66() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(inspect(dir.path(), &[]).0, 66);
     fs::write(dir.path().join("thesis.tex"), "").unwrap();
-    let [peer, client] = free_addresses(2)[..] else {
-        unreachable!()
-    };
-    let output = node_command()
-        .args([
-            "--id",
-            "1",
-            "--cluster",
-            "test",
-            "--peer",
-            &format!("1={peer}"),
-        ])
-        .args(["--listen-client", &client.to_string(), "--data-dir"])
-        .arg(dir.path())
-        .output()
-        .unwrap();
-    let message = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(66), "{message}");
-    assert!(message.contains("thesis.tex"), "{message}");
+    assert_exits(&mut lone_node("1", "test", dir.path()), 66, &["thesis.tex"]);
     assert_eq!(inspect(Path::new("/no/such/place"), &[]).0, 66);
-    let usage: Output = node_command().arg("inspect").output().unwrap();
-    assert_eq!(usage.status.code(), Some(64));
-    assert_eq!(node_command().output().unwrap().status.code(), Some(64));
+    assert_exits(node_command().arg("inspect"), 64, &[]);
 }
 
 /// Writes a 200 kB value that starts with `number`. Returns true if the write is acknowledged.
 fn put_large(client: SocketAddr, number: u64) -> bool {
     let value = format!("{number} {}", "x".repeat(200_000));
-    let body = json!({"key": "k", "value": value}).to_string();
-    let response = exchange(
-        client,
-        "POST",
-        "/v1/kv/put",
-        body.as_bytes(),
-        process::TIMEOUT,
-    );
+    let response = try_post(client, "/v1/kv/put", &json!({"key": "k", "value": value}));
     response.is_ok_and(|response| response.status == 200)
 }
 
 /// Runs the node on a small tmpfs in a private mount namespace, which leaves nothing behind. The
 /// node fills it and exits, and then recovers after the tmpfs is enlarged.
 fn full_file_system_exits_with_73_without_data_loss() {
-    if !can_run(
-        "user-namespaces",
-        &["unshare", "--map-root-user", "--mount", "true"],
-    ) {
-        return;
-    }
+    let unshare = ["unshare", "--map-root-user", "--mount", "true"];
+    require("user-namespaces", &unshare);
     let dir = tempfile::tempdir().unwrap();
     let [peer, client] = free_addresses(2)[..] else {
         unreachable!()
@@ -349,19 +267,11 @@ fn full_file_system_exits_with_73_without_data_loss() {
     // The harness recognizes a full disk by the operating system's error text.
     assert!(log.contains("(os error 28)"), "{log}");
     let value = eventually("the node restarts", || {
-        let get = exchange(
-            client,
-            "POST",
-            "/v1/kv/get",
-            br#"{"key":"k"}"#,
-            process::TIMEOUT,
-        );
+        let get = try_post(client, "/v1/kv/get", &json!({"key": "k"}));
         let response = get.ok().filter(|response| response.status == 200)?;
-        response.body["value"]
-            .as_str()
-            .map(|value| value.split(' ').next().unwrap().to_owned())
+        let (number, _) = response.body["value"].as_str()?.split_once(' ')?;
+        Some(number.parse().unwrap())
     });
-    let value: u64 = value.parse().unwrap();
     assert!(
         (acknowledged..=acknowledged + 1).contains(&value),
         "{value}, not {acknowledged}"

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::process::{Cluster, Node, eventually};
+use super::process::{Cluster, Node, assert_has, eventually};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -17,47 +17,27 @@ fn post_ok(node: &Node, path: &str, body: &Value) -> Value {
 }
 
 fn key_operations_report_versions_and_previous_values() {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let cluster = Cluster::single(&[]);
     let node = cluster.node(1);
-    let first = post_ok(
-        node,
-        "/v1/kv/put",
-        &json!({"key": "x", "value": 1, "prev": true}),
-    );
+    let put = |value: i32| json!({"key": "x", "value": value, "prev": true});
+    let first = post_ok(node, "/v1/kv/put", &put(1));
     assert_eq!((&first["version"], first.get("prev")), (&json!(1), None));
-    let second = post_ok(
-        node,
-        "/v1/kv/put",
-        &json!({"key": "x", "value": 2, "prev": true}),
-    );
-    assert_eq!(
-        (&second["version"], &second["prev"]),
-        (&json!(2), &json!(1))
-    );
+    let second = post_ok(node, "/v1/kv/put", &put(2));
+    assert_has(&second, &json!({"version": 2, "prev": 1}));
     let read = node.get("x").ok();
-    assert_eq!(
-        (&read["found"], &read["version"]),
-        (&json!(true), &json!(2))
-    );
+    assert_has(&read, &json!({"found": true, "version": 2}));
     assert_eq!(read["create_index"], first["meta"]["index"]);
     assert_eq!(read["mod_index"], second["meta"]["index"]);
 
     let cas = json!({"key": "x", "expect_version": 2, "value": 3});
     assert_eq!(post_ok(node, "/v1/kv/cas", &cas)["succeeded"], true);
     let late = post_ok(node, "/v1/kv/cas", &cas);
-    assert_eq!(
-        (&late["succeeded"], &late["current"]),
-        (&json!(false), &json!(3))
-    );
+    assert_has(&late, &json!({"succeeded": false, "current": 3}));
     let added = post_ok(node, "/v1/kv/add", &json!({"key": "x", "delta": -5}));
     assert_eq!(added["value"], -2);
 
     let deleted = post_ok(node, "/v1/kv/delete", &json!({"key": "x", "prev": true}));
-    assert_eq!(
-        (&deleted["deleted"], &deleted["prev"]),
-        (&json!(true), &json!(-2))
-    );
+    assert_has(&deleted, &json!({"deleted": true, "prev": -2}));
     assert_eq!(node.get("x").ok()["found"], false);
     let again = post_ok(node, "/v1/kv/delete", &json!({"key": "x"}));
     assert_eq!(again["deleted"], false);
@@ -76,7 +56,7 @@ fn transactions_are_atomic_even_when_forwarded() {
         "then": [["add", "a", -3], ["add", "b", 3], ["r", "a", null], ["r", "b", null]],
         "else": [["r", "a", null]]
     });
-    cluster.node(leader).put("a", &json!(10)).ok();
+    cluster.node(leader).put("a", 10).ok();
     let done = post_ok(cluster.node(follower), "/v1/txn", &transfer);
     assert_eq!(done["succeeded"], true);
     assert_eq!(
@@ -89,15 +69,13 @@ fn transactions_are_atomic_even_when_forwarded() {
         ])
     );
     let not_done = post_ok(cluster.node(leader), "/v1/txn", &transfer);
-    assert_eq!(
-        (&not_done["succeeded"], &not_done["ops"]),
-        (&json!(false), &json!([["r", "a", 7]]))
-    );
+    assert_eq!(not_done["succeeded"], false);
+    assert_eq!(not_done["ops"], json!([["r", "a", 7]]));
     let broken = json!({"ops": [["w", "a", 0], ["append", "b", 1]]});
     let rejected = cluster.node(follower).post("/v1/txn", &broken);
     assert_eq!(rejected.error(), (400, "INVALID", true));
     assert_eq!(rejected.body["error"]["stage"], "applied");
-    assert_eq!(cluster.node(follower).get("a").ok()["value"], 7);
+    assert_eq!(cluster.node(follower).value("a"), 7);
 }
 
 /// Returns the node's state hashes at `index`, or `None` if the node is down or has not applied it.
@@ -131,15 +109,9 @@ fn state_hashes_match_across_nodes_and_restarts() {
             assert_eq!(&found, expected, "node {id}");
         }
     }
-    let logged = cluster
-        .node(leader)
-        .fetch(&format!("/v1/log?from={last}"))
-        .unwrap()
-        .ok();
-    assert_eq!(
-        logged["entries"][0]["command"],
-        json!({"command": {"delete": {"key": "x"}}})
-    );
+    let logged = cluster.node(leader).fetch(&format!("/v1/log?from={last}"));
+    let delete = json!({"command": {"delete": {"key": "x"}}});
+    assert_eq!(logged.unwrap().ok()["entries"][0]["command"], delete);
 
     cluster.kill(leader);
     cluster.restart(leader);

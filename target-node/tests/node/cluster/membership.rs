@@ -1,16 +1,13 @@
 //! Tests of membership changes with each algorithm, taking effect on append or on apply.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
-use std::process::Stdio;
 
 use serde_json::{Value, json};
-use target_node::trace::Record;
 use target_node::trace::audit::audit;
 
-use super::process::{Cluster, FOLLOWER_RATE, Node, eventually, node_command};
-use super::trace::wait_for_truncation;
+use super::concurrently;
+use super::process::{Cluster, FOLLOWER_RATE, Node, eventually, inspect, wait_until};
+use super::trace::{read, wait_for_truncation};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -18,7 +15,7 @@ pub(crate) fn cases() -> Vec<crate::Case> {
         nodes_join_and_leave_without_disruption,
         readded_node_with_empty_disk_catches_up,
         removed_leader_commits_its_removal_and_steps_down,
-        multi_node_change_requires_joint_consensus: 4,
+        multi_node_change_requires_joint_consensus: 3,
         truncated_membership_change_is_rolled_back,
         direct_change_causes_split_brain_unlike_joint_consensus: 6,
         traces_of_membership_changes_pass_the_audit,
@@ -28,26 +25,16 @@ pub(crate) fn cases() -> Vec<crate::Case> {
 const ALGORITHMS: [&str; 3] = ["joint", "single", "direct-unsafe"];
 const EFFECTS: [&str; 2] = ["append", "apply"];
 
-/// Runs `test` with each algorithm and each moment of taking effect, concurrently.
-fn in_each_mode(test: fn(&'static str, &'static str)) {
-    std::thread::scope(|scope| {
-        for algorithm in ALGORITHMS {
-            for effect in EFFECTS {
-                let thread = std::thread::Builder::new().name(format!("{algorithm} on {effect}"));
-                thread
-                    .spawn_scoped(scope, move || test(algorithm, effect))
-                    .unwrap();
-            }
-        }
-    });
+/// Runs `test` with each algorithm and each moment of taking effect.
+fn in_each_mode(test: fn((&'static str, &'static str))) {
+    let modes = ALGORITHMS.map(|algorithm| EFFECTS.map(|effect| (algorithm, effect)));
+    concurrently(modes.concat(), test);
 }
 
 /// Starts a cluster in which nodes 1 to 3 are voters and the other nodes wait to be added.
 fn start(size: usize, algorithm: &'static str, effect: &'static str) -> Cluster {
-    start_with(
-        size,
-        &["--conf-change", algorithm, "--conf-effective", effect],
-    )
+    let flags = ["--conf-change", algorithm, "--conf-effective", effect];
+    start_with(size, &flags)
 }
 
 fn start_with(size: usize, flags: &[&str]) -> Cluster {
@@ -59,7 +46,7 @@ fn start_with(size: usize, flags: &[&str]) -> Cluster {
         [flags, role].concat()
     });
     for node in &cluster.nodes {
-        eventually("the node starts", || node.status());
+        node.await_start();
         if node.id > 3 {
             node.set_clock_rate(FOLLOWER_RATE);
         }
@@ -69,18 +56,15 @@ fn start_with(size: usize, flags: &[&str]) -> Cluster {
 
 /// Retries a membership change until it is accepted. Every rejection must be a definite
 /// `CONFCHANGE_*` error.
-fn change(node: &Node, path: &str, body: &Value) {
+fn change(node: &Node, name: &str, body: &Value) {
+    let path = format!("/v1/cluster/{name}");
     eventually("the membership change is accepted", || {
-        let response = node.admin_post(path, body);
+        let response = node.admin_post(&path, body);
         if response.status == 200 {
             return Some(());
         }
         let (status, code, definite) = response.error();
-        assert!(
-            (status, definite) == (409, true),
-            "{path}: {}",
-            response.body
-        );
+        assert_eq!((status, definite), (409, true), "{path}: {}", response.body);
         assert!(code.starts_with("CONFCHANGE_"), "{path}: {code}");
         None
     });
@@ -106,13 +90,11 @@ fn term(node: &Node) -> u64 {
 fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
     let node = cluster.node(outsider);
     eventually("the removed node reports NOT_MEMBER", || {
-        let rejected = node.put("x", &json!("outside"));
+        let rejected = node.put("x", "outside");
         (rejected.status != 200 && rejected.error() == (421, "NOT_MEMBER", true)).then_some(())
     });
     assert_eq!(node.get("x").error(), (421, "NOT_MEMBER", true));
-    let local = json!({"key": "x", "consistency": "local"});
-    let read = node.post("/v1/kv/get", &local);
-    assert_eq!(read.error(), (421, "NOT_MEMBER", true));
+    assert_eq!(node.get_local("x").error(), (421, "NOT_MEMBER", true));
 
     let leader = cluster.leader_of(members);
     let before = term(cluster.node(leader));
@@ -120,15 +102,9 @@ fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
     node.set_clock_rate(50.0);
     for number in 0..20 {
         let _ = node.admin_post("/v1/admin/campaign", &json!({"pre": false}));
-        let put = cluster.node(leader).put("y", &json!(number));
-        assert_eq!(
-            put.status,
-            200,
-            "{}\n{}\n{}",
-            put.body,
-            cluster.log(leader),
-            cluster.log(outsider)
-        );
+        let put = cluster.node(leader).put("y", number);
+        let logs = || cluster.log(leader) + &cluster.log(outsider);
+        assert_eq!(put.status, 200, "{}\n{}", put.body, logs());
     }
     node.set_clock_rate(1.0);
     assert_eq!(cluster.leader_of(members), leader);
@@ -137,23 +113,11 @@ fn check_outside(cluster: &Cluster, outsider: usize, members: &[usize]) {
 
 /// Checks that a learner can become the leader neither by a transfer nor by campaigning.
 fn check_learner(cluster: &Cluster, leader: usize, learner: usize) {
-    let transfer = json!({"to": learner});
-    let responses = [
-        cluster
-            .node(leader)
-            .admin_post("/v1/cluster/transfer", &transfer),
-        cluster
-            .node(learner)
-            .admin_post("/v1/admin/campaign", &Value::Null),
-    ];
-    for rejected in responses {
-        assert_eq!(
-            rejected.error(),
-            (409, "LEARNER", true),
-            "{}",
-            rejected.body
-        );
-    }
+    let (leader, learner) = (cluster.node(leader), cluster.node(learner));
+    let transfer = leader.admin_post("/v1/cluster/transfer", &json!({"to": learner.id}));
+    assert_eq!(transfer.error(), (409, "LEARNER", true));
+    let campaign = learner.admin_post("/v1/admin/campaign", &Value::Null);
+    assert_eq!(campaign.error(), (409, "LEARNER", true));
 }
 
 /// Nodes with different initial voters are separate clusters, even if the cluster name is the same.
@@ -164,12 +128,10 @@ fn initial_voters_must_match_and_persist_across_restarts() {
         _ => vec!["--initial-voters", "1,2,3"],
     });
     let leader = cluster.leader_of(&[1, 2]);
-    cluster.node(leader).put("x", &json!(1)).ok();
+    cluster.node(leader).put("x", 1).ok();
     for id in [1, 3] {
-        eventually("the node logs both sets of initial voters", || {
-            cluster
-                .has_log_line(id, &["{1, 2}", "{1, 2, 3}"])
-                .then_some(())
+        wait_until("the node logs both sets of initial voters", || {
+            cluster.has_log_line(id, &["{1, 2}", "{1, 2, 3}"])
         });
     }
     assert!(cluster.node(3).status().unwrap().get("leader").is_none());
@@ -178,10 +140,8 @@ fn initial_voters_must_match_and_persist_across_restarts() {
     cluster.kill(3);
     cluster.stop(1);
     cluster.restart_with(1, &["--initial-voters", "3"]);
-    eventually("the node logs its stored and ignored voters", || {
-        cluster
-            .has_log_line(1, &["{1, 2}", "{1, 2, 3}"])
-            .then_some(())
+    wait_until("the node logs its stored and ignored voters", || {
+        cluster.has_log_line(1, &["{1, 2}", "{1, 2, 3}"])
     });
     cluster.restart(3);
     let leader = cluster.leader_of(&[1, 2]);
@@ -189,42 +149,37 @@ fn initial_voters_must_match_and_persist_across_restarts() {
         cluster.node(leader).status().unwrap()["voters"],
         json!([1, 2])
     );
-    assert_eq!(cluster.node(1).get("x").ok()["value"], 1);
+    assert_eq!(cluster.node(1).value("x"), 1);
 }
 
 fn nodes_join_and_leave_without_disruption() {
-    in_each_mode(|algorithm, effect| {
+    in_each_mode(|(algorithm, effect)| {
         let cluster = start(4, algorithm, effect);
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);
-        node.put("x", &json!("kept")).ok();
+        node.put("x", "kept").ok();
         assert!(cluster.node(4).status().unwrap().get("leader").is_none());
 
-        change(node, "/v1/cluster/add-learner", &json!({"id": 4}));
+        change(node, "add-learner", &json!({"id": 4}));
         wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3], &[4]);
-        let local = json!({"key": "x", "consistency": "local"});
-        eventually("the learner has the log", || {
-            let read = cluster.node(4).post("/v1/kv/get", &local);
-            (read.status == 200 && read.body["value"] == "kept").then_some(())
-        });
+        let has_log = || cluster.node(4).get_local("x").shows("kept");
+        wait_until("the learner has the log", has_log);
         check_learner(&cluster, leader, 4);
-        change(node, "/v1/cluster/promote", &json!({"id": 4}));
+        change(node, "promote", &json!({"id": 4}));
         wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
 
         let removed = leader % 3 + 1;
         let remaining: Vec<usize> = (1..=4).filter(|&id| id != removed).collect();
-        change(node, "/v1/cluster/remove", &json!({"id": removed}));
+        change(node, "remove", &json!({"id": removed}));
         wait_for(&cluster, &remaining, &remaining, &[]);
         check_outside(&cluster, removed, &remaining);
 
         // Add the removed node again, with its old data.
-        change(node, "/v1/cluster/add-learner", &json!({"id": removed}));
-        change(node, "/v1/cluster/promote", &json!({"id": removed}));
+        change(node, "add-learner", &json!({"id": removed}));
+        change(node, "promote", &json!({"id": removed}));
         wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
-        eventually("the re-added node serves reads", || {
-            let read = cluster.node(removed).get("y");
-            (read.status == 200 && read.body["value"] == 19).then_some(())
-        });
+        let serves = || cluster.node(removed).get("y").shows(19);
+        wait_until("the re-added node serves reads", serves);
     });
 }
 
@@ -233,77 +188,54 @@ fn nodes_join_and_leave_without_disruption() {
 fn readded_node_with_empty_disk_catches_up() {
     let mut cluster = start(4, "joint", "append");
     let leader = cluster.leader_of(&[1, 2, 3]);
-    change(
-        cluster.node(leader),
-        "/v1/cluster/add-voter",
-        &json!({"id": 4}),
-    );
+    change(cluster.node(leader), "add-voter", &json!({"id": 4}));
     wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
-    cluster.node(leader).put("x", &json!("kept")).ok();
+    cluster.node(leader).put("x", "kept").ok();
     cluster.kill(4);
     let data = cluster.data(4);
-    fs::remove_dir_all(&data).unwrap();
-    change(
-        cluster.node(leader),
-        "/v1/cluster/remove",
-        &json!({"id": 4}),
-    );
-    change(
-        cluster.node(leader),
-        "/v1/cluster/add-voter",
-        &json!({"id": 4}),
-    );
+    std::fs::remove_dir_all(&data).unwrap();
+    change(cluster.node(leader), "remove", &json!({"id": 4}));
+    change(cluster.node(leader), "add-voter", &json!({"id": 4}));
     cluster.restart(4);
     wait_for(&cluster, &[1, 2, 3, 4], &[1, 2, 3, 4], &[]);
-    eventually("the node catches up", || {
-        let local = json!({"key": "x", "consistency": "local"});
-        let read = cluster.node(4).post("/v1/kv/get", &local);
-        (read.status == 200 && read.body["value"] == "kept").then_some(())
-    });
+    let has_log = || cluster.node(4).get_local("x").shows("kept");
+    wait_until("the node catches up", has_log);
 }
 
 fn removed_leader_commits_its_removal_and_steps_down() {
-    in_each_mode(|algorithm, effect| {
+    in_each_mode(|(algorithm, effect)| {
         let cluster = start(3, algorithm, effect);
         let first = cluster.leader();
-        cluster.node(first).put("x", &json!(1)).ok();
+        cluster.node(first).put("x", 1).ok();
         let remaining: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
-        change(
-            cluster.node(first),
-            "/v1/cluster/remove",
-            &json!({"id": first}),
-        );
+        change(cluster.node(first), "remove", &json!({"id": first}));
         wait_for(&cluster, &remaining, &remaining, &[]);
         let second = cluster.leader_of(&remaining);
         assert_ne!(second, first);
-        assert_eq!(cluster.node(second).get("x").ok()["value"], 1);
-        cluster.node(second).put("x", &json!(2)).ok();
+        assert_eq!(cluster.node(second).value("x"), 1);
+        cluster.node(second).put("x", 2).ok();
         check_outside(&cluster, first, &remaining);
     });
 }
 
 fn multi_node_change_requires_joint_consensus() {
-    for effect in EFFECTS {
+    concurrently(EFFECTS, |effect| {
         let cluster = start(5, "joint", effect);
         let leader = cluster.leader_of(&[1, 2, 3]);
-        cluster.node(leader).put("x", &json!(1)).ok();
+        cluster.node(leader).put("x", 1).ok();
         let voters = [leader, 4, 5];
         let mut sorted = voters;
         sorted.sort_unstable();
-        change(
-            cluster.node(leader),
-            "/v1/cluster/change",
-            &json!({"voters": voters}),
-        );
+        change(cluster.node(leader), "change", &json!({"voters": voters}));
         wait_for(&cluster, &voters, &sorted, &[]);
-        assert_eq!(cluster.node(4).get("x").ok()["value"], 1);
+        assert_eq!(cluster.node(4).value("x"), 1);
         let removed = leader % 3 + 1;
         check_outside(&cluster, removed, &voters);
 
         let cluster = start(5, "single", effect);
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);
-        node.put("x", &json!(1)).ok();
+        node.put("x", 1).ok();
         let rejected = node.admin_post("/v1/cluster/change", &json!({"voters": [1, 4, 5]}));
         assert_eq!(rejected.error(), (400, "INVALID", true));
         for (path, body) in [
@@ -318,34 +250,20 @@ fn multi_node_change_requires_joint_consensus() {
         let follower = cluster.node(leader % 3 + 1);
         let rejected = follower.admin_post("/v1/cluster/add-voter", &json!({"id": 4}));
         assert_eq!(rejected.error(), (421, "NOT_LEADER", true));
-    }
-}
-
-/// Returns the last log index in the data directory `data`, according to `inspect`.
-fn last_on_disk(data: &Path) -> Value {
-    let mut command = node_command();
-    let output = command
-        .arg("inspect")
-        .arg(data)
-        .stdout(Stdio::piped())
-        .output();
-    let report: Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
-    report["last"]["index"].clone()
+    });
 }
 
 /// An uncommitted change that only the leader has blocks the next change. If a new leader truncates
 /// it, the previous configuration applies again.
 fn truncated_membership_change_is_rolled_back() {
-    in_each_mode(|algorithm, effect| {
+    in_each_mode(|(algorithm, effect)| {
         let mut cluster = start(4, algorithm, effect);
         let first = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(first);
-        node.put("x", &json!(1)).ok();
+        node.put("x", 1).ok();
         let lost = json!({"action": "drop", "types": ["append"]});
-        node.admin_post("/v1/admin/net-rules", &lost).ok();
-        let status = node
-            .admin_post("/v1/cluster/add-voter", &json!({"id": 4}))
-            .ok();
+        node.add_rule(&lost);
+        let status = node.command("/v1/cluster/add-voter", &json!({"id": 4}));
         let is_in_effect = status["voters"] == json!([1, 2, 3, 4]);
         assert_eq!(is_in_effect, effect == "append", "{status}");
         let second = node.admin_post("/v1/cluster/remove", &json!({"id": 4}));
@@ -354,21 +272,18 @@ fn truncated_membership_change_is_rolled_back() {
         // Wait until the entry is durable, or the crash would leave nothing to truncate.
         let last = node.status().unwrap()["last"].clone();
         let data = cluster.data(first);
-        eventually("the change is on the leader's disk", || {
-            (last_on_disk(&data) == last).then_some(())
-        });
+        let is_durable = || inspect(&data, &[]).1["last"]["index"] == last;
+        wait_until("the change is on the leader's disk", is_durable);
         cluster.kill(first);
         let others: Vec<usize> = (1..=3).filter(|&id| id != first).collect();
         let next = cluster.leader_of(&others);
-        cluster.node(next).put("x", &json!(2)).ok();
+        cluster.node(next).put("x", 2).ok();
         let trace = cluster.dir.path().join("trace.ndjson");
         cluster.restart_with(first, &["--trace", trace.to_str().unwrap()]);
         wait_for(&cluster, &[1, 2, 3], &[1, 2, 3], &[]);
         wait_for_truncation(&trace);
-        eventually("the old leader reads the new value", || {
-            let read = cluster.node(first).get("x");
-            (read.status == 200 && read.body["value"] == 2).then_some(())
-        });
+        let is_current = || cluster.node(first).get("x").shows(2);
+        wait_until("the old leader reads the new value", is_current);
         // Node 4 may have received heartbeats, but no entries.
         assert_eq!(cluster.node(4).status().unwrap()["last"], 0);
     });
@@ -380,38 +295,18 @@ fn split(algorithm: &'static str) -> (bool, bool) {
     let cluster = start(5, algorithm, "append");
     let leader = cluster.leader_of(&[1, 2, 3]);
     let others: Vec<usize> = (1..=3).filter(|&id| id != leader).collect();
-    cluster.node(leader).put("x", &json!(0)).ok();
-    for &id in &others {
-        // Drop messages between the two sides in both directions.
-        let drop_incoming = json!({"action": "drop", "on": "receive", "from": [leader]});
-        cluster
-            .node(id)
-            .admin_post("/v1/admin/net-rules", &drop_incoming)
-            .ok();
-        let drop_outgoing = json!({"action": "drop", "on": "receive", "from": [id]});
-        cluster
-            .node(leader)
-            .admin_post("/v1/admin/net-rules", &drop_outgoing)
-            .ok();
-        for new in [4, 5] {
-            cluster
-                .node(new)
-                .admin_post("/v1/admin/net-rules", &drop_outgoing)
-                .ok();
-            let drop_incoming = json!({"action": "drop", "on": "receive", "from": [new]});
-            cluster
-                .node(id)
-                .admin_post("/v1/admin/net-rules", &drop_incoming)
-                .ok();
+    cluster.node(leader).put("x", 0).ok();
+    let drop_from = |from: usize| json!({"action": "drop", "on": "receive", "from": [from]});
+    for &old in &others {
+        for new in [leader, 4, 5] {
+            cluster.node(old).add_rule(&drop_from(new));
+            cluster.node(new).add_rule(&drop_from(old));
         }
     }
     let voters = json!({"voters": [leader, 4, 5]});
-    cluster
-        .node(leader)
-        .admin_post("/v1/cluster/change", &voters)
-        .ok();
+    cluster.node(leader).command("/v1/cluster/change", &voters);
     let old = cluster.leader_of(&others);
-    let puts = |id: usize, value: &str| cluster.node(id).put("x", &json!(value)).status == 200;
+    let puts = |id: usize, value: &str| cluster.node(id).put("x", value).status == 200;
     let acknowledged = (puts(old, "old"), puts(leader, "new"));
     heal_and_converge(&cluster);
     acknowledged
@@ -420,10 +315,8 @@ fn split(algorithm: &'static str) -> (bool, bool) {
 /// Heals the partition and waits until all voters follow one leader. One side's acknowledged writes
 /// may be lost, but no process may exit.
 fn heal_and_converge(cluster: &Cluster) {
-    for id in 1..=5 {
-        let node = cluster.node(id);
-        node.admin("DELETE", "/v1/admin/net-rules", &Value::Null)
-            .ok();
+    for node in &cluster.nodes {
+        node.clear_rules();
     }
     eventually("all voters follow the same leader", || {
         let statuses = (1..=5).map(|id| cluster.node(id).status());
@@ -442,8 +335,10 @@ fn heal_and_converge(cluster: &Cluster) {
 }
 
 fn direct_change_causes_split_brain_unlike_joint_consensus() {
-    assert_eq!(split("direct-unsafe"), (true, true));
-    assert_eq!(split("joint"), (true, false));
+    let cases = [("direct-unsafe", (true, true)), ("joint", (true, false))];
+    concurrently(cases, |(algorithm, expected)| {
+        assert_eq!(split(algorithm), expected);
+    });
 }
 
 fn traces_of_membership_changes_pass_the_audit() {
@@ -452,36 +347,18 @@ fn traces_of_membership_changes_pass_the_audit() {
         let file = |id: usize| dir.path().join(format!("n{id}.trace"));
         // Trace from the start. A trace that begins during an election is not consistent.
         let pattern = dir.path().join("n{id}.trace");
-        let cluster = start_with(
-            5,
-            &[
-                "--conf-effective",
-                effect,
-                "--trace",
-                pattern.to_str().unwrap(),
-            ],
-        );
+        let pattern = pattern.to_str().unwrap();
+        let cluster = start_with(5, &["--conf-effective", effect, "--trace", pattern]);
         let leader = cluster.leader_of(&[1, 2, 3]);
         let node = cluster.node(leader);
-        node.put("x", &json!(1)).ok();
+        node.put("x", 1).ok();
         let voters = [leader, 4, 5];
-        change(node, "/v1/cluster/change", &json!({"voters": voters}));
+        change(node, "change", &json!({"voters": voters}));
         let mut sorted = voters;
         sorted.sort_unstable();
         wait_for(&cluster, &voters, &sorted, &[]);
-        node.put("x", &json!(2)).ok();
-        // The nodes are still writing, so the last line may be incomplete.
-        let read = |id| {
-            let text = fs::read_to_string(file(id)).unwrap();
-            let complete = text.rfind('\n').map_or(0, |end| end + 1);
-            text[..complete].to_owned()
-        };
-        let lines: Vec<String> = (1..=5).map(read).collect();
-        let lines = lines.iter().flat_map(|text| text.lines());
-        let records: Vec<Record> = lines
-            .map(|line| serde_json::from_str(line).unwrap())
-            .collect();
-        let found = audit(records);
+        node.put("x", 2).ok();
+        let found = audit((1..=5).flat_map(|id| read(&file(id))).collect());
         assert!(found.findings.is_empty(), "{:?}", found.findings);
         assert!(found.commits > 3, "{found:?}");
     }

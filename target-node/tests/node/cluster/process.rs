@@ -1,9 +1,10 @@
 //! Test support: a cluster of node processes on loopback, and a minimal HTTP client.
 
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
@@ -11,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use serde::Serialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -59,10 +61,48 @@ pub(crate) fn node_command() -> Command {
     command
 }
 
+/// Returns a command for node `id` of `cluster` on free addresses, with the data directory `data`.
+pub(crate) fn lone_node(id: &str, cluster: &str, data: &Path) -> Command {
+    let addresses = free_addresses(2);
+    let mut command = node_command();
+    command.args(["--id", id, "--cluster", cluster]);
+    command.arg(format!("--peer={id}={}", addresses[0]));
+    command.arg(format!("--listen-client={}", addresses[1]));
+    command.arg("--data-dir").arg(data);
+    command
+}
+
+/// Asserts that `command` exits with `code`, and that its error output contains all of `texts`.
+#[track_caller]
+pub(crate) fn assert_exits(command: &mut Command, code: i32, texts: &[&str]) {
+    let output = command.output().unwrap();
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {message}");
+    for text in texts {
+        assert!(message.contains(text), "{command:?}: {message}");
+    }
+}
+
+/// Runs `inspect` on `data`, and returns its exit code and JSON report.
+pub(crate) fn inspect(data: &Path, extra: &[&str]) -> (i32, Value) {
+    let mut command = node_command();
+    command.arg("inspect").arg(data).args(extra);
+    let output = command.stdout(Stdio::piped()).output().unwrap();
+    let report = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    (output.status.code().unwrap(), report)
+}
+
 impl Cluster {
     /// Starts a cluster of `size` nodes, each with the additional flags `extra`.
     pub(crate) fn start(size: usize, extra: &[&str]) -> Self {
         Self::start_each(size, |_| extra.to_vec())
+    }
+
+    /// Starts a single node and waits until it leads.
+    pub(crate) fn single(extra: &[&str]) -> Self {
+        let cluster = Self::start(1, extra);
+        cluster.leader();
+        cluster
     }
 
     /// Starts a cluster of `size` nodes. `extra` returns the additional flags for a node ID, in
@@ -141,11 +181,8 @@ impl Cluster {
     /// Stops a node with SIGTERM and returns its exit status.
     pub(crate) fn stop(&mut self, id: usize) -> ExitStatus {
         let mut child = self.nodes[id - 1].child.take().unwrap();
-        kill(
-            Pid::from_raw(i32::try_from(child.id()).unwrap()),
-            Signal::SIGTERM,
-        )
-        .unwrap();
+        let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
+        kill(pid, Signal::SIGTERM).unwrap();
         child.wait().unwrap()
     }
 
@@ -221,10 +258,8 @@ impl Cluster {
 
     fn resume_clocks_of(&self, ids: &[usize]) {
         for node in ids.iter().map(|&id| self.node(id)) {
-            if node
-                .status()
-                .is_some_and(|status| status["clock_rate"] != 1.0)
-            {
+            let status = node.status();
+            if status.is_some_and(|status| status["clock_rate"] != 1.0) {
                 node.set_clock_rate(1.0);
             }
         }
@@ -248,9 +283,8 @@ impl Cluster {
 
     /// Waits until the nodes in `ids` respond and all their links are up. For leaderless modes.
     pub(crate) fn wait_for_links(&self, ids: &[usize]) {
-        eventually("all nodes respond and all links are up", || {
-            let all_serve = ids.iter().all(|&id| self.node(id).status().is_some());
-            (all_serve && self.are_linked(ids)).then_some(())
+        wait_until("all nodes respond and all links are up", || {
+            ids.iter().all(|&id| self.node(id).status().is_some()) && self.are_linked(ids)
         });
     }
 
@@ -282,25 +316,27 @@ impl Cluster {
 
 impl Node {
     fn spawn(&mut self, dir: &TempDir, extra: &[&str]) {
-        let log = dir.path().join(format!("n{}.log", self.id));
-        let log = std::fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(log)
-            .unwrap();
-        self.child = Some(
-            node_command()
-                .args(&self.flags)
-                .args(extra)
-                .stderr(log)
-                .spawn()
-                .unwrap(),
-        );
+        let path = dir.path().join(format!("n{}.log", self.id));
+        let log = File::options().create(true).append(true).open(path);
+        let mut command = node_command();
+        command.args(&self.flags).args(extra).stderr(log.unwrap());
+        self.child = Some(command.spawn().unwrap());
     }
 
     pub(crate) fn set_clock_rate(&self, rate: f64) {
-        self.admin_post("/v1/admin/clock", &json!({"rate": rate}))
-            .ok();
+        self.command("/v1/admin/clock", &json!({"rate": rate}));
+    }
+
+    pub(crate) fn add_rule(&self, rule: &Value) {
+        self.command("/v1/admin/net-rules", rule);
+    }
+
+    pub(crate) fn clear_rules(&self) -> Value {
+        self.admin("DELETE", "/v1/admin/net-rules").ok()
+    }
+
+    pub(crate) fn set_failpoint(&self, failpoint: &Value) -> Value {
+        self.command("/v1/admin/failpoints", failpoint)
     }
 
     /// Returns the node's status, or `None` if the request fails.
@@ -309,15 +345,17 @@ impl Node {
         (response.status == 200).then_some(response.body)
     }
 
+    /// Waits until the node's status satisfies `holds`, and returns that status.
+    pub(crate) fn await_status(&self, condition: &str, holds: impl Fn(&Value) -> bool) -> Value {
+        eventually(condition, || self.status().filter(&holds))
+    }
+
+    pub(crate) fn await_start(&self) -> Value {
+        self.await_status("the node starts", |_| true)
+    }
+
     pub(crate) fn post(&self, path: &str, body: &Value) -> Response {
-        exchange(
-            self.client,
-            "POST",
-            path,
-            body.to_string().as_bytes(),
-            TIMEOUT,
-        )
-        .unwrap()
+        try_post(self.client, path, body).unwrap()
     }
 
     /// Sends a GET request to the client port. Returns `None` if there is no response.
@@ -325,13 +363,9 @@ impl Node {
         exchange(self.client, "GET", path, b"", TIMEOUT).ok()
     }
 
-    /// Sends a request to the admin socket. If `body` is null, the request has no body.
-    pub(crate) fn admin(&self, method: &str, path: &str, body: &Value) -> Response {
-        let body = match body {
-            Value::Null => String::new(),
-            body => body.to_string(),
-        };
-        self.admin_bytes(method, path, body.as_bytes())
+    /// Sends a request without a body to the admin socket.
+    pub(crate) fn admin(&self, method: &str, path: &str) -> Response {
+        self.admin_bytes(method, path, b"")
     }
 
     pub(crate) fn admin_bytes(&self, method: &str, path: &str, body: &[u8]) -> Response {
@@ -340,16 +374,41 @@ impl Node {
         round_trip(stream, method, path, body).unwrap()
     }
 
+    /// Sends an admin command. If `body` is null, the request has no body.
     pub(crate) fn admin_post(&self, path: &str, body: &Value) -> Response {
-        self.admin("POST", path, body)
+        match body {
+            Value::Null => self.admin("POST", path),
+            body => self.admin_bytes("POST", path, body.to_string().as_bytes()),
+        }
     }
 
-    pub(crate) fn put(&self, key: &str, value: &Value) -> Response {
+    /// Sends an admin command that must succeed, and returns the response's body.
+    pub(crate) fn command(&self, path: &str, body: &Value) -> Value {
+        self.admin_post(path, body).ok()
+    }
+
+    pub(crate) fn put(&self, key: &str, value: impl Serialize) -> Response {
         self.post("/v1/kv/put", &json!({"key": key, "value": value}))
+    }
+
+    /// Waits until the node has started, and repeats a write until it succeeds.
+    pub(crate) fn await_put(&self, key: &str, value: impl Serialize) {
+        self.await_start();
+        wait_until("a write succeeds", || self.put(key, &value).status == 200);
     }
 
     pub(crate) fn get(&self, key: &str) -> Response {
         self.post("/v1/kv/get", &json!({"key": key}))
+    }
+
+    /// Reads `key` from the node's own state.
+    pub(crate) fn get_local(&self, key: &str) -> Response {
+        self.post("/v1/kv/get", &json!({"key": key, "consistency": "local"}))
+    }
+
+    /// Returns the value of `key`. Panics if the read fails.
+    pub(crate) fn value(&self, key: &str) -> Value {
+        self.get(key).ok()["value"].take()
     }
 }
 
@@ -377,6 +436,11 @@ impl Response {
         self.body
     }
 
+    /// Returns true if this is a successful read of `value`.
+    pub(crate) fn shows(&self, value: impl Serialize) -> bool {
+        self.status == 200 && self.body["value"] == json!(value)
+    }
+
     /// Returns the value of the header `name`, ignoring case.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         let lines = self.head.lines().filter_map(|line| line.split_once(": "));
@@ -387,12 +451,13 @@ impl Response {
     /// Returns the HTTP status, the error code, and whether the error is definite.
     pub(crate) fn error(&self) -> (u16, &str, bool) {
         let error = &self.body["error"];
-        (
-            self.status,
-            error["code"].as_str().unwrap(),
-            error["definite"].as_bool().unwrap(),
-        )
+        let code = error["code"].as_str().unwrap();
+        (self.status, code, error["definite"].as_bool().unwrap())
     }
+}
+
+pub(crate) fn try_post(address: SocketAddr, path: &str, body: &Value) -> io::Result<Response> {
+    exchange(address, "POST", path, body.to_string().as_bytes(), TIMEOUT)
 }
 
 /// Sends one HTTP request over a new connection and returns the response.
@@ -457,16 +522,22 @@ pub(crate) fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>
     }
 }
 
+pub(crate) fn wait_until(condition: &str, mut holds: impl FnMut() -> bool) {
+    eventually(condition, || holds().then_some(()));
+}
+
+/// Asserts that `object` has all the fields of `expected`, with the same values.
+#[track_caller]
+pub(crate) fn assert_has(object: &Value, expected: &Value) {
+    for (name, value) in expected.as_object().unwrap() {
+        assert_eq!(object[name], *value, "{name} in {object}");
+    }
+}
+
 /// Replaces each run of digits in `text` with `#`, so that a snapshot does not depend on timing.
 pub(crate) fn mask_numbers(text: &str) -> String {
-    let mask = |character: char| {
-        if character.is_ascii_digit() {
-            '#'
-        } else {
-            character
-        }
-    };
-    let mut masked: Vec<char> = text.chars().map(mask).collect();
+    let masked = text.replace(|it: char| it.is_ascii_digit(), "#");
+    let mut masked: Vec<char> = masked.chars().collect();
     masked.dedup_by(|next, previous| (*previous, *next) == ('#', '#'));
     masked.into_iter().collect()
 }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::runner::can_run;
+use crate::runner::require;
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![readme_examples_succeed,]
@@ -15,9 +15,7 @@ curl() { command curl --noproxy '*' --max-time 20 --fail "$@"; }
 "#;
 
 fn readme_examples_succeed() {
-    if !can_run("curl", &["bash", "-c", "curl --version"]) {
-        return;
-    }
+    require("curl", &["bash", "-c", "curl --version"]);
     let blocks = include_str!("../../../README.md").split("```sh\n").skip(1);
     let blocks = blocks.map(|block| block.split_once("```").unwrap().0);
     let dir = tempfile::tempdir().unwrap();

@@ -2,14 +2,15 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::unix::fs::FileExt;
 
 use proptest::prelude::*;
 use serde_json::json;
 
 use super::process::{
-    Cluster, Node, TIMEOUT, eventually, exchange, free_addresses, mask_numbers, node_command,
+    Cluster, Node, TIMEOUT, assert_exits, exchange, free_addresses, lone_node, mask_numbers,
+    node_command, try_post, wait_until,
 };
 
 pub(crate) fn cases() -> Vec<crate::Case> {
@@ -27,132 +28,70 @@ pub(crate) fn cases() -> Vec<crate::Case> {
     ]
 }
 
-/// A request's method, path and body, and the expected HTTP status and error code.
-type BadRequest<'a> = (&'a str, &'a str, &'a str, (u16, &'a str));
-
-const BAD_REQUESTS: &[BadRequest<'_>] = &[
-    ("POST", "/v1/kv/put", "not json", (400, "INVALID")),
-    ("POST", "/v1/kv/put", "", (400, "INVALID")),
-    ("POST", "/v1/kv/put", r#"["x", 1]"#, (400, "INVALID")),
+/// Bodies that are rejected with status 400, by the last part of their path.
+const INVALID_BODIES: &[(&str, &str)] = &[
+    ("kv/put", "not json"),
+    ("kv/put", ""),
+    ("kv/put", r#"["x", 1]"#),
+    ("kv/put", r#"{"key":"x","value":[18446744073709551616]}"#),
+    ("kv/put", r#"{"key":"x"}"#),
+    ("kv/put", r#"{"key":7,"value":1}"#),
+    ("kv/put", r#"{"key":"x","value":1,"ttl":9}"#),
+    ("kv/put", r#"{"key":"x","value":null}"#),
+    ("kv/cas", r#"{"key":"x","expect":1,"value":null}"#),
+    ("kv/append", r#"{"key":"x","element":null}"#),
+    ("kv/append", r#"{"key":"text","element":1}"#),
+    ("kv/get", r#"{"key":"x","consistency":"vague"}"#),
+    ("kv/get", "\u{0}\u{1}"),
     (
-        "POST",
-        "/v1/kv/put",
-        r#"{"key":"x","value":[18446744073709551616]}"#,
-        (400, "INVALID"),
-    ),
-    ("POST", "/v1/kv/put", r#"{"key":"x"}"#, (400, "INVALID")),
-    (
-        "POST",
-        "/v1/kv/put",
-        r#"{"key":7,"value":1}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/kv/put",
-        r#"{"key":"x","value":1,"ttl":9}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/kv/put",
-        r#"{"key":"x","value":null}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/kv/cas",
-        r#"{"key":"x","expect":1,"value":null}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/kv/append",
-        r#"{"key":"x","element":null}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/kv/append",
-        r#"{"key":"text","element":1}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/kv/get",
-        r#"{"key":"x","consistency":"vague"}"#,
-        (400, "INVALID"),
-    ),
-    ("POST", "/v1/kv/get", "\u{0}\u{1}", (400, "INVALID")),
-    (
-        "POST",
-        "/v1/kv/cas",
+        "kv/cas",
         r#"{"key":"x","expect":1,"expect_version":1,"value":2}"#,
-        (400, "INVALID"),
     ),
-    (
-        "POST",
-        "/v1/kv/add",
-        r#"{"key":"text","delta":1}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/txn",
-        r#"{"then":[["w","x",1],["append","text",1]]}"#,
-        (400, "INVALID"),
-    ),
-    (
-        "POST",
-        "/v1/txn",
-        r#"{"then":[["swap","x",1]]}"#,
-        (400, "INVALID"),
-    ),
-    ("GET", "/v1/hash?index=many", "", (400, "INVALID")),
-    ("GET", "/v1/hash?index=1000000", "", (400, "INVALID")),
-    ("GET", "/v1/log?since=1", "", (400, "INVALID")),
-    ("POST", "/v1/kv/drop", "{}", (404, "INVALID")),
-    ("GET", "/v1/kv/put", "", (405, "INVALID")),
-    ("POST", "/v1/status", "{}", (405, "INVALID")),
+    ("kv/add", r#"{"key":"text","delta":1}"#),
+    ("txn", r#"{"then":[["w","x",1],["append","text",1]]}"#),
+    ("txn", r#"{"then":[["swap","x",1]]}"#),
 ];
 
-fn check_rejected(node: &Node, bad: BadRequest<'_>) {
-    let (method, path, body, expected) = bad;
+/// The method, path, body and HTTP status of other invalid requests.
+const INVALID_REQUESTS: &[(&str, &str, &str, u16)] = &[
+    ("GET", "hash?index=many", "", 400),
+    ("GET", "hash?index=1000000", "", 400),
+    ("GET", "log?since=1", "", 400),
+    ("POST", "kv/drop", "{}", 404),
+    ("GET", "kv/put", "", 405),
+    ("POST", "status", "{}", 405),
+];
+
+fn check_rejected(node: &Node, method: &str, path: &str, body: &str, expected: (u16, &str)) {
+    let path = format!("/v1/{path}");
     let shown: String = body.chars().take(60).collect();
-    let response = exchange(node.client, method, path, body.as_bytes(), TIMEOUT);
+    let response = exchange(node.client, method, &path, body.as_bytes(), TIMEOUT);
     let response = response.unwrap_or_else(|error| panic!("{method} {path} {shown}: {error}"));
-    let (status, code, definite) = response.error();
-    assert_eq!(
-        ((status, code), definite),
-        (expected, true),
-        "{method} {path} {shown}"
-    );
-    let message = response.body["error"]["message"].as_str();
-    assert!(
-        message.is_some_and(|text| !text.is_empty()),
-        "{}",
-        response.body
-    );
+    let expected = (expected.0, expected.1, true);
+    assert_eq!(response.error(), expected, "{method} {path} {shown}");
+    let message = response.body["error"]["message"].as_str().unwrap();
+    assert_ne!(message, "", "{}", response.body);
     let url = &response.body["error"]["leader"]["url"];
     assert_eq!(url, &json!(format!("http://{}", node.client)));
 }
 
 fn invalid_requests_return_definite_errors() {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let cluster = Cluster::single(&[]);
     let node = cluster.node(1);
-    node.put("text", &json!("no list")).ok();
-    for &bad in BAD_REQUESTS {
-        check_rejected(node, bad);
-    }
+    node.put("text", "no list").ok();
     let long = format!(r#"{{"key":"{}","value":1}}"#, "k".repeat(5000));
-    check_rejected(node, ("POST", "/v1/kv/put", &long, (400, "INVALID")));
     let deep = format!(r#"{{"key":"x","value":{}}}"#, "[".repeat(100_000));
-    check_rejected(node, ("POST", "/v1/kv/put", &deep, (400, "INVALID")));
+    let generated = [("kv/put", &*long), ("kv/put", &*deep)];
+    for (path, body) in [INVALID_BODIES, &generated].concat() {
+        check_rejected(node, "POST", path, body, (400, "INVALID"));
+    }
+    for &(method, path, body, status) in INVALID_REQUESTS {
+        check_rejected(node, method, path, body, (status, "INVALID"));
+    }
     for megabytes in [2, 100] {
         let huge = "x".repeat(megabytes * 1024 * 1024);
         let huge = format!(r#"{{"key":"x","value":"{huge}"}}"#);
-        check_rejected(node, ("POST", "/v1/kv/put", &huge, (413, "TOO_LARGE")));
+        check_rejected(node, "POST", "kv/put", &huge, (413, "TOO_LARGE"));
     }
     assert!(
         node.get("x").ok().get("value").is_none(),
@@ -161,56 +100,28 @@ fn invalid_requests_return_definite_errors() {
 }
 
 fn each_startup_failure_has_its_exit_code() {
-    let mut cluster = Cluster::start(1, &[]);
-    cluster.leader();
-    cluster.node(1).put("x", &json!(1)).ok();
+    let mut cluster = Cluster::single(&[]);
+    cluster.node(1).put("x", 1).ok();
     let data = cluster.data(1);
-    let data = data.to_str().unwrap();
-    let run = |flags: &[&str]| {
-        let output = node_command().args(flags).output().unwrap();
-        let message = String::from_utf8(output.stderr).unwrap();
-        (output.status.code().unwrap(), message)
-    };
-    let [peer, client] = free_addresses(2)[..] else {
-        unreachable!()
-    };
-    let (peer, client) = (format!("1={peer}"), client.to_string());
+    assert_exits(node_command().arg("--help"), 0, &[]);
+    assert_exits(node_command().args(["--id", "one"]), 64, &[]);
     let taken = cluster.node(1).client.to_string();
-    let start = |listen: &str, cluster: &str, dir: &str| {
-        let flags = ["--id", "1", "--cluster", cluster, "--peer", &peer];
-        run(&[&flags[..], &["--listen-client", listen, "--data-dir", dir]].concat())
-    };
-
-    assert_eq!(run(&["--help"]).0, 0);
-    assert_eq!(run(&["--id", "one"]).0, 64);
-    let (code, message) = start(&taken, "test", data);
-    assert!(code == 69 && message.contains(&taken), "{code} {message}");
-    let (code, message) = start(&client, "test", data);
-    assert!(code == 69 && message.contains(data), "{code} {message}");
+    let mut on_taken = node_command();
+    on_taken.args(["--id=1", "--cluster=test", "--listen-client", &taken]);
+    on_taken.arg(format!("--peer=1={}", free_addresses(1)[0]));
+    assert_exits(on_taken.arg("--data-dir").arg(&data), 69, &[&taken]);
+    let again = || lone_node("1", "test", &data);
+    assert_exits(&mut again(), 69, &[data.to_str().unwrap()]);
 
     assert_eq!(cluster.stop(1).code(), Some(0));
-    let (code, message) = start(&client, "other", data);
-    assert!(
-        code == 66 && message.contains("\"test\"") && message.contains("\"other\""),
-        "{code} {message}"
-    );
-    let wal = cluster.data(1).join("wal/0000000000000001.wal");
-    fs::OpenOptions::new()
-        .write(true)
-        .open(&wal)
-        .unwrap()
-        .write_all_at(b"?", 80)
-        .unwrap();
-    let (code, message) = start(&client, "test", data);
-    assert!(
-        code == 65 && message.contains(wal.to_str().unwrap()),
-        "{code} {message}"
-    );
-    let (code, message) = start(&client, "test", "/proc/no/such/place");
-    assert!(
-        code == 70 && message.contains("/proc/no"),
-        "{code} {message}"
-    );
+    let names = ["\"test\"", "\"other\""];
+    assert_exits(&mut lone_node("1", "other", &data), 66, &names);
+    let wal = data.join("wal/0000000000000001.wal");
+    let file = fs::File::options().write(true).open(&wal).unwrap();
+    file.write_all_at(b"?", 80).unwrap();
+    assert_exits(&mut again(), 65, &[wal.to_str().unwrap()]);
+    let nowhere = "/proc/no/such/place".as_ref();
+    assert_exits(&mut lone_node("1", "test", nowhere), 70, &["/proc/no"]);
 }
 
 fn peers_with_foreign_cluster_or_unknown_id_are_rejected() {
@@ -221,35 +132,14 @@ fn peers_with_foreign_cluster_or_unknown_id_are_rejected() {
 /// Starts node `id` of cluster `name` as a peer of a single-node cluster, and checks that the
 /// single node logs the `offending` value.
 fn check_peer_is_rejected(name: &str, id: &str, offending: &str) {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let cluster = Cluster::single(&[]);
     let target = cluster.node(1).peer;
     let dir = tempfile::tempdir().unwrap();
-    let [peer, client] = free_addresses(2)[..] else {
-        unreachable!()
-    };
-    let mut foreign_node = node_command()
-        .args([
-            "--id",
-            id,
-            "--cluster",
-            name,
-            "--peer",
-            &format!("1={target}"),
-        ])
-        .args([
-            "--peer",
-            &format!("{id}={peer}"),
-            "--listen-client",
-            &client.to_string(),
-        ])
-        .args(["--data-dir", dir.path().to_str().unwrap()])
-        .stderr(std::process::Stdio::null())
-        .spawn()
-        .unwrap();
-    eventually("the node logs the rejected peer", || {
-        cluster.log(1).contains(offending).then_some(())
-    });
+    let mut command = lone_node(id, name, dir.path());
+    command.arg(format!("--peer=1={target}"));
+    let mut foreign_node = command.stderr(std::process::Stdio::null()).spawn().unwrap();
+    let is_logged = || cluster.log(1).contains(offending);
+    wait_until("the node logs the rejected peer", is_logged);
     foreign_node.kill().unwrap();
     foreign_node.wait().unwrap();
 }
@@ -257,12 +147,10 @@ fn check_peer_is_rejected(name: &str, id: &str, offending: &str) {
 fn node_with_wiped_data_directory_exits_with_65() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
-    cluster.node(leader).put("x", &json!(1)).ok();
+    cluster.node(leader).put("x", 1).ok();
     let follower = leader % 3 + 1;
-    eventually("the follower catches up", || {
-        let commit = |id| cluster.node(id).status().unwrap()["commit"].as_u64();
-        (commit(follower) == commit(leader)).then_some(())
-    });
+    let commit = |id| cluster.node(id).status().unwrap()["commit"].as_u64();
+    wait_until("it catches up", || commit(follower) == commit(leader));
     cluster.kill(follower);
     let dir = cluster.data(follower);
     fs::remove_dir_all(&dir).unwrap();
@@ -296,10 +184,8 @@ fn invalid_flags_create_no_data_directory() {
             !extra.iter().any(|other| other.split('=').next() == name)
         };
         let flags = good.iter().filter(kept).chain(*extra);
-        let output = node_command().args(flags).output().unwrap();
-        let message = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{extra:?}: {message}");
-        assert!(!data.exists(), "{extra:?}: {message}");
+        assert_exits(node_command().args(flags), 64, &[]);
+        assert!(!data.exists(), "{extra:?}");
     }
 }
 
@@ -322,34 +208,25 @@ fn invalid_flags_exit_with_64_naming_the_value() {
     ];
     for (extra, expected) in wrong {
         let flags = good.iter().chain(&rest).chain(*extra);
-        let output = node_command().args(flags).output().unwrap();
-        let message = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(64), "{extra:?}: {message}");
-        assert!(message.contains(expected), "{extra:?}: {message}");
+        assert_exits(node_command().args(flags), 64, &[expected]);
     }
-    let nothing = node_command().output().unwrap();
-    assert_eq!(nothing.status.code(), Some(64));
+    assert_exits(&mut node_command(), 64, &[]);
 }
 
 fn full_disk_exits_with_73_without_data_loss() {
-    let mut cluster = Cluster::start(1, &[]);
-    cluster.leader();
-    cluster.node(1).put("x", &json!("kept")).ok();
+    let mut cluster = Cluster::single(&[]);
+    cluster.node(1).put("x", "kept").ok();
     let full = json!({"site": "before_write", "action": {"error": "ENOSPC"}});
-    cluster
-        .node(1)
-        .admin_post("/v1/admin/failpoints", &full)
-        .ok();
-    let body = json!({"key": "y", "value": 1}).to_string();
-    let address = cluster.node(1).client;
-    let response = exchange(address, "POST", "/v1/kv/put", body.as_bytes(), TIMEOUT);
+    cluster.node(1).set_failpoint(&full);
+    let put = json!({"key": "y", "value": 1});
+    let response = try_post(cluster.node(1).client, "/v1/kv/put", &put);
     assert!(response.map_or(true, |response| response.status != 200));
     assert_eq!(cluster.wait(1).code(), Some(73));
     let log = cluster.log(1);
     assert!(log.contains("0000000000000001.wal"), "{log}");
     cluster.restart(1);
     cluster.leader();
-    assert_eq!(cluster.node(1).get("x").ok()["value"], "kept");
+    assert_eq!(cluster.node(1).value("x"), "kept");
     assert_eq!(cluster.node(1).get("y").ok()["found"], false);
 }
 
@@ -447,16 +324,29 @@ fn mutated(templates: &'static [(&str, &str)]) -> impl Strategy<Value = (String,
     })
 }
 
-fn mutated_bodies_return_success_or_an_error_code() {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
-    let node = cluster.node(1);
-    let config = ProptestConfig {
+fn config(cases: u32) -> ProptestConfig {
+    ProptestConfig {
         failure_persistence: None,
-        ..ProptestConfig::with_cases(300)
-    };
+        ..ProptestConfig::with_cases(cases)
+    }
+}
+
+/// Sends `bytes` over a new connection, and returns everything that comes back.
+fn send_raw(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let _ = stream.write_all(bytes);
+    let _ = stream.shutdown(Shutdown::Write);
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response);
+    response
+}
+
+fn mutated_bodies_return_success_or_an_error_code() {
+    let cluster = Cluster::single(&[]);
+    let node = cluster.node(1);
     let (requests, commands) = (mutated(BODIES), mutated(ADMIN_COMMANDS));
-    proptest!(config, |((path, body) in requests, (admin_path, bytes) in commands)| {
+    proptest!(config(300), |((path, body) in requests, (admin_path, bytes) in commands)| {
         let response = exchange(node.client, "POST", &path, &body, TIMEOUT).unwrap();
         let is_valid = response.status == 200 || response.body["error"]["code"].is_string();
         prop_assert!(is_valid, "{path}: {} {}", response.status, response.text);
@@ -464,10 +354,9 @@ fn mutated_bodies_return_success_or_an_error_code() {
         let is_valid = response.status == 200 || response.body["error"]["code"].is_string();
         prop_assert!(is_valid, "{admin_path}: {} {}", response.status, response.text);
     });
-    let rules = node.admin("DELETE", "/v1/admin/net-rules", &serde_json::Value::Null);
-    assert_eq!(rules.ok(), json!([]));
+    assert_eq!(node.clear_rules(), json!([]));
     cluster.leader();
-    node.put("after", &json!(1)).ok();
+    node.put("after", 1).ok();
     assert!(!cluster.log(1).contains("panicked"), "{}", cluster.log(1));
 }
 
@@ -476,39 +365,21 @@ fn peer_port_tolerates_garbage_and_idle_connections() {
     let cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     let peer = cluster.node(leader).peer;
-    let config = ProptestConfig {
-        failure_persistence: None,
-        ..ProptestConfig::with_cases(100)
-    };
     let silent: Vec<TcpStream> = (0..50).map(|_| TcpStream::connect(peer).unwrap()).collect();
-    proptest!(config, |(bytes in proptest::collection::vec(any::<u8>(), 1..200))| {
-        let mut stream = TcpStream::connect(peer).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let _ = stream.write_all(&bytes);
-        let _ = stream.shutdown(Shutdown::Write);
-        let mut response = Vec::new();
-        let _ = stream.read_to_end(&mut response);
+    proptest!(config(100), |(bytes in proptest::collection::vec(any::<u8>(), 1..200))| {
+        let response = send_raw(peer, &bytes);
         prop_assert!(response.is_empty(), "the peer listener should never send data");
     });
-    cluster.node(leader).put("x", &json!(1)).ok();
+    cluster.node(leader).put("x", 1).ok();
     drop(silent);
     assert!(!cluster.log(leader).contains("panicked"));
 }
 
 fn server_survives_arbitrary_bytes() {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let cluster = Cluster::single(&[]);
     let node = cluster.node(1);
-    let config = ProptestConfig {
-        failure_persistence: None,
-        ..ProptestConfig::with_cases(300)
-    };
-    proptest!(config, |(bytes in mangled())| {
-        let mut stream = TcpStream::connect(node.client).unwrap();
-        let _ = stream.write_all(&bytes);
-        let _ = stream.shutdown(Shutdown::Write);
-        let mut response = Vec::new();
-        let _ = stream.read_to_end(&mut response);
+    proptest!(config(300), |(bytes in mangled())| {
+        let response = send_raw(node.client, &bytes);
         // An HTTP/1.0 request gets an HTTP/1.0 response.
         prop_assert!(response.is_empty() || response.starts_with(b"HTTP/1."));
     });

@@ -4,9 +4,9 @@ use std::os::unix::process::ExitStatusExt;
 use std::thread;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::process::{Cluster, FOLLOWER_RATE, eventually, exchange, mask_numbers};
+use super::process::{Cluster, FOLLOWER_RATE, assert_has, eventually, mask_numbers};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -24,10 +24,9 @@ fn rejecting_follower_returns_the_leader_address() {
     let cluster = Cluster::start(3, &["--client-routing", "reject"]);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let rejected = eventually("the follower learns the leader's client address", || {
-        let rejected = cluster.node(follower).put("x", &json!(1));
-        rejected.body["error"]["leader"]["url"]
-            .is_string()
-            .then_some(rejected)
+        let rejected = cluster.node(follower).put("x", 1);
+        let has_url = rejected.body["error"]["leader"]["url"].is_string();
+        has_url.then_some(rejected)
     });
     assert_eq!(rejected.error(), (421, "NOT_LEADER", true));
     let hint = &rejected.body["error"]["leader"];
@@ -52,29 +51,21 @@ fn redirecting_follower_points_to_leader_without_appending() {
     let address = cluster.node(leader).client;
     assert_eq!(location, format!("http://{address}{path}"));
 
-    let body = append.to_string();
-    let timeout = super::process::TIMEOUT;
-    let followed = exchange(address, "POST", path, body.as_bytes(), timeout);
-    assert_eq!(followed.unwrap().ok()["length"], 1);
-    assert_eq!(
-        cluster.node(follower).get("l").ok()["value"],
-        json!(["once"])
-    );
+    assert_eq!(cluster.node(leader).post(path, &append).ok()["length"], 1);
+    assert_eq!(cluster.node(follower).value("l"), json!(["once"]));
     let status = cluster.node(follower).status().unwrap();
     assert_eq!(status["modes"]["client_routing"], "redirect");
 }
 
 fn leader_hint_uses_the_advertised_address() {
-    let advertised = [
-        "--client-routing",
-        "reject",
-        "--advertise-client",
-        "db.example:80",
+    let flags = [
+        "--client-routing=reject",
+        "--advertise-client=db.example:80",
     ];
-    let cluster = Cluster::start(3, &advertised);
+    let cluster = Cluster::start(3, &flags);
     let follower = cluster.follower();
     eventually("the follower returns the advertised address", || {
-        let rejected = cluster.node(follower).put("x", &json!(1));
+        let rejected = cluster.node(follower).put("x", 1);
         (rejected.body["error"]["leader"]["url"] == "http://db.example:80").then_some(())
     });
 }
@@ -85,34 +76,30 @@ fn writes_wait_during_a_leadership_transfer() {
     let cluster = Cluster::start(3, &[]);
     let first = cluster.leader();
     let (second, third) = (first % 3 + 1, (first + 1) % 3 + 1);
-    cluster.node(third).put("x", &json!(0)).ok();
+    cluster.node(third).put("x", 0).ok();
     let held = json!({"action": "drop", "to": [second], "types": ["timeout_now"]});
     let node = cluster.node(first);
-    node.admin_post("/v1/admin/net-rules", &held).ok();
+    node.add_rule(&held);
     // The transfer must not time out.
     node.set_clock_rate(FOLLOWER_RATE);
-    node.admin_post("/v1/cluster/transfer", &json!({"to": second}))
-        .ok();
+    node.command("/v1/cluster/transfer", &json!({"to": second}));
     let term = node.status().unwrap()["term"].as_u64().unwrap();
     thread::scope(|scope| {
         let writes = [first, second, third].map(|id| {
             let node = cluster.node(id);
-            scope.spawn(move || node.put(&format!("from {id}"), &json!(id)))
+            scope.spawn(move || node.put(&format!("from {id}"), id))
         });
         // Give the writes time to arrive. A node that does not defer them rejects them by then.
         thread::sleep(Duration::from_millis(50));
         // The transfer can complete before its timeout only if the rule is removed.
-        node.admin("DELETE", "/v1/admin/net-rules", &Value::Null)
-            .ok();
+        node.clear_rules();
         for write in writes {
             write.join().unwrap().ok();
         }
     });
-    eventually("the term increases", || {
-        (node.status()?["term"].as_u64()? > term).then_some(())
-    });
+    node.await_status("the term increases", |it| it["term"].as_u64() > Some(term));
     for id in 1..=3 {
-        assert_eq!(node.get(&format!("from {id}")).ok()["value"], id);
+        assert_eq!(node.value(&format!("from {id}")), id);
     }
 }
 
@@ -121,19 +108,15 @@ fn writes_resume_after_a_failed_transfer() {
     let mut cluster = Cluster::start(3, &[]);
     let first = cluster.leader();
     let (second, third) = (first % 3 + 1, (first + 1) % 3 + 1);
-    cluster.node(third).put("x", &json!(0)).ok();
+    cluster.node(third).put("x", 0).ok();
     cluster.kill(second);
     let node = cluster.node(first);
     let term = node.status().unwrap()["term"].clone();
-    node.admin_post("/v1/cluster/transfer", &json!({"to": second}))
-        .ok();
-    cluster.node(third).put("x", &json!(1)).ok();
-    node.put("x", &json!(2)).ok();
+    node.command("/v1/cluster/transfer", &json!({"to": second}));
+    cluster.node(third).put("x", 1).ok();
+    node.put("x", 2).ok();
     let status = node.status().unwrap();
-    assert_eq!(
-        (&status["role"], &status["term"]),
-        (&json!("leader"), &term)
-    );
+    assert_has(&status, &json!({"role": "leader", "term": term}));
 }
 
 /// A response that exceeds the peer frame limit fails without breaking the link. The same request
@@ -153,16 +136,11 @@ fn oversized_forwarded_response_fails_without_breaking_link() {
     }
     let thrice = json!({"then": [["r", "l", null], ["r", "l", null], ["r", "l", null]]});
     let failed = follower.post("/v1/txn", &thrice);
-    assert_eq!(
-        failed.error(),
-        (502, "FORWARD_FAILED", false),
-        "{}",
-        failed.body
-    );
+    assert_eq!(failed.error(), (502, "FORWARD_FAILED", false), "{failed:?}");
     let message = failed.body["error"]["message"].as_str().unwrap();
     insta::assert_snapshot!(mask_numbers(message));
     assert_eq!(leader.post("/v1/txn", &thrice).ok()["succeeded"], true);
-    follower.put("x", &json!(1)).ok();
+    follower.put("x", 1).ok();
 }
 
 /// The follower cannot know whether the leader applied the write before it crashed, so it returns
@@ -172,11 +150,11 @@ fn forwarded_write_is_indeterminate_after_leader_crash() {
         let mut cluster = Cluster::start(3, &[]);
         let leader = cluster.leader();
         let follower = cluster.node(leader % 3 + 1);
-        follower.put("before", &json!(1)).ok();
+        follower.put("before", 1).ok();
         let crash = json!({"site": site, "action": "crash"});
         let leader_node = cluster.node(leader);
-        leader_node.admin_post("/v1/admin/failpoints", &crash).ok();
-        let response = follower.put("x", &json!("forwarded"));
+        leader_node.set_failpoint(&crash);
+        let response = follower.put("x", "forwarded");
         assert_eq!(response.error(), (502, "FORWARD_FAILED", false), "{site}");
         assert_eq!(response.body["error"]["stage"], "unknown");
         assert_eq!(cluster.wait(leader).signal(), Some(9));

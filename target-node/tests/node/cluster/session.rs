@@ -30,41 +30,29 @@ fn retried_write_applies_once_across_failover_and_restart() {
     let follower = cluster.follower();
     let session = open(cluster.node(follower), 60_000);
     let once = append(cluster.node(first), &session, 1, false).ok();
-    assert_eq!(
-        (&once["length"], once["meta"].get("session_dup")),
-        (&json!(1), None)
-    );
+    assert_eq!(once["length"], 1);
+    assert_eq!(once["meta"].get("session_dup"), None);
     for number in 0..10 {
-        cluster.node(first).put("x", &json!(number)).ok();
+        cluster.node(first).put("x", number).ok();
     }
     cluster.kill(first);
     let second = cluster.leader();
     let again = append(cluster.node(second), &session, 1, true).ok();
     assert_eq!(again["meta"]["session_dup"], true);
-    assert_eq!(
-        (
-            &again["length"],
-            &again["meta"]["index"],
-            &again["meta"]["term"]
-        ),
-        (
-            &once["length"],
-            &once["meta"]["index"],
-            &once["meta"]["term"]
-        )
-    );
+    assert_eq!(again["length"], once["length"]);
+    assert_eq!(again["meta"]["index"], once["meta"]["index"]);
+    assert_eq!(again["meta"]["term"], once["meta"]["term"]);
     cluster.restart(first);
     (1..=3).for_each(|id| cluster.kill(id));
     (1..=3).for_each(|id| cluster.restart(id));
     let third = cluster.leader();
     let again = append(cluster.node(third), &session, 1, true).ok();
     assert_eq!(again["meta"]["index"], once["meta"]["index"]);
-    assert_eq!(cluster.node(third).get("list").ok()["value"], json!([1]));
+    assert_eq!(cluster.node(third).value("list"), json!([1]));
 }
 
 fn stale_session_errors_are_definite_only_on_first_attempt() {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let cluster = Cluster::single(&[]);
     let node = cluster.node(1);
     let session = open(node, 60_000);
     append(node, &session, 1, false).ok();

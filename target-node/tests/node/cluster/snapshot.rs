@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::process::{Cluster, eventually};
+use super::process::{Cluster, assert_has};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![lagging_node_installs_snapshot_and_all_recover_from_one,]
@@ -18,17 +18,15 @@ fn lagging_node_installs_snapshot_and_all_recover_from_one() {
     let mut cluster = Cluster::start(3, &FREQUENT_SNAPSHOTS);
     let leader = cluster.leader();
     let lagging = leader % 3 + 1;
-    cluster.node(leader).put("before", &json!(1)).ok();
+    cluster.node(leader).put("before", 1).ok();
     cluster.kill(lagging);
     for value in 0..120 {
         let key = format!("key {}", value % 7);
-        cluster.node(leader).put(&key, &json!(value)).ok();
+        cluster.node(leader).put(&key, value).ok();
     }
-    let status = eventually("the leader takes a late snapshot", || {
-        cluster
-            .node(leader)
-            .status()
-            .filter(|status| number(status, "snapshot") > 100)
+    let node = cluster.node(leader);
+    let status = node.await_status("it takes a late snapshot", |it| {
+        number(it, "snapshot") > 100
     });
     assert!(
         number(&status, "first") + 5 > number(&status, "snapshot"),
@@ -36,26 +34,17 @@ fn lagging_node_installs_snapshot_and_all_recover_from_one() {
     );
 
     cluster.restart(lagging);
-    eventually("the node catches up", || {
-        let status = cluster.node(lagging).status()?;
-        (number(&status, "applied") > 120).then_some(())
-    });
-    assert!(number(&cluster.node(lagging).status().unwrap(), "installed") > 0);
-    assert_eq!(cluster.node(lagging).get("key 0").ok()["value"], json!(119));
+    let node = cluster.node(lagging);
+    let status = node.await_status("it catches up", |it| number(it, "applied") > 120);
+    assert!(number(&status, "installed") > 0);
+    assert_eq!(node.value("key 0"), 119);
 
     (1..=3).for_each(|id| cluster.kill(id));
     (1..=3).for_each(|id| cluster.restart(id));
     cluster.leader();
     for id in 1..=3 {
-        assert_eq!(
-            cluster.node(id).get("before").ok()["value"],
-            json!(1),
-            "node {id}"
-        );
+        assert_eq!(cluster.node(id).value("before"), 1, "node {id}");
         let found = cluster.node(id).get("key 0").ok();
-        assert_eq!(
-            (&found["value"], &found["version"]),
-            (&json!(119), &json!(18))
-        );
+        assert_has(&found, &json!({"value": 119, "version": 18}));
     }
 }

@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 
 use serde_json::{Value, json};
 
-use super::process::{Cluster, Node, eventually, node_command};
+use super::process::{Cluster, Node, assert_exits, eventually, node_command};
 
 pub(crate) fn cases() -> Vec<crate::Case> {
     cases![
@@ -37,9 +37,9 @@ fn check_is_starting(node: &Node) {
     }
     let command = node.admin_post("/v1/admin/snapshot", &Value::Null);
     assert_eq!(command.error(), (503, "STARTING", true));
-    let health = node.admin("GET", "/v1/health", &Value::Null);
+    let health = node.admin("GET", "/v1/health");
     assert_eq!(health.error(), (503, "STARTING", true));
-    let points = node.admin("GET", "/v1/admin/failpoints", &Value::Null).ok();
+    let points = node.admin("GET", "/v1/admin/failpoints").ok();
     assert_eq!(points["set"][0]["site"], "before_recover");
 }
 
@@ -49,8 +49,7 @@ fn accepts_an_optional_node_subcommand() {
     for first in [None, Some("node")] {
         let mut command = node_command();
         command.args(first).args(flags.split(' '));
-        let output = command.arg("--data-dir=/proc/none").output().unwrap();
-        assert_eq!(output.status.code(), Some(70), "{output:?}");
+        assert_exits(command.arg("--data-dir=/proc/none"), 70, &[]);
     }
 }
 
@@ -61,16 +60,13 @@ fn recovering_node_rejects_requests_and_then_serves() {
         &["--replication", "quorum"],
     ] {
         let mut cluster = Cluster::start(1, flags);
-        eventually("the node starts", || cluster.node(1).status());
-        eventually("a write succeeds", || {
-            (cluster.node(1).put("x", &json!(1)).status == 200).then_some(())
-        });
+        cluster.node(1).await_put("x", 1);
         cluster.kill(1);
         cluster.restart_with(1, &["--failpoint", STALL_RECOVERY]);
         check_is_starting(cluster.node(1));
         assert_eq!(cluster.stop(1).code(), Some(0), "{}", cluster.log(1));
         cluster.restart(1);
-        eventually("the node restarts", || cluster.node(1).status());
+        cluster.node(1).await_start();
         eventually("the node serves the recovered value", || {
             let read = cluster.node(1).get("x");
             (read.status == 200).then(|| assert_eq!(read.body["value"], 1))
@@ -79,9 +75,8 @@ fn recovering_node_rejects_requests_and_then_serves() {
 }
 
 fn node_recovers_from_crashes_during_startup() {
-    let mut cluster = Cluster::start(1, &[]);
-    cluster.leader();
-    cluster.node(1).put("x", &json!(1)).ok();
+    let mut cluster = Cluster::single(&[]);
+    cluster.node(1).put("x", 1).ok();
     cluster.kill(1);
     for site in [
         "before_recover",
@@ -95,5 +90,5 @@ fn node_recovers_from_crashes_during_startup() {
     }
     cluster.restart(1);
     cluster.leader();
-    assert_eq!(cluster.node(1).get("x").ok()["value"], 1);
+    assert_eq!(cluster.node(1).value("x"), 1);
 }

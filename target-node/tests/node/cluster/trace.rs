@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use target_node::trace::audit::audit;
 use target_node::trace::{Event, Record};
 
@@ -18,7 +18,7 @@ pub(crate) fn cases() -> Vec<crate::Case> {
 
 /// Returns the complete records. SIGKILL can end a write at a page boundary, in which case the next
 /// process continues on the same line.
-fn read(path: &Path) -> Vec<Record> {
+pub(super) fn read(path: &Path) -> Vec<Record> {
     let text = fs::read_to_string(path).unwrap();
     let record = |line: &str| {
         let last = &line[line.rfind(r#"{"seq":"#).unwrap()..];
@@ -63,17 +63,11 @@ fn traces_of_crashing_cluster_pass_the_audit() {
     let other = leader % 3 + 1;
     cluster
         .node(leader)
-        .admin_post("/v1/cluster/transfer", &json!({"to": other}))
-        .ok();
+        .command("/v1/cluster/transfer", &json!({"to": other}));
     eventually("all nodes have the same state hash", || {
-        let applied = |id: usize| {
-            cluster
-                .node(id)
-                .status()
-                .map(|status| status["hash"].clone())
-        };
-        let first = applied(1)?;
-        (Some(&first) == applied(2).as_ref() && Some(&first) == applied(3).as_ref()).then_some(())
+        let hash = |id| Some(cluster.node(id).status()?["hash"].take());
+        let first = hash(1)?;
+        (first == hash(2)? && first == hash(3)?).then_some(())
     });
     (1..=3).for_each(|id| cluster.kill(id));
 
@@ -87,13 +81,8 @@ fn traces_of_crashing_cluster_pass_the_audit() {
         report.applied > 200 && report.promises > 50 && report.commits > 10,
         "{report:?}"
     );
-    let count = |wanted: fn(&Event) -> bool| {
-        records
-            .iter()
-            .filter(|record| wanted(&record.event))
-            .count()
-    };
-    assert!(count(|event| matches!(event, Event::Snapshot { .. })) > 3);
+    let is_snapshot = |record: &&Record| matches!(record.event, Event::Snapshot { .. });
+    assert!(records.iter().filter(is_snapshot).count() > 3);
 
     assert!(audit(forge(records)).findings.len() >= 2);
 }
@@ -119,21 +108,19 @@ fn forge(mut forged: Vec<Record>) -> Vec<Record> {
 }
 
 fn trace_can_be_started_fetched_and_stopped() {
-    let cluster = Cluster::start(1, &[]);
-    cluster.leader();
+    let cluster = Cluster::single(&[]);
     let node = cluster.node(1);
     let path = "/v1/admin/trace";
     let lines = |since: u64| {
-        let response = node.admin("GET", &format!("{path}?since={since}"), &Value::Null);
+        let response = node.admin("GET", &format!("{path}?since={since}"));
         assert_eq!(response.status, 200);
         response.text
     };
     assert_eq!(lines(0), "");
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("trace.ndjson");
-    node.admin_post(path, &json!({"on": true, "file": file}))
-        .ok();
-    node.put("x", &json!(1)).ok();
+    node.command(path, &json!({"on": true, "file": file}));
+    node.put("x", 1).ok();
     let text = lines(0);
     let first: Record = serde_json::from_str(text.lines().next().unwrap()).unwrap();
     assert!(matches!(first.event, Event::Start { .. }), "{first:?}");
@@ -142,8 +129,8 @@ fn trace_can_be_started_fetched_and_stopped() {
         "{text}"
     );
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
-    node.admin_post(path, &json!({"on": false})).ok();
-    node.put("x", &json!(2)).ok();
+    node.command(path, &json!({"on": false}));
+    node.put("x", 2).ok();
     assert_eq!(lines(text.lines().count() as u64), "");
     let nowhere = json!({"on": true, "file": "/no/such/place"});
     assert_eq!(

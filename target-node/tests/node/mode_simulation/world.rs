@@ -119,19 +119,16 @@ impl<N: Node> World<N> {
     ) -> (ClientHistory, Self) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let severity = rng.random_range(0..3);
+        let (loss, delay_max) = if environment.lossy {
+            (0.3, 300)
+        } else {
+            [(0.0, 5), (0.02, 20), (0.1, 60)][severity]
+        };
         let mut world = Self {
             setting,
             environment,
-            loss: if environment.lossy {
-                0.3
-            } else {
-                [0.0, 0.02, 0.1][severity]
-            },
-            delay_max: if environment.lossy {
-                300
-            } else {
-                [5, 20, 60][severity]
-            },
+            loss,
+            delay_max,
             sync_max: [1, 10, 40][rng.random_range(0..3)],
             rng,
             now: 0,
@@ -272,18 +269,13 @@ impl<N: Node> World<N> {
         if host.life != life || host.node.is_none() {
             return;
         }
-        while host.pending.front().is_some_and(|first| first.id <= batch) {
-            let first = host.pending.pop_front().expect("the queue is not empty");
+        while let Some(first) = host.pending.pop_front_if(|first| first.id <= batch) {
             write(&mut host.disk, first);
         }
         host.durable = batch;
         let mut free = Vec::new();
-        while host
-            .held
-            .front()
-            .is_some_and(|&(barrier, _)| barrier <= batch)
-        {
-            free.extend(host.held.pop_front().expect("the queue is not empty").1);
+        while let Some((_, messages)) = host.held.pop_front_if(|held| held.0 <= batch) {
+            free.extend(messages);
         }
         self.send(free);
         self.input(id, |node| node.persisted(batch));
