@@ -390,10 +390,10 @@ mod tests {
     fn failed_release_is_retried() {
         let workload = (SPEC.build)(Windows::for_workers(2));
         let no = || Reason::default();
-        for (outcome, is_held) in [
-            (Outcome::Ok(Value::Null), false),
-            (Outcome::Info(no()), false),
-            (Outcome::Fail(no()), true),
+        for (outcome, is_held, final_requests) in [
+            (Outcome::Ok(Value::Null), false, 1),
+            (Outcome::Info(no()), false, 0),
+            (Outcome::Fail(no()), true, 2),
         ] {
             let mut requests = workload.generator(1, 0);
             let acquire = requests.next_request();
@@ -405,14 +405,7 @@ mod tests {
             let again = requests.final_requests();
             let releases_again = again.last() == Some(&release);
             assert_eq!(releases_again, !matches!(outcome, Outcome::Info(_)));
-            assert_eq!(
-                again.len(),
-                if is_held {
-                    2
-                } else {
-                    usize::from(releases_again)
-                }
-            );
+            assert_eq!(again.len(), final_requests);
         }
     }
 
@@ -422,10 +415,7 @@ mod tests {
             (1, lock_request("acquire", 1001), Some(json!(17)), ""),
             (1, lock_request("release", 1001), Some(json!(false)), ""),
         ]);
-        let budget = crate::check::DEFAULT_BUDGET;
-        let finding = crate::check::run(mutual_exclusion(), &events, &budget)
-            .unwrap()
-            .finding;
+        let finding = crate::samples::finding_of(mutual_exclusion(), &events);
         assert_eq!(finding.validity, Validity::Invalid);
         let anomaly = &finding.anomalies[0];
         assert_eq!(

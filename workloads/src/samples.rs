@@ -66,6 +66,16 @@ pub(crate) fn timed_events(lines: &[(u64, EventKind, u64, &Request, Value)]) -> 
     events
 }
 
+/// Runs `checker` on `events`, which must be well-formed.
+#[cfg(test)]
+pub(crate) fn finding_of(
+    checker: Box<dyn crate::check::Checker>,
+    events: &[Event],
+) -> ordeal_checker::finding::Finding {
+    let result = crate::check::run(checker, events, &crate::check::DEFAULT_BUDGET);
+    result.unwrap().finding
+}
+
 /// Returns the summary of `finding` and the message of each anomaly, for a snapshot.
 #[cfg(test)]
 pub(crate) fn rendered(finding: &ordeal_checker::finding::Finding) -> String {

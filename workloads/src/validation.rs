@@ -107,49 +107,26 @@ mod tests {
     #[test]
     fn malformed_operations_are_rejected() {
         let keyed = |f, value: Value| Request::of(f, Key(1), value);
-        let register: fn() -> Box<dyn Checker> = register_durability;
         let mut messages = Vec::new();
-        for (checker, request, result, problem) in [
-            (register, read_set(), json!([]), Problem::UnknownOperation),
-            (
-                register,
-                Request::keyless("read", ()),
-                json!(1),
-                Problem::Key,
-            ),
-            (
-                register,
-                keyed("write", json!("x")),
-                json!(null),
-                Problem::Integer,
-            ),
-            (
-                register,
-                keyed("read", json!(null)),
-                json!("x"),
-                Problem::Integer,
-            ),
-            (
-                register,
-                keyed("cas", json!(5)),
-                json!(true),
-                Problem::CasArgument,
-            ),
-            (
-                register,
-                keyed("cas", json!([5, 6])),
-                json!(6),
-                Problem::Boolean,
-            ),
-            (set_durability, read_set(), json!(5), Problem::IntegerList),
-        ] {
+        let mut rejects = |checker, request, result, problem| {
             let events = history(&[(1, request, Some(result), "")]);
-            let Err(HistoryError::Foreign(error)) = run(checker(), &events, &DEFAULT_BUDGET) else {
+            let Err(HistoryError::Foreign(error)) = run(checker, &events, &DEFAULT_BUDGET) else {
                 panic!("accepted {events:?}");
             };
             assert_eq!(error.problem, problem);
             messages.push(format!("{problem:?} => {error}"));
+        };
+        for (request, result, problem) in [
+            (read_set(), json!([]), Problem::UnknownOperation),
+            (Request::keyless("read", ()), json!(1), Problem::Key),
+            (keyed("write", json!("x")), json!(null), Problem::Integer),
+            (keyed("read", json!(null)), json!("x"), Problem::Integer),
+            (keyed("cas", json!(5)), json!(true), Problem::CasArgument),
+            (keyed("cas", json!([5, 6])), json!(6), Problem::Boolean),
+        ] {
+            rejects(register_durability(), request, result, problem);
         }
+        rejects(set_durability(), read_set(), json!(5), Problem::IntegerList);
         insta::assert_snapshot!(messages.join("\n"));
     }
 

@@ -370,8 +370,7 @@ impl WatchedRegister {
 mod tests {
     use super::*;
     use crate::check::DEFAULT_BUDGET;
-    use crate::check::run;
-    use crate::samples::{history, rendered};
+    use crate::samples::{finding_of, history, rendered};
     use ordeal_checker::finding::Validity;
 
     /// Checks a history that writes 5 and 6, and has a watch of `one` and a final watch of `other`.
@@ -383,9 +382,7 @@ mod tests {
             (2, watch(Key(1)), Some(json!(one)), ""),
             (3, watch(Key(1)), Some(json!(other)), "final"),
         ]);
-        run(change_order(), &history, &DEFAULT_BUDGET)
-            .unwrap()
-            .finding
+        finding_of(change_order(), &history)
     }
 
     #[test]
@@ -419,9 +416,9 @@ mod tests {
             (1, write, Some(Value::Null), ""),
             (3, watch(Key(1)), Some(json!([5])), "final"),
         ]);
-        let result = run(change_order(), &history, &DEFAULT_BUDGET).unwrap();
-        assert_eq!(result.finding.anomalies[0].kind, "invented_change");
-        insta::assert_snapshot!(rendered(&result.finding));
+        let finding = finding_of(change_order(), &history);
+        assert_eq!(finding.anomalies[0].kind, "invented_change");
+        insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]

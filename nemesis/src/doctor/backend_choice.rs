@@ -67,28 +67,18 @@ mod tests {
         assert_eq!(no_netem.remedy(), Some("load the module"));
         assert_eq!((loss.reason(), no_iptables.remedy()), (None, None));
 
+        use BackendPreference::{Auto, Iptables, Switch};
+        let both = vec![partition.clone(), no_netem];
         let cases = [
-            (
-                BackendPreference::Auto,
-                vec![partition.clone(), loss],
-                Backend::Iptables,
-            ),
-            (
-                BackendPreference::Auto,
-                vec![partition.clone(), no_netem.clone()],
-                Backend::Switch,
-            ),
-            (BackendPreference::Auto, vec![no_iptables], Backend::Switch),
-            (BackendPreference::Auto, vec![no_tee], Backend::Switch),
-            (BackendPreference::Auto, vec![], Backend::Switch),
+            (Auto, vec![partition, loss], Backend::Iptables),
+            (Auto, both.clone(), Backend::Switch),
+            (Auto, vec![no_iptables], Backend::Switch),
+            (Auto, vec![no_tee], Backend::Switch),
+            (Auto, vec![], Backend::Switch),
             // An explicit preference is honored. The unavailable row then rejects the plan.
-            (
-                BackendPreference::Iptables,
-                vec![partition, no_netem],
-                Backend::Iptables,
-            ),
-            (BackendPreference::Iptables, vec![], Backend::Iptables),
-            (BackendPreference::Switch, vec![], Backend::Switch),
+            (Iptables, both, Backend::Iptables),
+            (Iptables, vec![], Backend::Iptables),
+            (Switch, vec![], Backend::Switch),
         ];
         let lines = cases.map(|(preference, rows, backend)| {
             let choice = decide(preference, &rows);

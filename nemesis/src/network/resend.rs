@@ -129,24 +129,16 @@ mod tests {
             let resend = waits(&peer, state, "01:0000002A", three, "0");
             assert_eq!(resend, Some(430), "{state}");
         }
-        assert_eq!(
-            waits(&peer, "01", "01:00000014", none, "0"),
-            None,
-            "first transmission"
-        );
-        assert_eq!(
-            waits(&peer, "01", "00:00000000", one, "0"),
-            None,
-            "no timer"
-        );
-        assert_eq!(waits(&peer, "01", "02:00000014", one, "0"), None, "idle");
-        assert_eq!(waits(&peer, "01", "04:00000014", none, "2"), Some(210));
-        assert_eq!(waits(&peer, "01", "04:00000014", none, "0"), None);
-        assert_eq!(
-            waits(&peer, "04", "01:00000014", one, "0"),
-            None,
-            "orphaned"
-        );
+        for (case, state, timer, resent, probes, wait) in [
+            ("first transmission", "01", "01:00000014", none, "0", None),
+            ("no timer", "01", "00:00000000", one, "0", None),
+            ("idle", "01", "02:00000014", one, "0", None),
+            ("probing", "01", "04:00000014", none, "2", Some(210)),
+            ("no probe yet", "01", "04:00000014", none, "0", None),
+            ("orphaned", "04", "01:00000014", one, "0", None),
+        ] {
+            assert_eq!(waits(&peer, state, timer, resent, probes), wait, "{case}");
+        }
     }
 
     #[test]

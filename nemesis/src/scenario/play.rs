@@ -405,30 +405,17 @@ mod tests {
         let mut lines = Vec::new();
         for observed in observations {
             let turn = play.observe(&observed, 0);
-            for event in turn
-                .told
-                .iter()
-                .filter(|event| event.what != StepStatus::Begun)
-            {
-                let StepEvent {
-                    step,
-                    what,
-                    text,
-                    message,
-                    ..
-                } = event;
+            let now_ms = observed.now_ms;
+            for event in turn.told.iter().filter(|it| it.what != StepStatus::Begun) {
+                let (step, what, text) = (event.step, &event.what, &event.text);
                 lines.push(format!(
-                    "{} {step} {what:?} {text}: {message}",
-                    observed.now_ms
+                    "{now_ms} {step} {what:?} {text}: {}",
+                    event.message
                 ));
             }
-            lines.extend(
-                turn.acts
-                    .iter()
-                    .map(|act| format!("{} {act:?}", observed.now_ms)),
-            );
+            lines.extend(turn.acts.iter().map(|act| format!("{now_ms} {act:?}")));
             if let Some(end) = turn.end {
-                lines.push(format!("{} {end:?}", observed.now_ms));
+                lines.push(format!("{now_ms} {end:?}"));
                 break;
             }
         }

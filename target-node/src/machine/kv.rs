@@ -326,6 +326,11 @@ mod tests {
         }
     }
 
+    fn append(key: &str, element: Value, list: bool) -> Command {
+        let key = key.to_owned();
+        Command::Append { key, element, list }
+    }
+
     #[test]
     fn writes_update_version_and_mod_index() {
         let mut kv = Kv::default();
@@ -363,24 +368,10 @@ mod tests {
     fn recreated_key_restarts_at_version_one() {
         let mut kv = Kv::default();
         kv.apply(1, put("x", json!(1)));
-        let prev = Some(json!(1));
-        let gone = kv.apply(2, delete("x"));
-        assert_eq!(
-            gone,
-            Outcome::Delete {
-                deleted: true,
-                prev
-            }
-        );
+        let deleted = |deleted, prev| Outcome::Delete { deleted, prev };
+        assert_eq!(kv.apply(2, delete("x")), deleted(true, Some(json!(1))));
         assert_eq!(kv, Kv::default());
-        let again = kv.apply(3, delete("x"));
-        assert_eq!(
-            again,
-            Outcome::Delete {
-                deleted: false,
-                prev: None
-            }
-        );
+        assert_eq!(kv.apply(3, delete("x")), deleted(false, None));
         kv.apply(4, put("x", json!(2)));
         let found = kv.get("x").unwrap();
         assert_eq!((found.create_index, found.version), (4, 1));
@@ -408,24 +399,13 @@ mod tests {
     #[test]
     fn append_creates_lists_and_rejects_other_types() {
         let mut kv = Kv::default();
-        let append = |key: &str, list| Command::Append {
-            key: key.to_owned(),
-            element: json!("a"),
-            list,
-        };
-        let first = kv.apply(1, append("l", false));
-        assert_eq!(
-            first,
-            Outcome::Append {
-                length: 1,
-                list: None
-            }
-        );
-        let second = kv.apply(2, append("l", true));
-        let list = Some(json!(["a", "a"]));
-        assert_eq!(second, Outcome::Append { length: 2, list });
+        let appended = |length, list| Outcome::Append { length, list };
+        let first = kv.apply(1, append("l", json!("a"), false));
+        assert_eq!(first, appended(1, None));
+        let second = kv.apply(2, append("l", json!("a"), true));
+        assert_eq!(second, appended(2, Some(json!(["a", "a"]))));
         kv.apply(3, put("x", json!(1)));
-        let refused = kv.apply(4, append("x", false));
+        let refused = kv.apply(4, append("x", json!("a"), false));
         assert!(matches!(refused, Outcome::Refused { .. }));
         assert_eq!(kv.get("x").unwrap().version, 1);
     }
@@ -433,11 +413,7 @@ mod tests {
     #[test]
     fn append_enforces_the_list_size_limit() {
         let mut kv = Kv::default();
-        let append = |bytes: usize| Command::Append {
-            key: "l".to_owned(),
-            element: json!("x".repeat(bytes)),
-            list: false,
-        };
+        let append = |bytes: usize| append("l", json!("x".repeat(bytes)), false);
         for index in 1..=15 {
             let appended = kv.apply(index, append(1024 * 1024));
             assert!(matches!(appended, Outcome::Append { .. }), "{appended:?}");
@@ -481,14 +457,7 @@ mod tests {
             match index % 4 {
                 0 => kv.apply(index, put(&key, json!([index]))),
                 1 => kv.apply(index, delete(&key)),
-                _ => kv.apply(
-                    index,
-                    Command::Append {
-                        key,
-                        element: json!(index),
-                        list: false,
-                    },
-                ),
+                _ => kv.apply(index, append(&key, json!(index), false)),
             };
             let rebuilt = Kv::from_keys(kv.keys().clone());
             assert_eq!(kv, rebuilt, "after {index}");

@@ -272,33 +272,20 @@ mod tests {
         let mut sessions = Sessions::default();
         sessions.advance(5);
         sessions.open(7, 100);
-        assert_eq!(
-            submit(&mut sessions, request_id(7, 1, 0), 8),
-            DuplicateCheck::New
-        );
-        assert_eq!(
-            submit(&mut sessions, request_id(7, 2, 0), 9),
-            DuplicateCheck::New
-        );
-        assert_eq!(
-            submit(&mut sessions, request_id(7, 1, 0), 10),
-            DuplicateCheck::Repeat(answer(8))
-        );
-        assert_eq!(
-            submit(&mut sessions, request_id(7, 3, 2), 11),
-            DuplicateCheck::New
-        );
-        let old = Outcome::SeqTooOld { acked_below: 2 };
-        assert_eq!(
-            submit(&mut sessions, request_id(7, 1, 0), 12),
-            DuplicateCheck::Refused(old)
-        );
-        assert_eq!(
-            submit(&mut sessions, request_id(7, 2, 0), 13),
-            DuplicateCheck::Repeat(answer(9))
-        );
-        let unknown = submit(&mut sessions, request_id(8, 1, 0), 14);
-        assert_eq!(unknown, DuplicateCheck::Refused(Outcome::NoSession));
+        let too_old = DuplicateCheck::Refused(Outcome::SeqTooOld { acked_below: 2 });
+        let steps = [
+            ((7, 1, 0), DuplicateCheck::New),
+            ((7, 2, 0), DuplicateCheck::New),
+            ((7, 1, 0), DuplicateCheck::Repeat(answer(8))),
+            ((7, 3, 2), DuplicateCheck::New),
+            ((7, 1, 0), too_old),
+            ((7, 2, 0), DuplicateCheck::Repeat(answer(9))),
+            ((8, 1, 0), DuplicateCheck::Refused(Outcome::NoSession)),
+        ];
+        for (index, ((session, seq, acked_below), expected)) in (8..).zip(steps) {
+            let check = submit(&mut sessions, request_id(session, seq, acked_below), index);
+            assert_eq!(check, expected, "index {index}");
+        }
     }
 
     #[test]

@@ -94,19 +94,16 @@ mod tests {
 
     use super::*;
 
-    fn ops(text: Value) -> Vec<MicroOp> {
-        serde_json::from_value(text).unwrap()
+    fn parse<T: serde::de::DeserializeOwned>(list: Value) -> Vec<T> {
+        serde_json::from_value(list).unwrap()
     }
 
-    fn transact(
-        kv: &mut Kv,
-        index: Index,
-        guards: Value,
-        then: Value,
-        otherwise: Value,
-    ) -> Outcome {
-        let guards: Vec<Guard> = serde_json::from_value(guards).unwrap();
-        kv.transact(index, &guards, ops(then), ops(otherwise))
+    /// Returns whether the guards held, and the results.
+    fn results(outcome: Outcome) -> (bool, Value) {
+        match outcome {
+            Outcome::Transaction { succeeded, ops } => (succeeded, json!(ops)),
+            other => panic!("{other:?}"),
+        }
     }
 
     #[test]
@@ -122,12 +119,7 @@ mod tests {
             ["delete", "x", null],
             ["r", "x", null]
         ]);
-        let Outcome::Transaction { succeeded, ops } =
-            transact(&mut kv, 7, json!([]), all, json!([]))
-        else {
-            panic!()
-        };
-        let results = serde_json::to_value(ops).unwrap();
+        let (succeeded, results) = results(kv.transact(7, &[], parse(all), vec![]));
         assert!(succeeded);
         assert_eq!(results[2], json!(["r", "x", 3]));
         assert_eq!(results[5], json!(["r", "l", ["a", "b"]]));
@@ -139,7 +131,7 @@ mod tests {
     #[test]
     fn guards_select_the_branch() {
         let mut kv = Kv::default();
-        transact(&mut kv, 3, json!([]), json!([["w", "x", 1]]), json!([]));
+        kv.transact(3, &[], parse(json!([["w", "x", 1]])), vec![]);
         let cases = [
             (json!({"key": "x", "value": 1}), true),
             (json!({"key": "x", "value": 2}), false),
@@ -164,44 +156,22 @@ mod tests {
             ),
         ];
         for (guard, expected) in cases {
-            let outcome = transact(
-                &mut kv,
-                9,
-                json!([guard]),
-                json!([["r", "x", null]]),
-                json!([]),
-            );
-            let Outcome::Transaction { succeeded, ops } = outcome else {
-                panic!()
-            };
-            assert_eq!(
-                (succeeded, ops.len()),
-                (expected, usize::from(expected)),
-                "{guard}"
-            );
+            let read = parse(json!([["r", "x", null]]));
+            let (succeeded, ops) = results(kv.transact(9, &parse(json!([guard])), read, vec![]));
+            assert_eq!(succeeded, expected, "{guard}");
+            assert_eq!(ops.as_array().unwrap().len(), usize::from(expected));
         }
         let both = json!([{"key": "x", "value": 1}, {"key": "y", "value": 1}]);
-        let outcome = transact(&mut kv, 9, both, json!([]), json!([["w", "y", 1]]));
-        assert!(matches!(
-            outcome,
-            Outcome::Transaction {
-                succeeded: false,
-                ..
-            }
-        ));
+        let outcome = kv.transact(9, &parse(both), vec![], parse(json!([["w", "y", 1]])));
+        assert!(!results(outcome).0);
         assert!(kv.get("y").is_some());
     }
 
     #[test]
     fn failed_operation_rolls_back_the_transaction() {
         let mut kv = Kv::default();
-        transact(
-            &mut kv,
-            1,
-            json!([]),
-            json!([["w", "x", "text"], ["append", "l", 1]]),
-            json!([]),
-        );
+        let first = json!([["w", "x", "text"], ["append", "l", 1]]);
+        kv.transact(1, &[], parse(first), vec![]);
         let before = kv.clone();
         let all = json!([
             ["append", "l", 2],
@@ -210,7 +180,7 @@ mod tests {
             ["w", "new", 2],
             ["add", "x", 1]
         ]);
-        let outcome = transact(&mut kv, 2, json!([]), all, json!([]));
+        let outcome = kv.transact(2, &[], parse(all), vec![]);
         let Outcome::Refused { reason } = outcome else {
             panic!("{outcome:?}")
         };

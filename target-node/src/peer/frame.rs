@@ -147,23 +147,12 @@ mod tests {
         to: 2,
     };
 
+    /// Returns a hello frame, followed by a proposal.
     fn frames() -> Vec<u8> {
         let mut bytes = Vec::new();
-        encode(
-            ROUTE,
-            &PeerMessage::Hello {
-                cluster: "demo".to_owned(),
-                client: "c:1".to_owned(),
-                founders: [1, 2].into(),
-            },
-            &mut bytes,
-        );
-        let command = Opaque::from(&b"{}"[..]);
-        encode(
-            ROUTE,
-            &PeerMessage::Propose { ticket: 3, command },
-            &mut bytes,
-        );
+        for message in &messages()[..2] {
+            encode(ROUTE, message, &mut bytes);
+        }
         bytes
     }
 
@@ -219,17 +208,7 @@ mod tests {
     fn consecutive_frames_round_trip() {
         let bytes = frames();
         let (route, message, used) = decode(&bytes).unwrap().unwrap();
-        assert_eq!(
-            (route, message),
-            (
-                ROUTE,
-                PeerMessage::Hello {
-                    cluster: "demo".to_owned(),
-                    client: "c:1".to_owned(),
-                    founders: [1, 2].into(),
-                }
-            )
-        );
+        assert_eq!((route, &message), (ROUTE, &messages()[0]));
         let (_, message, rest) = decode(&bytes[used..]).unwrap().unwrap();
         assert!(matches!(message, PeerMessage::Propose { ticket: 3, .. }));
         assert_eq!(used + rest, bytes.len());
@@ -238,12 +217,7 @@ mod tests {
     #[test]
     fn rejects_frames_for_another_group() {
         let mut bytes = Vec::new();
-        let command = Opaque::from(&b"{}"[..]);
-        encode(
-            ROUTE,
-            &PeerMessage::Propose { ticket: 3, command },
-            &mut bytes,
-        );
+        encode(ROUTE, &messages()[1], &mut bytes);
         bytes[PREFIX + CHECK + 4] = 7;
         let length = u32::try_from(bytes.len() - PREFIX).unwrap();
         seal(length, &mut bytes);

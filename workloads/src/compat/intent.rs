@@ -99,48 +99,20 @@ mod tests {
 
     #[test]
     fn cas_expects_the_last_seen_value() {
-        let key = Key(1);
-        let mut seen = LastValues::default();
-        let cas = || Intent::CasSeen { key, new: 9 };
-        assert_eq!(
-            cas().with(&seen),
-            Op::Cas {
-                key,
-                expect: None,
-                new: 9
-            }
-        );
+        let (key, new, mut seen) = (Key(1), 9, LastValues::default());
+        let cas = |expect| Op::Cas { key, expect, new };
+        assert_eq!(Intent::CasSeen { key, new }.with(&seen), cas(None));
         seen.learn(&Op::Read { key }, &Ret::Value(Some(4)));
-        assert_eq!(
-            cas().with(&seen),
-            Op::Cas {
-                key,
-                expect: Some(4),
-                new: 9
-            }
-        );
-        seen.learn(
-            &Op::Cas {
-                key,
-                expect: Some(4),
-                new: 9,
-            },
-            &Ret::Swapped(false),
-        );
+        assert_eq!(Intent::CasSeen { key, new }.with(&seen), cas(Some(4)));
+        seen.learn(&cas(Some(4)), &Ret::Swapped(false));
         assert_eq!(seen.last(key), Some(4));
     }
 
     #[test]
     fn old_keys_are_evicted() {
         let mut seen = LastValues::default();
-        for k in 0..1_000 {
-            seen.learn(
-                &Op::Write {
-                    key: Key(k),
-                    value: 1,
-                },
-                &Ret::Written,
-            );
+        for key in (0..1_000).map(Key) {
+            seen.learn(&Op::Write { key, value: 1 }, &Ret::Written);
         }
         assert_eq!(seen.0.len(), REMEMBERED_KEYS_MAX);
         assert_eq!(seen.last(Key(999)), Some(1));

@@ -215,38 +215,40 @@ impl From<&FinalRead> for ReadAt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::DEFAULT_BUDGET;
-    use crate::check::run;
     use crate::request::Request;
-    use crate::samples::timed_events;
+    use crate::samples::{SampleOperation, finding_of, history, rendered, timed_events};
     use ordeal_checker::finding::Validity;
     use ordeal_checker::history::EventKind::{Info, Invoke, Ok};
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     const KEY: Key = Key(1);
 
-    /// Checks `writes` followed by a final read of `read`. A write has a process, a start and end
+    fn write(value: i64) -> Request {
+        Request::of("write", KEY, value)
+    }
+
+    fn read() -> Request {
+        Request::of("read", KEY, ())
+    }
+
+    /// Checks `writes` followed by a final read of `last`. A write has a process, a start and end
     /// time, a value, and whether it was acknowledged.
-    fn check(writes: &[(u64, u64, u64, i64, bool)], read: serde_json::Value) -> Finding {
+    fn check(writes: &[(u64, u64, u64, i64, bool)], last: Value) -> Finding {
         let none = json!(null);
-        let ops: Vec<Request> = writes
-            .iter()
-            .map(|w| Request::of("write", KEY, w.3))
-            .collect();
+        let ops: Vec<Request> = writes.iter().map(|it| write(it.3)).collect();
         let mut lines = Vec::new();
         for ((process, from, to, _, ok), op) in writes.iter().zip(&ops) {
             lines.push((*process, Invoke, *from, op, none.clone()));
             lines.push((*process, if *ok { Ok } else { Info }, *to, op, none.clone()));
         }
-        let op = Request::of("read", KEY, serde_json::Value::Null);
-        lines.push((9, Invoke, 50, &op, none.clone()));
-        lines.push((9, Ok, 51, &op, read));
+        let read = read();
+        lines.push((9, Invoke, 50, &read, none.clone()));
+        lines.push((9, Ok, 51, &read, last));
         let mut events = timed_events(&lines);
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let result = run(register_durability(), &events, &DEFAULT_BUDGET);
-        result.unwrap().finding
+        finding_of(register_durability(), &events)
     }
 
     #[test]
@@ -272,7 +274,7 @@ mod tests {
             (finding.counts.lost, finding.counts.acknowledged),
             (Some(1), Some(2))
         );
-        insta::assert_snapshot!(crate::samples::rendered(&finding));
+        insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]
@@ -302,67 +304,32 @@ mod tests {
         assert_eq!(check(&writes, json!(10)).validity, Validity::Valid);
     }
 
-    /// Checks this history: an indeterminate write of 10, `op` with `result`, an acknowledged write
-    /// of 20, and a final read of 10.
-    fn check_after_indeterminate_write(op: &Request, result: serde_json::Value) -> Finding {
-        let write = |value: i64| Request::of("write", KEY, value);
-        let (none, read) = (
-            json!(null),
-            Request::of("read", KEY, serde_json::Value::Null),
-        );
-        let mut events = timed_events(&[
-            (1, Invoke, 1, &write(10), none.clone()),
-            (1, Info, 2, &write(10), none.clone()),
-            (2, Invoke, 3, op, none.clone()),
-            (2, Ok, 4, op, result),
-            (3, Invoke, 5, &write(20), none.clone()),
-            (3, Ok, 6, &write(20), none.clone()),
-            (9, Invoke, 50, &read, none.clone()),
-            (9, Ok, 51, &read, json!(10)),
-        ]);
-        for event in events.iter_mut().rev().take(2) {
-            event.phase = Some("final".into());
-        }
-        let result = run(register_durability(), &events, &DEFAULT_BUDGET);
-        result.unwrap().finding
+    /// Checks the sequential operations `first`, followed by an acknowledged write of 20 and a
+    /// final read of `last`.
+    fn validity(first: [SampleOperation<'_>; 2], last: i64) -> Validity {
+        let mut lines = Vec::from(first);
+        lines.push((3, write(20), Some(Value::Null), ""));
+        lines.push((9, read(), Some(json!(last)), "final"));
+        finding_of(register_durability(), &history(&lines)).validity
     }
 
     #[test]
     fn observed_write_cannot_take_effect_later() {
-        let read = Request::of("read", KEY, serde_json::Value::Null);
-        assert_eq!(
-            check_after_indeterminate_write(&read, json!(10)).validity,
-            Validity::Invalid
-        );
-        assert_eq!(
-            check_after_indeterminate_write(&read, json!(null)).validity,
-            Validity::Valid
-        );
+        for (seen, expected) in [
+            (json!(10), Validity::Invalid),
+            (json!(null), Validity::Valid),
+        ] {
+            let first = [(1, write(10), None, ""), (2, read(), Some(seen), "")];
+            assert_eq!(validity(first, 10), expected);
+        }
     }
 
     #[test]
     fn cas_directly_follows_its_expected_value() {
-        let cas = |expect: Option<i64>, new: i64| Request::of("cas", KEY, json!([expect, new]));
-        let (write, none) = (Request::of("write", KEY, 20), json!(null));
-        let read = Request::of("read", KEY, serde_json::Value::Null);
-        for (expect, validity) in [(Some(10), Validity::Invalid), (Some(20), Validity::Valid)] {
-            let indeterminate = cas(expect, 30);
-            let first = Request::of("write", KEY, 10);
-            let mut events = timed_events(&[
-                (1, Invoke, 1, &first, none.clone()),
-                (1, Ok, 2, &first, none.clone()),
-                (2, Invoke, 3, &indeterminate, none.clone()),
-                (2, Info, 4, &indeterminate, none.clone()),
-                (3, Invoke, 5, &write, none.clone()),
-                (3, Ok, 6, &write, none.clone()),
-                (9, Invoke, 50, &read, none.clone()),
-                (9, Ok, 51, &read, json!(30)),
-            ]);
-            for event in events.iter_mut().rev().take(2) {
-                event.phase = Some("final".into());
-            }
-            let result = run(register_durability(), &events, &DEFAULT_BUDGET);
-            assert_eq!(result.unwrap().finding.validity, validity, "{expect:?}");
+        for (expect, expected) in [(10, Validity::Invalid), (20, Validity::Valid)] {
+            let cas = Request::of("cas", KEY, json!([expect, 30]));
+            let first = [(1, write(10), Some(Value::Null), ""), (2, cas, None, "")];
+            assert_eq!(validity(first, 30), expected, "{expect}");
         }
     }
 
@@ -395,11 +362,7 @@ mod tests {
     fn loss_names_the_nodes_that_kept_the_value() {
         let mut checker = RegisterDurabilityChecker::default();
         for (node, value) in [("n1", 20), ("n2", 10), ("n3", 20)] {
-            checker.record(&operation(
-                &Request::of("read", KEY, serde_json::Value::Null),
-                node,
-                Some(value),
-            ));
+            checker.record(&operation(&read(), node, Some(value)));
         }
         for (at, value) in [(1, 10), (3, 20)] {
             let mut write = operation(&Request::of("write", KEY, value), "n1", None);
@@ -412,7 +375,7 @@ mod tests {
             finding.anomalies[0].details["nodes_with_value"],
             json!(["n1", "n3"])
         );
-        insta::assert_snapshot!(crate::samples::rendered(&finding));
+        insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]
@@ -421,11 +384,7 @@ mod tests {
         for key in [KEY, Key(2), PROBE_KEY] {
             checker.record(&operation(&Request::of("write", key, 7), "n1", None));
         }
-        checker.record(&operation(
-            &Request::of("read", KEY, serde_json::Value::Null),
-            "n1",
-            Some(7),
-        ));
+        checker.record(&operation(&read(), "n1", Some(7)));
         let finding = checker.finding();
         assert_eq!(finding.validity, Validity::Unknown);
         assert_eq!(
@@ -439,7 +398,7 @@ mod tests {
         let finding = check(&[(1, 1, 2, 10, true)], json!(99));
         assert_eq!(finding.anomalies[0].kind, "invented_value");
         assert_eq!(finding.details["registers_with_unexpected_values"], 1);
-        insta::assert_snapshot!(crate::samples::rendered(&finding));
+        insta::assert_snapshot!(rendered(&finding));
     }
 
     #[test]
@@ -448,7 +407,7 @@ mod tests {
         for (node, value) in [("n1", 1), ("n2", 2), ("n2", 3)] {
             checker.record(&operation(&Request::of("write", KEY, value), node, None));
         }
-        checker.record(&operation(&Request::of("read", KEY, ()), "n3", None));
+        checker.record(&operation(&read(), "n3", None));
         let group = |node, lost| json!({"node": node, "term": 3, "lost": lost});
         assert_eq!(
             checker.finding().details["groups"],

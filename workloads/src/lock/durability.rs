@@ -201,9 +201,8 @@ impl LockDurabilityChecker {
 mod tests {
     use super::*;
     use crate::Key;
-    use crate::check::{DEFAULT_BUDGET, run};
     use crate::request::Request;
-    use crate::samples::{history, rendered};
+    use crate::samples::{finding_of, history, rendered};
     use ordeal_checker::finding::{Finding, Validity};
     use serde_json::json;
 
@@ -217,8 +216,7 @@ mod tests {
         // An indeterminate acquire stands in for a failed one; this checker ignores both.
         lines.push((8, request("acquire", 2001), second, "final"));
         lines.push((9, request("release", 1001), release, "final"));
-        let result = run(lock_durability(), &history(&lines), &DEFAULT_BUDGET);
-        result.unwrap().finding
+        finding_of(lock_durability(), &history(&lines))
     }
 
     #[test]
@@ -243,9 +241,7 @@ mod tests {
                 (1, request("release", 1001), Some(Value::Null), ""),
                 (8, request("release", 1001), Some(again), "final"),
             ]);
-            let finding = run(lock_durability(), &history, &DEFAULT_BUDGET)
-                .unwrap()
-                .finding;
+            let finding = finding_of(lock_durability(), &history);
             assert_eq!(finding.anomalies.first().map(|one| one.kind.as_str()), lost);
             assert_eq!(finding.counts.lost, Some(lost.is_some().into()));
             assert_eq!(finding.counts.acknowledged, Some(2));

@@ -45,36 +45,26 @@ mod tests {
     use crate::check::{CheckResult, DEFAULT_BUDGET};
     use crate::operation::Key;
     use crate::request::Request;
-    use crate::samples::timed_events;
+    use crate::samples::{SampleOperation, history};
     use ordeal_checker::budget::Budget;
     use ordeal_checker::finding::Validity;
-    use ordeal_checker::history::EventKind::{Invoke, Ok};
-    use serde_json::json;
+    use serde_json::{Value, json};
 
-    fn check(read: serde_json::Value) -> CheckResult {
-        let key = Key(1);
-        let write = |value: i64| Request::of("write", key, value);
-        let none = json!(null);
-        let history = timed_events(&[
-            (1, Invoke, 1, &write(1), none.clone()),
-            (1, Ok, 2, &write(1), none.clone()),
-            (1, Invoke, 3, &write(2), none.clone()),
-            (1, Ok, 4, &write(2), none.clone()),
-            (
-                2,
-                Invoke,
-                5,
-                &Request::of("read", key, serde_json::Value::Null),
-                none.clone(),
-            ),
-            (
-                2,
-                Ok,
-                6,
-                &Request::of("read", key, serde_json::Value::Null),
-                read,
-            ),
-        ]);
+    fn write(value: i64) -> SampleOperation<'static> {
+        (
+            1,
+            Request::of("write", Key(1), value),
+            Some(Value::Null),
+            "",
+        )
+    }
+
+    fn read(process: u64, result: Value) -> SampleOperation<'static> {
+        (process, Request::of("read", Key(1), ()), Some(result), "")
+    }
+
+    fn check(result: Value) -> CheckResult {
+        let history = history(&[write(1), write(2), read(2, result)]);
         run(linearizable(), &history, &DEFAULT_BUDGET).unwrap()
     }
 
@@ -95,34 +85,18 @@ mod tests {
     fn emptied_register_is_not_linearizable() {
         assert_eq!(check(json!(null)).finding.validity, Validity::Invalid);
     }
+
     #[test]
     fn exhausted_memory_budget_gives_unknown() {
-        let key = Key(1);
-        let none = json!(null);
-        let mut lines = Vec::new();
-        let (write, read) = (
-            |value: i64| Request::of("write", key, value),
-            Request::of("read", key, serde_json::Value::Null),
-        );
         // A repeated value forces a search, and this many operations make the search need memory.
-        let round = [write(1), write(2), read.clone(), write(1)];
-        let ops = round.iter().cycle().take(6000);
-        for (at, op) in (1_u64..).step_by(2).zip(ops) {
-            lines.push((1, Invoke, at, op, none.clone()));
-            let is_last = at > 11_990;
-            let seen = if *op == read {
-                json!(if is_last { 1 } else { 2 })
-            } else {
-                json!(null)
-            };
-            lines.push((1, Ok, at + 1, op, seen));
-        }
+        let round = |seen: i64| [write(1), write(2), read(1, json!(seen)), write(1)];
+        let lines: Vec<_> = [2; 1499].into_iter().chain([1]).flat_map(round).collect();
         let validity = |bytes_max| {
             let budget = Budget {
                 bytes_max,
                 ..DEFAULT_BUDGET
             };
-            let finding = run(linearizable(), &timed_events(&lines), &budget);
+            let finding = run(linearizable(), &history(&lines), &budget);
             finding.unwrap().finding.validity
         };
         assert_eq!(validity(1 << 20), Validity::Invalid);

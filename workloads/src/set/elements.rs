@@ -76,81 +76,39 @@ impl OperationChecker for SetChecker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::DEFAULT_BUDGET;
-    use crate::check::run;
     use crate::request::Request;
-    use crate::samples::timed_events;
-    use ordeal_checker::finding::Validity;
-    use ordeal_checker::history::EventKind::{Invoke, Ok};
+    use crate::samples::{finding_of, history};
+    use ordeal_checker::finding::Validity::{Invalid, Valid};
     use serde_json::json;
 
     /// Returns the durability and consistency findings for a history that adds 1 and 2, and ends
     /// with the final reads `first` and `second`.
-    fn check(first: Value, second: Value) -> (Finding, Finding) {
-        let none = Value::Null;
-        let (one, two) = (Request::keyless("add", 1), Request::keyless("add", 2));
-        let mut history = timed_events(&[
-            (1, Invoke, 1, &one, none.clone()),
-            (1, Ok, 2, &one, none.clone()),
-            (1, Invoke, 3, &two, none.clone()),
-            (1, Ok, 4, &two, none.clone()),
-            (2, Invoke, 8, &crate::set::read_set(), none.clone()),
-            (2, Ok, 9, &crate::set::read_set(), first),
-            (2, Invoke, 10, &crate::set::read_set(), none.clone()),
-            (2, Ok, 11, &crate::set::read_set(), second),
-        ]);
-        for event in &mut history[4..] {
-            event.phase = Some("final".into());
-        }
-        let budget = DEFAULT_BUDGET;
-        (
-            run(set_durability(), &history, &budget).unwrap().finding,
-            run(set_consistency(), &history, &budget).unwrap().finding,
-        )
+    fn check(first: Value, second: Value) -> [Finding; 2] {
+        let add = |element: i64| (1, Request::keyless("add", element), Some(Value::Null), "");
+        let read = |elements| (2, crate::set::read_set(), Some(elements), "final");
+        let history = history(&[add(1), add(2), read(first), read(second)]);
+        [set_durability(), set_consistency()].map(|checker| finding_of(checker, &history))
     }
 
     #[test]
-    fn complete_set_is_valid() {
-        let (losses, contents) = check(json!([1, 2]), json!([1, 2]));
-        assert_eq!(
-            (losses.validity, contents.validity),
-            (Validity::Valid, Validity::Valid)
-        );
+    fn incomplete_read_or_unexpected_element_is_only_inconsistent() {
+        for (first, second, contents) in [
+            (json!([1, 2]), json!([1, 2]), Valid),
+            (json!([1]), json!([1, 2]), Invalid),
+            (json!([1, 2, 7]), json!([1, 2, 7]), Invalid),
+        ] {
+            let validities = check(first.clone(), second).map(|it| it.validity);
+            assert_eq!(validities, [Valid, contents], "{first}");
+        }
     }
 
     #[test]
     fn element_missing_from_every_final_read_is_lost() {
-        let (losses, contents) = check(json!([1]), json!([1]));
-        assert_eq!(
-            (losses.validity, contents.validity),
-            (Validity::Invalid, Validity::Valid)
-        );
-        assert_eq!(
-            (losses.counts.lost, losses.counts.acknowledged),
-            (Some(1), Some(2))
-        );
-        let anomaly = &losses.anomalies[0];
-        assert_eq!(
-            (anomaly.kind.as_str(), anomaly.events[0]),
-            ("lost_write", 2)
-        );
-    }
-
-    #[test]
-    fn element_missing_from_one_read_is_only_inconsistent() {
-        let (losses, contents) = check(json!([1]), json!([1, 2]));
-        assert_eq!(
-            (losses.validity, contents.validity),
-            (Validity::Valid, Validity::Invalid)
-        );
-    }
-
-    #[test]
-    fn unexpected_element_is_inconsistent() {
-        let (losses, contents) = check(json!([1, 2, 7]), json!([1, 2, 7]));
-        assert_eq!(
-            (losses.validity, contents.validity),
-            (Validity::Valid, Validity::Invalid)
-        );
+        let [losses, contents] = check(json!([1]), json!([1]));
+        assert_eq!((losses.validity, contents.validity), (Invalid, Valid));
+        assert_eq!(losses.counts.lost, Some(1));
+        assert_eq!(losses.counts.acknowledged, Some(2));
+        assert_eq!(losses.anomalies[0].kind, "lost_write");
+        assert_eq!(losses.anomalies[0].events[0], 2);
     }
 }

@@ -8,6 +8,7 @@ mod purge;
 
 use std::fs;
 
+use self::purge::apply_batch;
 use super::super::vfs::{self, Direct};
 use super::*;
 use crate::raft::{Entry, LogId, Members, Opaque, Payload, Snapshot, Term};
@@ -62,6 +63,14 @@ fn batch(id: BatchId, state: Option<(Term, u64)>, cut: Option<u64>, new: &[(Term
     }
 }
 
+/// Returns a batch that appends `new` and records a snapshot at `(term, index)`.
+fn with_snapshot(id: BatchId, (term, index): (Term, u64), new: &[(Term, u64)]) -> Batch {
+    Batch {
+        snapshot: Some(snapshot(term, index)),
+        ..batch(id, None, None, new)
+    }
+}
+
 /// Returns batches that cover every kind of change: elections, appends, a replaced divergent
 /// suffix, a snapshot of a prefix, and a snapshot that replaces the entire log.
 fn history() -> Vec<Batch> {
@@ -71,10 +80,7 @@ fn history() -> Vec<Batch> {
         batch(3, None, None, &[(1, 3)]),
         batch(4, Some((3, 1)), Some(3), &[(3, 3), (3, 4)]),
         batch(5, None, None, &[(3, 5)]),
-        Batch {
-            snapshot: Some(snapshot(3, 4)),
-            ..batch(6, None, None, &[(3, 6)])
-        },
+        with_snapshot(6, (3, 4), &[(3, 6)]),
         Batch {
             snapshot: Some(snapshot(4, 9)),
             drops_log: true,
@@ -88,21 +94,7 @@ fn history() -> Vec<Batch> {
 fn after(count: usize) -> Recovered {
     let mut recovered = Recovered::default();
     for batch in &history()[..count] {
-        if let Some(state) = batch.hard_state {
-            recovered.hard_state = state;
-        }
-        if let Some(first) = batch.truncate_from {
-            recovered
-                .entries
-                .truncate(usize::try_from(first).unwrap() - 1);
-        }
-        if let Some(snapshot) = &batch.snapshot {
-            if batch.drops_log {
-                (recovered.base, recovered.entries) = (snapshot.last, Vec::new());
-            }
-            recovered.snapshot = Some(snapshot.clone());
-        }
-        recovered.entries.extend(batch.append.iter().cloned());
+        apply_batch(&mut recovered, batch);
     }
     recovered
 }
@@ -129,13 +121,14 @@ fn write_prefix(dir: &Path, count: usize) {
 }
 
 /// Writes `count` entries with one sync each. A few hundred entries span several segments.
-fn write_entries(dir: &Path, count: u64) {
+fn write_entries(dir: &Path, count: u64) -> Wal {
     let (mut wal, ..) = open(dir).unwrap();
     wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
     for index in 1..=count {
         wal.write(&[batch(index, None, None, &[(1, index)])])
             .unwrap();
     }
+    wal
 }
 
 /// Replays a log whose only segment contains `bytes`. Returns the state and the torn tail's size.
@@ -144,6 +137,13 @@ fn reread(bytes: &[u8]) -> Result<(Recovered, usize), recover::Corruption> {
     let referenced = replay.snapshot.map(|last| snapshot(last.term, last.index));
     replay.recovered.snapshot = referenced;
     Ok((replay.recovered, replay.torn_bytes))
+}
+
+/// Returns the offsets at which two images of a segment differ.
+fn differences(before: &[u8], after: &[u8]) -> Vec<usize> {
+    (0..after.len())
+        .filter(|&at| before[at] != after[at])
+        .collect()
 }
 
 /// Opens a log that must be corrupt, and returns the damage.
@@ -171,20 +171,8 @@ fn torn_write_is_discarded_and_earlier_data_kept() {
     let dir = tempfile::tempdir().unwrap();
     let images = write_history(dir.path());
     for (count, pair) in images.windows(2).enumerate() {
-        let [before, written] = pair else {
-            unreachable!()
-        };
-        let first = before
-            .iter()
-            .zip(written)
-            .position(|(a, b)| a != b)
-            .unwrap();
-        let last = before
-            .iter()
-            .zip(written)
-            .rposition(|(a, b)| a != b)
-            .unwrap();
-        for cut in first..=last {
+        let (changed, written) = (differences(&pair[0], &pair[1]), &pair[1]);
+        for cut in changed[0]..=*changed.last().unwrap() {
             let mut torn = written.clone();
             torn[cut..].fill(0);
             let (recovered, _) = reread(&torn).unwrap();
@@ -258,11 +246,7 @@ fn torn_tail_does_not_reappear_after_an_append() {
     let images = write_history(dir.path());
     let (before, written) = (&images[1], &images[2]);
     // Of the two entries in batch 2, only the second reached the disk.
-    let first = before
-        .iter()
-        .zip(written)
-        .position(|(a, b)| a != b)
-        .unwrap();
+    let first = differences(before, written)[0];
     let mut torn = written.clone();
     torn[first] ^= 0xff;
     let last = torn.iter().rposition(|&byte| byte != 0).unwrap();
@@ -311,26 +295,11 @@ fn missing_middle_segment_is_detected() {
 fn oversized_write_gets_a_larger_segment() {
     let dir = tempfile::tempdir().unwrap();
     let (mut wal, ..) = open(dir.path()).unwrap();
-    let payload = Payload::Command(Opaque::from(vec![7; 3 * 4096]));
-    let large = Entry {
-        id: LogId::new(1, 1),
-        payload,
-    };
-    let hard_state = Some(HardState {
-        term: 1,
-        vote: None,
-    });
-    let batch = Batch {
-        id: 1,
-        hard_state,
-        truncate_from: None,
-        snapshot: None,
-        drops_log: false,
-        append: vec![large.clone()],
-    };
-    wal.write(&[batch]).unwrap();
+    let mut large = batch(1, Some((1, 1)), None, &[(1, 1)]);
+    large.append[0].payload = Payload::Command(Opaque::from(vec![7; 3 * 4096]));
+    wal.write(std::slice::from_ref(&large)).unwrap();
     let (_, recovered, _) = open(dir.path()).unwrap();
-    assert_eq!(recovered.entries, [large]);
+    assert_eq!(recovered.entries, large.append);
 }
 
 #[test]
@@ -347,14 +316,8 @@ fn temporary_file_of_interrupted_rotation_is_removed() {
 fn log_of_another_node_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     write_history(dir.path());
-    let error = Wal::open(
-        dir.path(),
-        store(dir.path(), OWNER + 1),
-        OWNER + 1,
-        true,
-        SMALL,
-    )
-    .unwrap_err();
+    let (dir, other) = (dir.path(), OWNER + 1);
+    let error = Wal::open(dir, store(dir, other), other, true, SMALL).unwrap_err();
     insta::assert_snapshot!(expect_corrupt(error).reason);
 }
 

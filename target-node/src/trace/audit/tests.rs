@@ -43,13 +43,32 @@ impl TraceBuilder {
 }
 
 fn start() -> Event {
+    restart(0, None, LogId::ZERO)
+}
+
+fn restart(term: Term, vote: Option<NodeId>, last: LogId) -> Event {
     Event::Start {
         cluster: "c".to_owned(),
-        hard_state: HardStateView::default(),
+        hard_state: HardStateView { term, vote },
         base: LogId::ZERO,
-        last: LogId::ZERO,
+        last,
         voters: vec![1, 2, 3],
         defects: Vec::new(),
+    }
+}
+
+fn configuration(voters: &[NodeId]) -> Event {
+    Event::Configuration {
+        voters: voters.to_vec(),
+        outgoing: Vec::new(),
+    }
+}
+
+fn restored(last: LogId) -> Event {
+    Event::Snapshot {
+        last,
+        source: SnapshotSource::Restored,
+        state: Some(StateHash::default()),
     }
 }
 
@@ -136,6 +155,11 @@ fn valid_trace() -> TraceBuilder {
     trace
 }
 
+/// Returns the rules that the valid trace violates if `event` follows on `node`.
+fn rules_after(node: NodeId, event: Event) -> Vec<Rule> {
+    valid_trace().push(node, event).violated_rules()
+}
+
 #[test]
 fn valid_trace_has_no_findings() {
     let audit = audit(valid_trace().records);
@@ -147,13 +171,8 @@ fn valid_trace_has_no_findings() {
 
 #[test]
 fn detects_second_leader_and_second_vote() {
-    assert_eq!(
-        valid_trace().push(3, lead(1)).violated_rules(),
-        [Rule::ElectionSafety]
-    );
-    let votes = valid_trace()
-        .push(2, promise("vote_response", 3, 1, None))
-        .violated_rules();
+    assert_eq!(rules_after(3, lead(1)), [Rule::ElectionSafety]);
+    let votes = rules_after(2, promise("vote_response", 3, 1, None));
     assert_eq!(votes, [Rule::PersistBeforePromise, Rule::OneVote]);
 }
 
@@ -191,50 +210,33 @@ fn allows_late_acknowledgement_of_overwritten_entry() {
 
 #[test]
 fn detects_log_mismatch() {
-    let other = valid_trace()
-        .push(3, append(LogId::ZERO, 1, 8))
-        .violated_rules();
+    let other = rules_after(3, append(LogId::ZERO, 1, 8));
     assert_eq!(other, [Rule::LogMatching]);
 }
 
 #[test]
 fn detects_leader_missing_a_committed_entry() {
-    let lost = valid_trace().push(3, lead(2)).violated_rules();
+    let lost = rules_after(3, lead(2));
     assert_eq!(lost, [Rule::LeaderCompleteness]);
-    let fine = valid_trace().push(2, lead(2)).violated_rules();
+    let fine = rules_after(2, lead(2));
     assert_eq!(fine, []);
 }
 
 #[test]
 fn detects_divergent_or_out_of_order_applies() {
-    let valid_trace = || {
-        let mut trace = valid_trace();
+    for (node, event) in [
+        (3, apply(LogId::new(2, 1), 5)),
+        (3, apply(LogId::new(1, 1), 6)),
+        (2, apply(LogId::new(1, 3), 5)),
+        (3, restored(LogId::new(1, 1))),
+    ] {
+        let (mut trace, case) = (valid_trace(), format!("{event:?}"));
         for node in 2..=3 {
             trace.push(node, persisted(1, Some(1), Some(LogId::new(1, 5))));
         }
-        trace
-    };
-    let entry = valid_trace()
-        .push(3, apply(LogId::new(2, 1), 5))
-        .violated_rules();
-    assert_eq!(entry, [Rule::StateMachineSafety]);
-    let state = valid_trace()
-        .push(3, apply(LogId::new(1, 1), 6))
-        .violated_rules();
-    assert_eq!(state, [Rule::StateMachineSafety]);
-    let gap = valid_trace()
-        .push(2, apply(LogId::new(1, 3), 5))
-        .violated_rules();
-    assert_eq!(gap, [Rule::StateMachineSafety]);
-    let snapshot = Event::Snapshot {
-        last: LogId::new(1, 1),
-        source: SnapshotSource::Restored,
-        state: Some(StateHash::default()),
-    };
-    assert_eq!(
-        valid_trace().push(3, snapshot).violated_rules(),
-        [Rule::StateMachineSafety]
-    );
+        let violated = trace.push(node, event).violated_rules();
+        assert_eq!(violated, [Rule::StateMachineSafety], "{case}");
+    }
 }
 
 #[test]
@@ -246,19 +248,13 @@ fn detects_leader_committing_alone_or_truncating() {
         .push(1, Event::Term { term: 1 })
         .violated_rules();
     assert_eq!(alone, [Rule::CommitOnQuorum]);
-    let cut = valid_trace()
-        .push(1, Event::Truncate { from: 1 })
-        .violated_rules();
+    let cut = rules_after(1, Event::Truncate { from: 1 });
     assert_eq!(cut, [Rule::LeaderAppendOnly]);
 }
 
 #[test]
 fn allows_commit_under_the_configuration_it_activates() {
     let commits = |voters: &[NodeId]| {
-        let next = Event::Configuration {
-            voters: voters.to_vec(),
-            outgoing: Vec::new(),
-        };
         let joint = Event::Configuration {
             voters: voters.to_vec(),
             outgoing: vec![1, 2, 3],
@@ -269,7 +265,7 @@ fn allows_commit_under_the_configuration_it_activates() {
             .push(1, append(LogId::new(1, 1), 1, 9))
             .push(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
             .push(1, Event::Commit { index: 2 })
-            .push(1, next);
+            .push(1, configuration(voters));
         trace.violated_rules()
     };
     assert_eq!(commits(&[1]), []);
@@ -278,9 +274,7 @@ fn allows_commit_under_the_configuration_it_activates() {
 
 #[test]
 fn detects_changed_vote_and_missing_record() {
-    let back = valid_trace()
-        .push(1, persisted(1, Some(2), None))
-        .violated_rules();
+    let back = rules_after(1, persisted(1, Some(2), None));
     assert_eq!(back, [Rule::Monotonic]);
     let mut trace = valid_trace();
     trace.records.remove(5);
@@ -289,24 +283,7 @@ fn detects_changed_vote_and_missing_record() {
 
 #[test]
 fn detects_persisted_entries_lost_on_restart() {
-    let again = |last| {
-        let mut trace = valid_trace();
-        trace.push(
-            2,
-            Event::Start {
-                cluster: "c".to_owned(),
-                hard_state: HardStateView {
-                    term: 1,
-                    vote: Some(1),
-                },
-                base: LogId::ZERO,
-                last,
-                voters: vec![1, 2, 3],
-                defects: Vec::new(),
-            },
-        );
-        trace.violated()
-    };
+    let again = |last| valid_trace().push(2, restart(1, Some(1), last)).violated();
     assert_eq!(again(LogId::new(1, 1)), []);
     assert_eq!(again(LogId::ZERO), [Invariant::DurableStays]);
 }
@@ -337,18 +314,7 @@ fn audit_still_works_after_discarding_old_entries() {
     assert!(kept.0 < entries && kept.1 < entries, "{kept:?}");
 
     // A node with the full log can replay it from the start and become leader.
-    let again = Event::Start {
-        cluster: "c".to_owned(),
-        hard_state: HardStateView {
-            term: 1,
-            vote: Some(1),
-        },
-        base: LogId::ZERO,
-        last: LogId::new(1, entries),
-        voters: vec![1, 2, 3],
-        defects: Vec::new(),
-    };
-    trace.push(2, again);
+    trace.push(2, restart(1, Some(1), LogId::new(1, entries)));
     for index in 1..=entries {
         trace.push(2, apply(LogId::new(1, index), 5));
     }

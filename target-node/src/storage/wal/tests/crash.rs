@@ -13,7 +13,7 @@ use super::super::super::identity::Identity;
 use super::super::super::load;
 use super::super::super::vfs::Files;
 use super::super::super::vfs::memory::{Fault, Memory};
-use super::purge::{apply_batch, next_batch};
+use super::purge::next_batch;
 use super::*;
 
 /// Groups of batches. Each group is written with a single sync.
@@ -123,10 +123,12 @@ pub(super) fn is_same(found: &Recovered, state: &Recovered) -> bool {
         && kept.eq(&found.entries)
 }
 
-#[test]
-fn any_fault_preserves_acknowledged_writes_and_invents_none() {
+/// Injects each kind of fault into each operation of random histories of `groups` groups. Calls
+/// `check` with the name of the case, the disk and its seed, and the states that recovery may
+/// produce.
+fn for_each_failure(groups: usize, check: impl Fn(&str, &Memory, u64, Vec<Recovered>)) {
     for seed in seeds(3) {
-        let history = random_history(seed, 25);
+        let history = random_history(seed, groups);
         let disk = Memory::new(seed);
         assert_eq!(write(&disk, &history).0, history.len());
         for operation in 0..disk.operations() {
@@ -137,20 +139,25 @@ fn any_fault_preserves_acknowledged_writes_and_invents_none() {
                     let name =
                         format!("history {seed}, operation {operation}, {fault:?}, {disk_seed}");
                     let (acknowledged, error) = write(&disk, &history);
-                    let error =
-                        error.unwrap_or_else(|| panic!("{name}: the fault was not reported"));
+                    let error = error.unwrap_or_else(|| panic!("{name}: no error was reported"));
                     let is_full = matches!(error, StorageError::Full { .. });
                     assert_eq!(is_full, fault == Fault::NoSpace, "{name}: {error}");
-                    disk.crash();
-                    let opened =
-                        open_memory(&disk).unwrap_or_else(|error| panic!("{name}: {error}"));
                     let states = allowed(&Recovered::default(), &history, acknowledged);
-                    let is_allowed = states.iter().any(|state| is_same(&opened.1, state));
-                    assert!(is_allowed, "{name}: {:?} after {:?}", opened.1, states[0]);
+                    check(&name, &disk, disk_seed, states);
                 }
             }
         }
     }
+}
+
+#[test]
+fn any_fault_preserves_acknowledged_writes_and_invents_none() {
+    for_each_failure(25, |name, disk, _, states| {
+        disk.crash();
+        let (_, found, _) = open_memory(disk).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let is_allowed = states.iter().any(|state| is_same(&found, state));
+        assert!(is_allowed, "{name}: {found:?} after {:?}", states[0]);
+    });
 }
 
 /// Generates `count` random batches that can follow the state `node`, each in its own group.
@@ -184,41 +191,24 @@ fn known_commit_index(node: &Recovered) -> u64 {
 
 #[test]
 fn recovered_state_survives_the_next_power_loss() {
-    for seed in seeds(3) {
-        let history = random_history(seed, 20);
-        let disk = Memory::new(seed);
-        write(&disk, &history);
-        for operation in 0..disk.operations() {
-            for fault in [Fault::End, Fault::Eio, Fault::NoSpace] {
-                for disk_seed in 0..3 {
-                    let disk = Memory::new(disk_seed);
-                    disk.fail_after(operation, fault);
-                    let name =
-                        format!("history {seed}, operation {operation}, {fault:?}, {disk_seed}");
-                    let (acknowledged, _) = write(&disk, &history);
-                    disk.restart();
-                    let opened = open_memory(&disk);
-                    let (mut wal, found, _) =
-                        opened.unwrap_or_else(|error| panic!("{name}: {error}"));
-                    let states = allowed(&Recovered::default(), &history, acknowledged);
-                    let state = states.into_iter().find(|state| is_same(&found, state));
-                    let mut node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
-                    // If `count` is 0, only the startup can have made the state durable.
-                    let mut rng = ChaCha8Rng::seed_from_u64(disk_seed);
-                    let (mut id, mut committed) = (1000, known_commit_index(&node));
-                    let count = usize::try_from(disk_seed).unwrap();
-                    for group in random_batches(&mut rng, &mut id, &node, &mut committed, count) {
-                        wal.write(&group).unwrap();
-                        group.iter().for_each(|batch| apply_batch(&mut node, batch));
-                    }
-                    disk.crash();
-                    let opened = open_memory(&disk);
-                    let (_, found, _) = opened.unwrap_or_else(|error| panic!("{name}: {error}"));
-                    assert!(is_same(&found, &node), "{name}: {found:?} after {node:?}");
-                }
-            }
+    for_each_failure(20, |name, disk, disk_seed, states| {
+        let open = || open_memory(disk).unwrap_or_else(|error| panic!("{name}: {error}"));
+        disk.restart();
+        let (mut wal, found, _) = open();
+        let state = states.into_iter().find(|state| is_same(&found, state));
+        let mut node = state.unwrap_or_else(|| panic!("{name}: {found:?}"));
+        // If `count` is 0, only the startup can have made the state durable.
+        let mut rng = ChaCha8Rng::seed_from_u64(disk_seed);
+        let (mut id, mut committed) = (1000, known_commit_index(&node));
+        let count = usize::try_from(disk_seed).unwrap();
+        for group in random_batches(&mut rng, &mut id, &node, &mut committed, count) {
+            wal.write(&group).unwrap();
+            group.iter().for_each(|batch| apply_batch(&mut node, batch));
         }
-    }
+        disk.crash();
+        let (_, found, _) = open();
+        assert!(is_same(&found, &node), "{name}: {found:?} after {node:?}");
+    });
 }
 
 #[test]

@@ -1,11 +1,7 @@
 //! Exhaustive tests that tear and corrupt a multi-segment log with a snapshot at every byte.
 
 use super::crash::{allowed, is_same};
-use super::purge::apply_batch;
 use super::*;
-
-/// The smallest segment size, in bytes.
-const CAPACITY: u64 = 4096;
 
 /// The sequence number and contents of each segment.
 type Image = Vec<(u64, Vec<u8>)>;
@@ -57,8 +53,7 @@ fn image(dir: &Path) -> Image {
 /// Writes `history`, and returns the segments before the first batch and after each batch.
 fn images() -> Vec<Image> {
     let dir = tempfile::tempdir().unwrap();
-    let (mut wal, ..) =
-        Wal::open(dir.path(), store(dir.path(), OWNER), OWNER, true, CAPACITY).unwrap();
+    let (mut wal, ..) = open(dir.path()).unwrap();
     let mut images = vec![image(dir.path())];
     for batch in history() {
         wal.write(&[batch]).unwrap();
@@ -118,14 +113,9 @@ fn batch_torn_at_any_byte_is_discarded() {
                 }
                 let mut torn = written.clone();
                 torn[cut..].copy_from_slice(&old[cut..]);
-                let files = after.iter().map(|(file, bytes)| {
-                    if file == number {
-                        (*file, torn.clone())
-                    } else {
-                        (*file, bytes.clone())
-                    }
-                });
-                match reread(&files.collect()) {
+                let mut files = after.clone();
+                files.iter_mut().find(|it| it.0 == *number).unwrap().1 = torn;
+                match reread(&files) {
                     Ok(found) => {
                         was_read = true;
                         let name = format!("batch {count}, file {number}, byte {cut}");

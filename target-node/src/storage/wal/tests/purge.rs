@@ -5,33 +5,21 @@ use std::collections::BTreeSet;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
+use super::crash::is_same;
 use super::*;
 
 /// Writes a log of many small segments, with snapshots at indexes 200 and 250.
-fn write_purged(dir: &Path) -> Wal {
-    let (mut wal, ..) = open(dir).unwrap();
-    wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
-    for index in 1..=300 {
-        wal.write(&[batch(index, None, None, &[(1, index)])])
-            .unwrap();
-    }
-    wal.write(&[Batch {
-        snapshot: Some(snapshot(1, 200)),
-        ..batch(301, None, None, &[])
-    }])
-    .unwrap();
-    wal.write(&[Batch {
-        snapshot: Some(snapshot(1, 250)),
-        ..batch(302, None, None, &[(1, 301)])
-    }])
-    .unwrap();
-    wal
+fn write_purged(dir: &Path) {
+    let mut wal = write_entries(dir, 300);
+    wal.write(&[with_snapshot(301, (1, 200), &[])]).unwrap();
+    let last = with_snapshot(302, (1, 250), &[(1, 301)]);
+    wal.write(&[last]).unwrap();
 }
 
 #[test]
 fn segments_covered_by_a_snapshot_are_purged() {
     let dir = tempfile::tempdir().unwrap();
-    drop(write_purged(dir.path()));
+    write_purged(dir.path());
     let files = list(&Direct::default(), dir.path()).unwrap();
     assert!(files[0] > 1, "{files:?}");
     let (mut wal, recovered, _) = open(dir.path()).unwrap();
@@ -52,18 +40,12 @@ fn segments_covered_by_a_snapshot_are_purged() {
 #[test]
 fn crash_during_purge_leaves_a_recoverable_log() {
     let dir = tempfile::tempdir().unwrap();
-    drop(write_purged(dir.path()));
+    write_purged(dir.path());
     let kept = list(&Direct::default(), dir.path()).unwrap();
     // Purging removes the oldest segment first. Restore segments from an unpurged copy, newest
     // first, to reproduce each intermediate state.
     let intact = tempfile::tempdir().unwrap();
-    let (mut wal, ..) = open(intact.path()).unwrap();
-    wal.write(&[batch(1, Some((1, 1)), None, &[])]).unwrap();
-    for index in 1..=300 {
-        wal.write(&[batch(index, None, None, &[(1, index)])])
-            .unwrap();
-    }
-    drop(wal);
+    write_entries(intact.path(), 300);
     for sequence in (1..kept[0]).rev() {
         let path = segment::path(intact.path(), sequence);
         fs::copy(&path, segment::path(dir.path(), sequence)).unwrap();
@@ -89,7 +71,7 @@ fn unreadable_snapshot_falls_back_to_the_previous_one() {
     let overwrite = |path: &Path| fs::write(path, "half").unwrap();
     for corrupt in [remove as fn(&Path), overwrite as fn(&Path)] {
         let dir = tempfile::tempdir().unwrap();
-        drop(write_purged(dir.path()));
+        write_purged(dir.path());
         corrupt(&store(dir.path(), OWNER).path(LogId::new(1, 250)));
         for _ in 0..2 {
             let (_, recovered, repair) = open(dir.path()).unwrap();
@@ -100,11 +82,7 @@ fn unreadable_snapshot_falls_back_to_the_previous_one() {
         }
         // The next snapshot may be older than the one that was lost.
         let (mut wal, ..) = open(dir.path()).unwrap();
-        wal.write(&[Batch {
-            snapshot: Some(snapshot(1, 240)),
-            ..batch(303, None, None, &[])
-        }])
-        .unwrap();
+        wal.write(&[with_snapshot(303, (1, 240), &[])]).unwrap();
         let (_, recovered, repair) = open(dir.path()).unwrap();
         assert_eq!(recovered.snapshot, Some(snapshot(1, 240)));
         assert_eq!(repair.unreadable, None);
@@ -114,7 +92,7 @@ fn unreadable_snapshot_falls_back_to_the_previous_one() {
 #[test]
 fn log_without_a_usable_snapshot_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    drop(write_purged(dir.path()));
+    write_purged(dir.path());
     damage(dir.path(), 200);
     damage(dir.path(), 250);
     let latest = store(dir.path(), OWNER).path(LogId::new(1, 250));
@@ -156,11 +134,8 @@ fn snapshot_without_a_log_record_is_discarded() {
     let (_, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered, after(6));
     assert_eq!(fs::read_dir(dir.path().join("snap")).unwrap().count(), 1);
-    assert!(
-        fs::read(&path)
-            .unwrap()
-            .starts_with(&before[..HEADER_BYTES])
-    );
+    let now = fs::read(&path).unwrap();
+    assert!(now.starts_with(&before[..HEADER_BYTES]));
 }
 
 #[test]
@@ -208,11 +183,8 @@ fn truncation_into_purged_segments_is_recovered() {
     wal.write(&[batch(900, Some((2, 1)), Some(cut), &tail)])
         .unwrap();
     for index in [base, base + 1] {
-        wal.write(&[Batch {
-            snapshot: Some(snapshot(2, index)),
-            ..batch(901 + index, None, None, &[])
-        }])
-        .unwrap();
+        let batch = with_snapshot(901 + index, (2, index), &[]);
+        wal.write(&[batch]).unwrap();
     }
     drop(wal);
     assert_eq!(list(&Direct::default(), dir.path()).unwrap(), [newest]);
@@ -300,15 +272,7 @@ fn random_histories_are_recovered_after_purging() {
                 drop(wal);
                 let (again, found, _) = open(dir.path()).unwrap();
                 wal = again;
-                let name = format!("seed {seed}, batch {id}");
-                assert_eq!(found.hard_state, node.hard_state, "{name}");
-                assert_eq!(found.snapshot, node.snapshot, "{name}");
-                let kept = node
-                    .entries
-                    .iter()
-                    .filter(|e| e.id.index > found.base.index);
-                assert!(kept.eq(&found.entries), "{name}");
-                assert_eq!(found.last(), node.last(), "{name}");
+                assert!(is_same(&found, &node), "seed {seed}, batch {id}: {found:?}");
                 removed = removed.max(list(&Direct::default(), dir.path()).unwrap()[0] - 1);
             }
         }

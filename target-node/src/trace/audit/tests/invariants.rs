@@ -7,13 +7,6 @@ fn vote(term: Term, candidate: NodeId) -> Event {
     Event::Vote { term, candidate }
 }
 
-fn configuration(voters: &[NodeId]) -> Event {
-    Event::Configuration {
-        voters: voters.to_vec(),
-        outgoing: Vec::new(),
-    }
-}
-
 /// Extends the valid trace with each node's initial configuration and a campaign by node 3, whose
 /// log is empty.
 fn candidate() -> TraceBuilder {
@@ -59,29 +52,8 @@ fn detects_leader_without_majority() {
 
 #[test]
 fn detects_vote_lost_on_restart() {
-    let again = |vote| {
-        let mut trace = valid_trace();
-        let last = LogId::new(1, 1);
-        let Event::Start {
-            cluster,
-            base,
-            voters,
-            defects,
-            ..
-        } = start()
-        else {
-            unreachable!("start() returns a start event")
-        };
-        let found = Event::Start {
-            cluster,
-            hard_state: HardStateView { term: 1, vote },
-            base,
-            last,
-            voters,
-            defects,
-        };
-        trace.push(2, found).violated()
-    };
+    let last = LogId::new(1, 1);
+    let again = |vote| valid_trace().push(2, restart(1, vote, last)).violated();
     assert_eq!(again(Some(1)), []);
     assert_eq!(again(None), [Invariant::Monotonic]);
 }

@@ -24,38 +24,12 @@ fn render(cases: Vec<Case>) -> String {
     lines.join("\n")
 }
 
-fn restart(term: Term, vote: Option<NodeId>, last: LogId) -> Event {
-    Event::Start {
-        cluster: "c".to_owned(),
-        hard_state: HardStateView { term, vote },
-        base: LogId::ZERO,
-        last,
-        voters: vec![1, 2, 3],
-        defects: Vec::new(),
-    }
-}
-
-fn voters(voters: &[NodeId]) -> Event {
-    Event::Configuration {
-        voters: voters.to_vec(),
-        outgoing: Vec::new(),
-    }
-}
-
-fn snapshot(last: LogId) -> Event {
-    Event::Snapshot {
-        last,
-        source: SnapshotSource::Restored,
-        state: Some(StateHash::default()),
-    }
-}
-
 #[test]
 fn election_violation_messages() {
     let vote = |term, candidate| Event::Vote { term, candidate };
     let outdated_candidate = vec![
-        (2, voters(&[1, 2, 3])),
-        (3, voters(&[1, 2, 3])),
+        (2, configuration(&[1, 2, 3])),
+        (3, configuration(&[1, 2, 3])),
         (3, vote(2, 3)),
         (3, role(Role::Candidate, 2)),
         (3, lead(2)),
@@ -68,7 +42,7 @@ fn election_violation_messages() {
         (1, lead(2)),
         (1, append(FIRST, 2, 9)),
         (1, Event::Commit { index: 1 }),
-        (1, voters(&[1, 4, 5])),
+        (1, configuration(&[1, 4, 5])),
     ];
     let cases = vec![
         ("second leader", vec![(3, lead(1))]),
@@ -129,8 +103,8 @@ fn state_and_client_violation_messages() {
         ("different entry", vec![(2, apply(LogId::new(2, 1), 5))]),
         ("different payload", vec![(3, other_payload)]),
         ("different state", vec![(3, apply(FIRST, 6))]),
-        ("snapshot state", vec![(3, snapshot(FIRST))]),
-        ("snapshot entry", vec![(3, snapshot(LogId::new(2, 1)))]),
+        ("snapshot state", vec![(3, restored(FIRST))]),
+        ("snapshot entry", vec![(3, restored(LogId::new(2, 1)))]),
         ("stale read", stale_read),
         ("unapplied write", respond(ACKNOWLEDGEMENT, 1, 2)),
         ("replaced write", respond(ACKNOWLEDGEMENT, 2, 1)),
