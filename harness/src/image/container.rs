@@ -12,8 +12,8 @@
 
 mod files;
 
-pub(crate) use files::release;
 pub(super) use files::{PROVIDED, upper_layer};
+pub(crate) use files::{release, volume_name};
 
 use super::cache::Image;
 use super::config::{Account, Config, has_many_ids};
@@ -60,6 +60,8 @@ pub(crate) struct Container {
     pub(crate) inherits_command: bool,
     /// The paths that are on the node's disk, in addition to the image's volumes.
     pub(crate) volumes: Vec<String>,
+    /// The initial contents of volumes, each as a directory and an untrusted path inside it.
+    pub(crate) volumes_from: BTreeMap<PathBuf, (PathBuf, PathBuf)>,
     /// Files that are copied and directories that are read-only, by their path in the container.
     pub(crate) mounts: BTreeMap<PathBuf, PathBuf>,
     /// Directories that the container can write, by their path in the container.

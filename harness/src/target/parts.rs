@@ -74,6 +74,8 @@ pub(crate) struct Start {
 pub(crate) struct RoleLifecycle {
     /// The names of the roles that must be bootstrapped first.
     pub(crate) after: Vec<String>,
+    /// Whether each node starts for the first time only once the previous one is ready.
+    pub(crate) starts_in_order: bool,
     /// Whether a node that is added starts only then, and without data.
     pub(crate) joins_empty: bool,
     /// Whether the output of [`Task::Recover`] selects a founder.

@@ -151,6 +151,7 @@ const REPORTER: &str = r#"
 trap 'echo stopped by USR1; exit 0' USR1
 echo "start: $(id -u):$(id -g) $PWD $HOME $GREETING $OWN $(cat /proc/sys/kernel/hostname) $*"
 echo "files:" /old/* /var/lib/app/* "$(cat /var/lib/app/*)" >/dev/stdout
+[ -c /dev/tty ] && { echo "terminals:" /dev/pts/*; } </dev/ptmx
 echo 1 >/proc/sys/kernel/hostname && echo escaped
 echo kept >/var/lib/app/synced; sync /var/lib/app/synced /var/lib/app
 echo "memory:" /memory/*; echo >/memory/file; echo >/tmp/file
@@ -195,6 +196,8 @@ fn honors_the_dockerfile_and_loses_unsynced_data(user: &User) {
         "{log}"
     );
     assert_eq!(lines("memory"), ["memory: /memory/*"; 3], "{log}");
+    let terminals = "terminals: /dev/pts/0 /dev/pts/ptmx";
+    assert_eq!(lines("terminals"), [terminals; 3], "{log}");
     assert_eq!(user.read("shared/driver"), "999\n");
     let files = [
         "files: /old/added /var/lib/app/seed seed ",

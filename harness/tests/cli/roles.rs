@@ -77,7 +77,10 @@ fn scenario_uses_every_declaration() {
             "wait = 'serves $proxy'",
         ],
     );
-    let target = copy(&results, "tests/layered", &[]);
+    // The second proxy fails unless the first one, which is slow to start, already listens.
+    let ordered = "count = 2\nstart_in_order = true\nprepare = [['bash', '-c', \
+                   'if [ {index} = 1 ]; then sleep 0.3; else : </dev/tcp/{first_ip}/8080; fi']]";
+    let target = copy(&results, "tests/layered", &[("count = 2", ordered)]);
     assert_exit(&results.run(&[&plan, "--target", &target]), 0);
     let verdict = results.verdict();
     let counts = &finding(&verdict, "events")["details"]["counts"];
@@ -196,6 +199,7 @@ fn wrong_declarations_are_rejected_with_their_key() {
         ("after = [\"store\"]", "after = [\"stor\"]"),
         ("count = 1", "count = 1\nafter = ['proxy']"),
         ("count = 1", "count = 0"),
+        ("count = 1", "count = 1\njoiner_flags = ['{first}']"),
         ("available = \"any\"", "available = 3"),
         ("after = [\"store\"]", "serves_clients = false"),
         ("[roles.proxy]", "[roles.leader]"),

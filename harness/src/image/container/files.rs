@@ -146,12 +146,17 @@ pub(super) fn enter_root(
     std::env::set_current_dir("/")
 }
 
+/// Returns the name on the disk of the volume at the absolute `path`.
+pub(crate) fn volume_name(path: &Path) -> String {
+    Vec::from_iter(path.iter().skip(1).map(|it| it.to_string_lossy())).join("_")
+}
+
 /// Returns the name of each volume on the disk, by its path in the container.
 fn volumes(container: &Container, config: &Config) -> io::Result<BTreeMap<PathBuf, String>> {
     let mut volumes = BTreeMap::new();
     for path in config.volumes().chain(&container.volumes) {
         let path = Path::new("/").join(path);
-        let name = Vec::from_iter(path.iter().skip(1).map(|it| it.to_string_lossy())).join("_");
+        let name = volume_name(&path);
         if let Some((other, _)) = volumes
             .iter()
             .find(|(it, used)| **used == name && **it != path)
@@ -183,7 +188,8 @@ fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()>
     bind_read_only(&container.mounts[path], &target)
 }
 
-/// Mounts the directory that belongs at `path`. A `volume` starts with a copy of what it hides.
+/// Mounts the directory that belongs at `path`. A `volume` starts with a copy of what it hides,
+/// or of another node's volume.
 fn mount_directory(
     container: &Container,
     root: &Path,
@@ -198,11 +204,17 @@ fn mount_directory(
         ));
     }
     hand_over(&target, owner.filter(|_| is_new))?;
+    let copied = container.volumes_from.get(path);
+    // The other container can write to its directory, so the volume may have become a link.
+    let copied = copied.map(|(directory, name)| root::resolve(directory, name));
+    let is_used = |it: &PathBuf| it.read_dir().is_ok_and(|mut it| it.next().is_some());
+    let copied = copied.transpose()?;
+    let initial = copied.as_ref().filter(|it| is_used(it)).unwrap_or(&target);
     if let Some(source) = container.writable.get(path) {
         fs::create_dir_all(source)?;
         fs::set_permissions(source, Permissions::from_mode(0o777))?;
         if source != path {
-            fill_if_empty(source, &target)?;
+            fill_if_empty(source, initial)?;
         }
         return bind(source, &target);
     }
@@ -219,7 +231,12 @@ fn mount_directory(
         if !volume.exists() {
             let partial = data.join(".new-volume");
             root::remove(&partial)?;
-            copy_durably(&target, &partial)?;
+            copy_durably(initial, &partial)?;
+            // The image's owner applies, unless the other node has given the volume to a user.
+            let given = copied.and_then(|it| it.metadata().ok());
+            let given = given.filter(|it| it.uid() != 0);
+            let model = given.map_or_else(|| target.metadata(), Ok)?;
+            hand_over(&partial, owner.map(|_| (model.uid(), model.gid())))?;
             fs::rename(partial, &volume)?;
             File::open(&data)?.sync_all()?;
         }
@@ -234,15 +251,25 @@ fn fill_if_empty(shared: &Path, initial: &Path) -> io::Result<()> {
     let lock = File::open(shared)?;
     lock.lock()?;
     if fs::read_dir(shared)?.next().is_none() {
-        for entry in fs::read_dir(initial)? {
-            let entry = entry?;
-            copy_durably(&entry.path(), &shared.join(entry.file_name()))?;
+        copy_entries(initial, shared)?;
+    }
+    Ok(())
+}
+
+/// Copies the entries of the directory `from`, except those that a running node removes meanwhile.
+fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        match copy_durably(&entry.path(), &to.join(entry.file_name())) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            copied => copied?,
         }
     }
     Ok(())
 }
 
-/// Mounts `/proc`, `/sys` and `/dev`. The parts that control the machine are read-only.
+/// Mounts `/proc`, `/sys` and `/dev`, with the default devices of the OCI runtime specification.
+/// The parts that control the machine are read-only.
 fn mount_system(root: &Path) -> io::Result<()> {
     let (proc, dev) = (directory(root, "/proc")?, directory(root, "/dev")?);
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
@@ -261,7 +288,11 @@ fn mount_system(root: &Path) -> io::Result<()> {
     );
     mount_new("tmpfs", &dev, MsFlags::MS_NOSUID, "mode=755")?;
     mount_new("tmpfs", &dev.join("shm"), MsFlags::MS_NOSUID, "mode=1777")?;
-    for name in ["null", "zero", "full", "random", "urandom"] {
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
+    let options = "newinstance,ptmxmode=0666,mode=0620";
+    mount_new("devpts", &dev.join("pts"), flags, options)?;
+    symlink("pts/ptmx", dev.join("ptmx"))?;
+    for name in ["null", "zero", "full", "random", "urandom", "tty"] {
         File::create(dev.join(name))?;
         bind(&Path::new("/dev").join(name), &dev.join(name))?;
     }
@@ -300,10 +331,7 @@ fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
     let metadata = from.symlink_metadata()?;
     if metadata.is_dir() {
         fs::create_dir(to)?;
-        for entry in fs::read_dir(from)? {
-            let entry = entry?;
-            copy_durably(&entry.path(), &to.join(entry.file_name()))?;
-        }
+        copy_entries(from, to)?;
         fs::set_permissions(to, metadata.permissions())?;
     } else if metadata.is_file() {
         fs::copy(from, to)?;

@@ -41,12 +41,7 @@ impl Runner<'_> {
                 after(members).iter().all(|it| done.contains(it))
             };
             for (name, members) in waiting.extract_if(.., can_start) {
-                // A fault of the first start may have started some already.
-                let is_down = |node: &&Node| {
-                    matches!(nodes.state(**node), State::Absent | State::Ended { .. })
-                };
-                let mut down = members.iter().filter(is_down);
-                down.try_for_each(|node| nodes.start(*node).map(drop))?;
+                self.start_members(&members)?;
                 started.push((name, members));
             }
             if started.is_empty() {
@@ -58,7 +53,9 @@ impl Runner<'_> {
                 Task::BootstrapCluster(0),
             ];
             let is_awaited = |(name, members): &(String, Vec<Node>)| {
-                awaited.contains(name) || steps.iter().any(|it| nodes.tasks.has(members[0], it))
+                awaited.contains(name)
+                    || nodes.lifecycle(members[0]).starts_in_order
+                    || steps.iter().any(|it| nodes.tasks.has(members[0], it))
             };
             let index = match started.iter().position(|role| !is_awaited(role)) {
                 Some(index) => index,
@@ -76,6 +73,21 @@ impl Runner<'_> {
             .await
     }
 
+    /// Starts those `members` of a role that are down, as far as their order allows.
+    fn start_members(&self, members: &[Node]) -> Result<(), RunError> {
+        let nodes = &self.deployed.nodes;
+        for &node in members {
+            // A fault of the first start may have started some already.
+            if matches!(nodes.state(node), State::Absent | State::Ended { .. }) {
+                nodes.start(node)?;
+            }
+            if nodes.lifecycle(node).starts_in_order && self.cluster.view(node).is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until all nodes of one of the `roles` are ready, and returns its index. Waiting for a
     /// particular role could hold back another one that it needs.
     async fn await_any_ready(
@@ -86,6 +98,9 @@ impl Runner<'_> {
         loop {
             let mut unready = Vec::new();
             for (index, (_, members)) in roles.iter().enumerate() {
+                if self.deployed.nodes.lifecycle(members[0]).starts_in_order {
+                    self.start_members(members)?;
+                }
                 match members.iter().find(|it| self.cluster.view(**it).is_none()) {
                     Some(&node) => unready.push(node),
                     None => return Ok(index),

@@ -163,6 +163,7 @@ impl NodePrograms for System {
         let role = &self.site().roles[role];
         RoleLifecycle {
             after: role.after.clone(),
+            starts_in_order: role.start_in_order,
             joins_empty: role.join.is_some(),
             has_founder: !role.founder_flags.is_empty(),
         }

@@ -41,10 +41,30 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         entrypoint: Some(Vec::new()),
         inherits_command: false,
         volumes: role.volumes.clone(),
+        volumes_from: (role.volumes_from.iter())
+            .filter_map(|(path, source)| Some((path.into(), volume_of(values, source)?)))
+            .collect(),
         mounts,
         writable,
         tmpfs: tmpfs.into_iter().map(|(path, _)| path.into()).collect(),
         home,
+    })
+}
+
+/// Returns the location of the volume `ROLE:PATH`, as a directory and a path inside it.
+fn volume_of(values: &Placeholders<'_>, source: &str) -> Option<(PathBuf, PathBuf)> {
+    let (site, (role, path)) = (values.site, source.split_once(':')?);
+    let node = site.nodes().find(|it| site.role(*it).name == role)?;
+    let mount = site.role(node).mounts.get(path);
+    Some(match mount.and_then(|it| it.strip_prefix("{shared}")) {
+        Some(name) => {
+            let name = Placeholders { node, ..*values }.fill(name);
+            (site.run_dir.join(SHARED), name.into())
+        }
+        None => (
+            site.home(node).join("data"),
+            image::volume_name(path.as_ref()).into(),
+        ),
     })
 }
 

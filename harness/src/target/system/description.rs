@@ -107,6 +107,12 @@ pub(crate) struct Description {
     ready: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     founder_flags: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    first_flags: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    joiner_flags: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    start_in_order: bool,
     recover: Option<Vec<String>>,
     join: Option<Vec<String>>,
     upgrade: Option<Vec<String>>,
@@ -408,6 +414,7 @@ impl Description {
             || self.admin != Admin::default()
             || !(self.roles.is_empty() && self.faults.is_empty())
             || !(self.bootstrap.is_empty() && self.founder_flags.is_empty())
+            || self.start_in_order
     }
 
     /// Returns the value of every option: the one in `options`, or else the default.

@@ -72,10 +72,7 @@ impl Launch {
         let newer = role.upgrade.as_ref().filter(|_| start.is_upgraded);
         let join = role.join.as_ref().filter(|_| start.joined.is_some());
         let command = newer.or(join).unwrap_or(&role.command);
-        let mut flags = values.flags.to_vec();
-        if start.is_founder {
-            flags.extend(values.fill_all(&role.founder_flags));
-        }
+        let flags = values.start_flags(start);
         let args = command.iter().flat_map(|arg| match arg.as_str() {
             "{flags}" => flags.clone(),
             arg => vec![values.fill(arg)],

@@ -64,6 +64,13 @@ impl Site {
         (1..).zip(&self.addresses).map(|(id, _)| Node(id))
     }
 
+    /// Returns the first node of the group of `node`.
+    pub(crate) fn first_of_group(&self, node: Node) -> Node {
+        let group = |node| &self.topology.role_of(node).group;
+        let first = self.nodes().find(|other| group(*other) == group(node));
+        first.unwrap_or(node)
+    }
+
     pub(crate) fn ip(&self, node: Node) -> Ipv4Addr {
         self.addresses[usize::from(node.0) - 1]
     }
@@ -184,6 +191,10 @@ impl<'a> Placeholders<'a> {
             "host" => node.to_string(),
             "port" => site.port(node).to_string(),
             "node" => format!("{}:{}", site.ip(node), site.port(node)),
+            "first_ip" | "first_host" => {
+                let node = site.first_of_group(node);
+                Placeholders { node, ..*self }.predefined(name.trim_start_matches("first_"))
+            }
             "role" => role.name.clone(),
             "index" => {
                 let peers = site

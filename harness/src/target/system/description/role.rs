@@ -2,6 +2,7 @@
 
 mod container;
 mod promises;
+mod start;
 
 use super::{Description, Sidecar, StopSignal, SystemError, is_default};
 use crate::names;
@@ -9,7 +10,7 @@ use ordeal_nemesis::internal::{self, Availability, Topology, is_reserved};
 use ordeal_nemesis::network::NODES_MAX;
 use ordeal_nemesis::{FaultClass, Node};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The number of nodes of a role without a `count`.
 const COUNT: u8 = 3;
@@ -38,6 +39,8 @@ pub(crate) struct Role {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) volumes: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
+    pub(crate) volumes_from: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "is_default")]
     pub(crate) scratch: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) mounts: BTreeMap<String, String>,
@@ -58,6 +61,12 @@ pub(crate) struct Role {
     pub(crate) bootstrap: Vec<Vec<String>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) founder_flags: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) first_flags: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) joiner_flags: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) start_in_order: bool,
     pub(crate) recover: Option<Vec<String>>,
     pub(crate) join: Option<Vec<String>>,
     pub(crate) upgrade: Option<Vec<String>>,
@@ -197,6 +206,9 @@ impl Description {
             stop_codes: self.stop_codes.clone(),
             ready: self.ready.clone(),
             founder_flags: self.founder_flags.clone(),
+            first_flags: self.first_flags.clone(),
+            joiner_flags: self.joiner_flags.clone(),
+            start_in_order: self.start_in_order,
             recover: self.recover.clone(),
             join: self.join.clone(),
             upgrade: self.upgrade.clone(),
@@ -299,13 +311,15 @@ impl Description {
         }
         self.check_promises()?;
         self.check_images()?;
-        check_start_order(&roles)
+        start::check_order(&roles)
     }
 
     /// Validates one role. An error has the key and a message.
     fn check_role(&self, role: &Role) -> Result<(), (&'static str, String)> {
         check_name(&role.name).map_err(|message| ("", message))?;
         role.check_container()?;
+        let checked = self.check_volumes_from(role);
+        checked.map_err(|message| ("volumes_from", message))?;
         if let Some(group) = &role.group {
             check_name(group).map_err(|message| ("group", message))?;
             let namesake = self.roles.get(group).and_then(|other| other.group.as_ref());
@@ -364,26 +378,5 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
         ))
     } else {
         Ok(())
-    }
-}
-
-fn check_start_order(roles: &[Role]) -> Result<(), SystemError> {
-    let mut waiting: Vec<&Role> = roles.iter().collect();
-    loop {
-        let names: BTreeSet<&str> = waiting.iter().map(|role| role.name.as_str()).collect();
-        // A role is not part of a cycle if it waits for no role, or if no role waits for it.
-        let awaited: BTreeSet<&String> = waiting.iter().flat_map(|role| &role.after).collect();
-        waiting.retain(|role| {
-            awaited.contains(&role.name) && role.after.iter().any(|it| names.contains(it.as_str()))
-        });
-        match waiting.first() {
-            None => return Ok(()),
-            Some(role) if waiting.len() == names.len() => {
-                let names = Vec::from_iter(names).join(", ");
-                let message = format!("the start order of {names} is circular; remove an entry");
-                return Err(SystemError::at(format!("{}after", role.prefix), message));
-            }
-            Some(_) => {}
-        }
     }
 }

@@ -72,7 +72,13 @@ impl Description {
                 .map(|(name, it)| (format!("env.{name}"), it.clone())),
         );
         for role in &roles {
-            commands.push((format!("{}founder_flags", role.prefix), &role.founder_flags));
+            for (key, flags) in [
+                ("founder_flags", &role.founder_flags),
+                ("first_flags", &role.first_flags),
+                ("joiner_flags", &role.joiner_flags),
+            ] {
+                commands.push((format!("{}{key}", role.prefix), flags));
+            }
             templates.extend(role.container_templates());
             let env = role.env.iter();
             templates
@@ -100,7 +106,9 @@ impl Description {
             .map(String::as_str)
             .chain(PLACEHOLDERS)
             .chain(NODE_PLACEHOLDERS);
-        let known: BTreeSet<&str> = known.chain(["shared", "prefix"]).collect();
+        let known: BTreeSet<&str> = known
+            .chain(["shared", "prefix", "first_ip", "first_host"])
+            .collect();
         for (key, text) in self.templates() {
             let mut known = Vec::from_iter(known.iter().copied());
             known.extend(subject_placeholders(&key));

@@ -29,6 +29,7 @@ impl Role {
             ("entrypoint", self.entrypoint.is_some()),
             ("workdir", self.workdir.is_some()),
             ("volumes", !self.volumes.is_empty()),
+            ("volumes_from", !self.volumes_from.is_empty()),
             ("scratch", !self.scratch.is_empty()),
             ("mounts", !self.mounts.is_empty()),
             ("hostnames", !self.hostnames.is_empty()),
@@ -116,6 +117,20 @@ impl Description {
         };
         commands.retain(|(key, _)| !self.has_images() || is_on_host(key));
         commands
+    }
+
+    /// Checks that each entry of the `volumes_from` of `role` names a path of another role.
+    pub(super) fn check_volumes_from(&self, role: &Role) -> Result<(), String> {
+        for (path, source) in &role.volumes_from {
+            let is_shared = |it: &String| it.starts_with("{shared}");
+            if !role.volumes.contains(path) && !role.mounts.get(path).is_some_and(is_shared) {
+                return Err(format!("{path:?} is not in `volumes`; add it there"));
+            }
+            let parts = source.split_once(":/");
+            let invalid = || format!("{source:?} must be ROLE:PATH, such as \"setup:/data\"");
+            self.check_role_name(parts.ok_or_else(invalid)?.0)?;
+        }
+        Ok(())
     }
 
     pub(super) fn check_images(&self) -> Result<(), SystemError> {

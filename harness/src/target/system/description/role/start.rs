@@ -1,0 +1,82 @@
+//! The order in which roles start, and the arguments that depend on how a node starts.
+
+use super::super::{Placeholders, SystemError};
+use super::Role;
+use crate::target::parts::Start;
+use std::collections::BTreeSet;
+
+impl Placeholders<'_> {
+    /// Returns the arguments that replace `{flags}` in the node's command.
+    pub(in crate::target::system) fn start_flags(&self, start: &Start) -> Vec<String> {
+        let role = self.site.role(self.node);
+        let positional: &[String] = if start.joined.is_some() && role.join.is_some() {
+            &[]
+        } else if self.node == self.site.first_of_group(self.node) {
+            &role.first_flags
+        } else {
+            &role.joiner_flags
+        };
+        let mut flags = self.fill_all(positional);
+        flags.extend_from_slice(self.flags);
+        if start.is_founder {
+            flags.extend(self.fill_all(&role.founder_flags));
+        }
+        flags
+    }
+}
+
+/// Checks that no role waits for itself through `after`.
+pub(super) fn check_order(roles: &[Role]) -> Result<(), SystemError> {
+    let mut waiting: Vec<&Role> = roles.iter().collect();
+    loop {
+        let names: BTreeSet<&str> = waiting.iter().map(|role| role.name.as_str()).collect();
+        // A role is not part of a cycle if it waits for no role, or if no role waits for it.
+        let awaited: BTreeSet<&String> = waiting.iter().flat_map(|role| &role.after).collect();
+        waiting.retain(|role| {
+            awaited.contains(&role.name) && role.after.iter().any(|it| names.contains(it.as_str()))
+        });
+        match waiting.first() {
+            None => return Ok(()),
+            Some(role) if waiting.len() == names.len() => {
+                let names = Vec::from_iter(names).join(", ");
+                let message = format!("the start order of {names} is circular; remove an entry");
+                return Err(SystemError::at(format!("{}after", role.prefix), message));
+            }
+            Some(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::{Description, Site};
+    use super::*;
+    use ordeal_nemesis::Node;
+    use std::collections::BTreeMap;
+    use std::path::Path;
+
+    #[test]
+    fn first_node_of_a_group_has_other_arguments_than_its_joiners() {
+        let text = "name = 'kv'\nworkloads = ['set']\nport = 80\nclient.command = ['c']\n\
+                    roles.a = { count = 1, command = ['proxy'] }\n[roles.b]\ncommand = ['kv']\n\
+                    join = ['kv', 'add']\nfirst_flags = ['init']\nfounder_flags = ['--new']\n\
+                    joiner_flags = ['join', '{first_host}={first_ip}']";
+        let (description, options) = (Description::parse(text).unwrap(), BTreeMap::new());
+        let addresses = [1, 2, 3, 4].map(|id| [10, 0, 0, id].into());
+        let site = Site::new(&description, [Path::new("/run"); 2], &addresses, 4);
+        for (node, is_founder, is_added, expected) in [
+            (2, true, false, "init --new"),
+            (2, false, false, "init"),
+            (4, false, false, "join n2=10.0.0.2"),
+            (2, false, true, ""),
+        ] {
+            let start = Start {
+                is_founder,
+                joined: is_added.then(BTreeSet::new),
+                ..Start::default()
+            };
+            let values = Placeholders::new(&description, &options, &site, Node(node));
+            assert_eq!(values.start_flags(&start).join(" "), expected);
+        }
+    }
+}
