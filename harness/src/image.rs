@@ -19,7 +19,10 @@ mod outside;
 mod root;
 
 pub(crate) use cache::{Cache, Image};
-pub(crate) use container::{Container, Entered, NOT_RUNNING, Process, Running, release, volume_name};
+pub(crate) use config::Config;
+pub(crate) use container::{
+    Container, Entered, NOT_RUNNING, Process, Running, release, volume_name,
+};
 pub(crate) use digest::is_digest;
 pub(crate) use engine::LOCAL;
 pub(crate) use outside::{Watched, WatchedDisks};

@@ -65,6 +65,15 @@ pub(crate) fn log(text: &str) -> String {
     out
 }
 
+/// Returns `text`, or its start and its end if it has more than `limit` characters.
+pub(crate) fn excerpt(text: &str, limit: usize) -> Cow<'_, str> {
+    let starts = || text.char_indices().map(|(at, _)| at);
+    match (starts().nth(limit / 2), starts().nth_back(limit / 2)) {
+        (Some(head), Some(tail)) if head < tail => [&text[..head], &text[tail..]].join("…").into(),
+        _ => text.into(),
+    }
+}
+
 /// Formats `path` as one escaped line. A file name can contain control characters.
 pub(crate) fn path(path: &Path) -> String {
     line(&path.to_string_lossy()).into_owned()

@@ -1,6 +1,7 @@
 //! The flags of `ordeal target`.
 
 use super::option;
+use crate::compose::Serves;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -28,6 +29,9 @@ pub(crate) struct NewArgs {
     /// Convert the services of a compose file into roles. With --like, use that system's client
     #[arg(long, value_name = "FILE")]
     pub(crate) from: Option<PathBuf>,
+    /// With --from: clients connect to this service and its replicas, on this port; repeatable
+    #[arg(long, value_name = "SERVICE:PORT", requires = "from")]
+    pub(crate) serves: Vec<Serves>,
 }
 
 /// The language of a starter client.

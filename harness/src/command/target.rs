@@ -8,6 +8,7 @@ use super::run_report::shell_quote;
 use super::set_up::set_up;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::clock::RunClock;
+use crate::compose::Import;
 use crate::console::{exit_after_printing, print, print_error_line};
 use crate::failure::Failure;
 use crate::names;
@@ -27,6 +28,7 @@ use std::path::Path;
 
 /// The number of lines that are quoted from a log before it is deleted.
 const LOG_LINES: usize = 10;
+const NOT_EMPTY: &str = "the directory is not empty; choose a new one";
 
 /// Runs a subcommand of `ordeal target`.
 pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
@@ -84,32 +86,45 @@ fn client_command(language: Language) -> &'static str {
     }
 }
 
-/// Creates a new target, or else leaves no new directory. Returns the message for the user.
-fn new(args: &NewArgs) -> Result<String, Failure> {
+/// Writes `files`, and those of `import`, into the empty or missing `directory`. Leaves nothing
+/// behind if that fails.
+fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
-    let missing: Vec<&Path> = args.dir.ancestors().take_while(is_missing).collect();
-    write_files(args).inspect_err(|_| {
-        for directory in missing {
-            drop(fs::remove_dir(directory));
+    let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
+    let remove_missing = || missing.iter().for_each(|it| drop(fs::remove_dir(it)));
+    // A path such as `absent/..` leads to an existing directory only once it is created.
+    let created = fs::create_dir_all(directory).and_then(|()| match directory.read_dir()?.next() {
+        None => Ok(()),
+        Some(_) => Err(io::Error::other(NOT_EMPTY)),
+    });
+    created.inspect_err(|_| remove_missing())?;
+    let write = || {
+        for (file, text) in files {
+            fs::write(directory.join(file), text)?;
+            fs::set_permissions(directory.join(file), fs::Permissions::from_mode(0o755))?;
         }
+        conversion::write_mounts(import, directory)
+    };
+    write().inspect_err(|_| {
+        let names = files.iter().map(|(name, _)| *name);
+        for name in names.chain(import.files.keys().map(String::as_str)) {
+            drop(fs::remove_file(directory.join(name)));
+        }
+        drop(fs::remove_dir(directory.join("mounts")));
+        remove_missing();
     })
 }
 
-fn write_files(args: &NewArgs) -> Result<String, Failure> {
+/// Creates a new target. Returns the message for the user.
+fn new(args: &NewArgs) -> Result<String, Failure> {
     let unwritable = |error: io::Error| {
         Failure::usage(format!("cannot write to {}: {error}", args.dir.display()))
     };
-    fs::create_dir_all(&args.dir).map_err(unwritable)?;
-    if fs::read_dir(&args.dir)
-        .map_err(unwritable)?
-        .next()
-        .is_some()
-    {
-        return Err(unwritable(io::Error::other(
-            "the directory is not empty; choose a new one",
-        )));
+    // This precedes the conversion, which may pull images.
+    if args.dir.read_dir().is_ok_and(|mut it| it.next().is_some()) {
+        return Err(unwritable(io::Error::other(NOT_EMPTY)));
     }
-    let dir = args.dir.canonicalize().map_err(unwritable)?;
+    let dir = args.dir.canonicalize().unwrap_or_else(|_| args.dir.clone());
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
     let name: String = name.chars().filter(is_plain).collect();
@@ -121,21 +136,18 @@ fn write_files(args: &NewArgs) -> Result<String, Failure> {
         }
         None => starter(name, args.client),
     };
-    let (mut report, mut has_client) = (String::new(), true);
+    let mut import = Import::default();
     if let Some(from) = &args.from {
         let starter = || Client::starter(client_command(args.client));
         let client = args.like.as_deref().map_or_else(starter, Client::built_in);
-        (report, has_client) = conversion::convert((from, &dir), name, &client, &mut files)?;
+        import = conversion::convert((from, &args.serves), name, &client, &mut files)?;
     }
     // Every run has this module. The copy is for editors and type checkers.
     if files.iter().any(|(_, text)| text.contains("ordeal_client")) {
         files.push((PYTHON_MODULE.0, PYTHON_MODULE.1.to_owned()));
     }
-    for (file, text) in &files {
-        let path = dir.join(file);
-        fs::write(&path, text).map_err(unwritable)?;
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).map_err(unwritable)?;
-    }
+    create(&args.dir, &files, &import).map_err(unwritable)?;
+    let (report, has_client) = (conversion::report(&import), !import.has_test_commands);
     // A name without a slash would be taken for a built-in target, and a leading dash for a flag.
     let path = if names::is_path(&args.dir.to_string_lossy()) {
         args.dir.clone()
@@ -283,15 +295,12 @@ mod tests {
     }
 
     #[test]
-    fn rejected_compose_file_leaves_no_directory() {
-        let directory = tempfile::tempdir().unwrap();
-        let args = NewArgs {
-            dir: directory.path().join("new/target"),
-            from: Some(directory.path().join("absent.yaml")),
-            like: None,
-            client: Language::Python,
-        };
-        assert!(new(&args).is_err());
+    fn failure_to_write_leaves_no_directory() {
+        let (directory, mut import) = (tempfile::tempdir().unwrap(), Import::default());
+        let absent = crate::compose::Contents::Copy(directory.path().join("absent"));
+        import.files.insert("mounts/a".to_owned(), absent);
+        let files = starter("new", Language::Python);
+        assert!(create(&directory.path().join("new/target"), &files, &import).is_err());
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
     }
 

@@ -1,5 +1,6 @@
 //! Variable interpolation and environment files, as the Compose Specification defines them.
 
+use super::quote;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -30,7 +31,9 @@ impl Variables {
         };
         let path = directory.join(".env");
         if path.is_file() {
-            for (name, value) in variables.read_file(&path)? {
+            let mut entries = BTreeMap::new();
+            variables.read_file(&path, false, &mut entries)?;
+            for (name, value) in entries {
                 variables.values.entry(name).or_insert(value);
             }
         }
@@ -41,23 +44,52 @@ impl Variables {
         self.values.get(name).cloned()
     }
 
-    /// Reads the environment file at `path`.
-    pub(super) fn read_file(&mut self, path: &Path) -> Result<BTreeMap<String, String>, String> {
-        let parsed = self.parse_file(&super::read(path)?);
+    pub(super) fn set(&mut self, name: &str, value: &str) {
+        self.values.insert(name.to_owned(), value.to_owned());
+    }
+
+    /// Adds the variables of the environment file at `path` to `entries`, to which they can refer.
+    /// The values of a file that `is_raw` are taken as written.
+    pub(super) fn read_file(
+        &mut self,
+        path: &Path,
+        is_raw: bool,
+        entries: &mut BTreeMap<String, String>,
+    ) -> Result<(), String> {
+        let parsed = self.parse_file(&super::read(path)?, is_raw, entries);
         parsed.map_err(|problem| format!("{}: {problem}", path.display()))
     }
 
-    fn parse_file(&mut self, text: &str) -> Result<BTreeMap<String, String>, String> {
-        let (mut entries, mut rest) = (BTreeMap::new(), text.trim_start_matches('\u{feff}'));
+    fn parse_file(
+        &mut self,
+        text: &str,
+        is_raw: bool,
+        entries: &mut BTreeMap<String, String>,
+    ) -> Result<(), String> {
+        let mut rest = text.trim_start_matches('\u{feff}');
         while !rest.is_empty() {
             let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
-            let entry = line
-                .split_once('=')
-                .filter(|_| !line.trim_start().starts_with('#'));
+            if line.trim().is_empty() || line.trim_start().starts_with('#') {
+                rest = next;
+                continue;
+            }
+            // Docker Compose also accepts `NAME: value`.
+            let entry = line.split_once(|c| c == '=' || c == ':' && !is_raw);
             let name = entry.map_or(line, |(name, _)| name).trim();
-            let name = name.strip_prefix("export ").unwrap_or(name).trim();
-            let Some((before, unquoted)) = entry else {
-                entries.extend(self.get(name).map(|value| (name.to_owned(), value)));
+            let exported = name
+                .strip_prefix("export")
+                .filter(|it| it.starts_with([' ', '\t']));
+            let name = exported.unwrap_or(name).trim();
+            if name.is_empty() || name.contains(char::is_whitespace) {
+                return Err(format!("expected NAME=VALUE, got {}", quote(line)));
+            }
+            let Some((before, unquoted)) = entry.filter(|_| !is_raw) else {
+                let value = entry.map(|(_, it)| it.trim_end_matches('\r').to_owned());
+                entries.extend(
+                    value
+                        .or_else(|| self.get(name))
+                        .map(|it| (name.to_owned(), it)),
+                );
                 rest = next;
                 continue;
             };
@@ -74,10 +106,10 @@ impl Variables {
                 let value = unquoted.split(" #").next().unwrap_or_default();
                 (value.trim().to_owned(), next)
             };
-            let value = self.expand(&template, &entries, 0)?;
+            let value = self.expand(&template, entries, 0)?;
             entries.insert(name.to_owned(), value);
         }
-        Ok(entries)
+        Ok(())
     }
 
     /// Interpolates every string in `value`, whose key in the file is `key`.
@@ -112,7 +144,9 @@ impl Variables {
             expanded += before;
             let expression;
             (expression, rest) = match after.strip_prefix('{') {
-                Some(inner) => braced(inner).ok_or_else(|| format!("{text:?} lacks a `}}`"))?,
+                Some(inner) => {
+                    braced(inner).ok_or_else(|| format!("{} lacks a `}}`", quote(text)))?
+                }
                 None => after.split_at(name_length(after)),
             };
             if expression.is_empty() && !after.starts_with('{') {
@@ -123,7 +157,7 @@ impl Variables {
             let value = self.evaluate(expression, earlier, depth + 1)?;
             (expanded, self.bytes) = (expanded + &value, self.bytes + value.len());
             if self.bytes > BYTES_MAX {
-                return Err("the variables expand to more than 16 MiB".to_owned());
+                return Err("the variables expand to more than the limit of 16 MiB".to_owned());
             }
         }
         Ok(expanded + rest)
@@ -136,9 +170,14 @@ impl Variables {
         earlier: &BTreeMap<String, String>,
         depth: usize,
     ) -> Result<String, String> {
-        let invalid = || format!("invalid variable ${{{expression}}}; write $$ for a literal $");
+        let quoted = || quote(format!("${{{expression}}}"));
+        let invalid = || format!("invalid variable {}; write $$ for a literal $", quoted());
+        if depth > DEPTH_MAX {
+            let problem = format!("exceeds the limit of {DEPTH_MAX} nested variables");
+            return Err(format!("{} {problem}", quoted()));
+        }
         let (name, modifier) = expression.split_at(name_length(expression));
-        if name.is_empty() || depth > DEPTH_MAX {
+        if name.is_empty() {
             return Err(invalid());
         }
         let value = self.get(name).or_else(|| earlier.get(name).cloned());
@@ -232,26 +271,35 @@ mod tests {
         }
     }
 
+    /// Returns the entries of an environment file as `NAME=VALUE`, separated by `|`.
+    fn parse(text: &str, is_raw: bool) -> Result<String, String> {
+        let mut entries = BTreeMap::new();
+        variables().parse_file(text, is_raw, &mut entries)?;
+        Ok(Vec::from_iter(entries.iter().map(|(name, it)| format!("{name}={it}"))).join("|"))
+    }
+
     #[test]
     fn environment_file_has_quotes_comments_and_earlier_entries() {
-        let entries = variables().parse_file(FILE).unwrap();
-        let expected = [
-            ("A", "one"),
-            ("B", "$A\n'x"),
-            ("C", "one\t$A"),
-            ("SET", "x"),
-        ];
-        assert_eq!(
-            entries,
-            expected.map(|(name, it)| (name.into(), it.into())).into()
-        );
+        for (text, is_raw, expected) in [
+            (FILE, false, Some("A=one|B=$A\n'x|C=one\t$A|SET=x")),
+            ("A: b=c\nB=d:e\nC=", false, Some("A=b=c|B=d:e|C=")),
+            (
+                "#\nA='$b # c\r\nB:C= d\nSET",
+                true,
+                Some("A='$b # c|B:C= d|SET=x"),
+            ),
+            ("two words", false, None),
+            ("=1", true, None),
+        ] {
+            assert_eq!(parse(text, is_raw).ok().as_deref(), expected, "{text}");
+        }
     }
 
     #[test]
     fn environment_files_fuzzed() {
         let samples = [FILE, "A=${NO:-${SET:+é}}\n"].map(str::to_owned);
         fuzz("env_files", samples, |text| {
-            variables().parse_file(text).is_ok()
+            [false, true].map(|is_raw| parse(text, is_raw))[0].is_ok()
         });
     }
 }

@@ -3,42 +3,46 @@
 //!
 //! | source | result |
 //! |---|---|
-//! | a volume, or a missing or empty directory | the node's disk; `{shared}` for several mounts |
+//! | a volume, or a missing or empty directory | a volume, which starts empty |
 //! | a writable directory in place of a volume of the image | the same |
 //! | a file | a copy |
 //! | any other directory | a read-only mount |
 
-use super::{Import, text};
-use serde_json::Value;
-use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt as _;
+use super::settings::is_among;
+use super::{Import, mapping, quote, text};
+use serde_json::{Map, Value};
 use std::path::{Path, PathBuf};
 
-/// One entry of `volumes` or `tmpfs`.
+/// One entry of `volumes`, `tmpfs`, `configs` or `secrets`.
 pub(super) struct Attachment {
-    source: Source,
+    pub(super) source: Source,
     pub(super) target: String,
     is_read_only: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+pub(super) enum Source {
     Anonymous,
     Memory,
     Named(String),
     /// A path of the machine whose contents the run does not use, or which has none.
     Unused(PathBuf),
+    /// A file, which may be missing.
     File(PathBuf),
+    /// The name and the contents of a file that the compose file defines.
+    Text(String, String),
     Directory(PathBuf),
 }
 
-/// The volumes of one service, in the terms of a role.
-#[derive(Default)]
-pub(super) struct Storage {
-    pub(super) volumes: Vec<String>,
-
-    /// The template of each mount's source, by its path in the container.
-    pub(super) mounts: BTreeMap<String, String>,
+impl Source {
+    /// Returns the name of a volume that several containers can mount.
+    pub(super) fn volume(&self) -> Option<&Path> {
+        match self {
+            Source::Named(name) => Some(name.as_ref()),
+            Source::Unused(path) => Some(path),
+            _ => None,
+        }
+    }
 }
 
 impl Attachment {
@@ -49,6 +53,70 @@ impl Attachment {
             target: entry.split(':').next().unwrap_or_default().to_owned(),
             is_read_only: false,
         }
+    }
+
+    /// Converts an entry of the list `key`, which refers to one of the `defined` configs or
+    /// secrets. A relative target starts at `base`. Returns `None` if the contents are external.
+    pub(super) fn grant(
+        key: &str,
+        entry: Value,
+        (defined, base): (&Map<String, Value>, &str),
+        directory: &Path,
+        import: &mut Import,
+    ) -> Result<Option<Self>, String> {
+        let mut options = match entry {
+            Value::String(_) => Map::from_iter([("source".to_owned(), entry)]),
+            entry => mapping(key, Some(entry))?,
+        };
+        let name = text(key, options.remove("source"))?.unwrap_or_default();
+        let target = text(key, options.remove("target"))?;
+        let target = Path::new(base).join(target.as_ref().unwrap_or(&name));
+        let undefined = || format!("{key}: {} is not defined at the top level", quote(&*name));
+        let definition = defined.get(&name).ok_or_else(undefined)?;
+        let key = format!("{key}[{name}]");
+        import.ignore_rest(&key, &options);
+        let source = match ["file", "content"].map(|it| definition[it].as_str()) {
+            [Some(file), _] => Source::File(locate(file, directory)),
+            [_, Some(content)] => Source::Text(name, content.to_owned()),
+            _ => {
+                import.ignored.push(key);
+                return Ok(None);
+            }
+        };
+        Ok(Some(Attachment {
+            source,
+            target: target.display().to_string(),
+            is_read_only: true,
+        }))
+    }
+
+    /// Returns true for a volume in which the service may keep data.
+    pub(super) fn is_storage(&self) -> bool {
+        !self.is_read_only && (self.source == Source::Anonymous || self.source.volume().is_some())
+    }
+
+    /// Returns the contents of the container's file `path`, if this provides it and it is small.
+    pub(super) fn contents(&self, path: &str) -> Option<String> {
+        const BYTES_MAX: u64 = 64 << 10;
+        let rest = Path::new(path).strip_prefix(&self.target).ok()?;
+        let file = match (&self.source, rest.as_os_str().is_empty()) {
+            (Source::Text(_, text), true) if text.len() as u64 <= BYTES_MAX => {
+                return Some(text.clone());
+            }
+            (Source::File(file), true) => file.clone(),
+            (Source::Directory(directory), false) => directory.join(rest),
+            _ => return None,
+        };
+        let metadata = file.metadata().ok();
+        metadata.filter(|it| it.is_file() && it.len() <= BYTES_MAX)?;
+        std::fs::read_to_string(file).ok()
+    }
+
+    /// Returns the contents of a mounted configuration file, unless it is large.
+    pub(super) fn configuration(&self) -> Option<String> {
+        const FORMATS: &str = "conf cnf cfg config ini properties toml yml yaml json xml hcl env";
+        extension(self.target.as_ref()).filter(|it| is_among(it, FORMATS))?;
+        self.contents(&self.target)
     }
 
     /// Ignores the contents of a writable directory that is mounted at one of the image's
@@ -68,6 +136,14 @@ impl Attachment {
         match &self.source {
             Source::Directory(_) if !self.is_read_only => Some(format!(
                 "{target} is read-only; list it in `volumes` for a writable copy"
+            )),
+            Source::File(path) if !path.exists() => Some(format!(
+                "{target} needs the file {}, which does not exist; create it",
+                path.display()
+            )),
+            Source::Unused(path) if !path.exists() => Some(format!(
+                "{target} is a new volume, because {} does not exist",
+                path.display()
             )),
             Source::Unused(path) if self.is_read_only || !is_empty(path) => Some(format!(
                 "{target} is a new volume, and gets nothing from {}",
@@ -107,22 +183,18 @@ impl Attachment {
             }
         };
         if !target.starts_with('/') {
+            let target = quote(&*target);
             return Err(format!(
-                "{key}: the path {target:?} in the container must be absolute"
+                "{key}: the path {target} in the container must be absolute"
             ));
         }
-        let path = match (source.strip_prefix("~/"), std::env::home_dir()) {
-            (Some(rest), Some(home)) => home.join(rest),
-            _ => directory.join(&source),
-        };
-        let path = path
-            .canonicalize()
-            .unwrap_or_else(|_| path.components().collect());
+        let path = locate(&source, directory);
         let source = match &*kind {
             "tmpfs" => Source::Memory,
             _ if source.is_empty() => Source::Anonymous,
             _ if kind != "bind" && !source.starts_with(['.', '/', '~']) => Source::Named(source),
-            _ if is_empty(&path) => Source::Unused(path),
+            _ if !path.exists() && is_file(&path) && is_file(target.as_ref()) => Source::File(path),
+            _ if is_empty(&path) && !target.ends_with(".sock") => Source::Unused(path),
             _ if path.is_file() => Source::File(path),
             _ if path.is_dir() => Source::Directory(path),
             _ => {
@@ -138,62 +210,26 @@ impl Attachment {
     }
 }
 
-fn is_empty(path: &Path) -> bool {
-    !path.exists() || path.read_dir().is_ok_and(|mut it| it.next().is_none())
+/// Returns the location of the machine's `path`, which is relative to `directory`.
+fn locate(path: &str, directory: &Path) -> PathBuf {
+    let path = match (path.strip_prefix("~/"), std::env::home_dir()) {
+        (Some(rest), Some(home)) => home.join(rest),
+        _ => directory.join(path),
+    };
+    let canonical = path.canonicalize();
+    canonical.unwrap_or_else(|_| path.components().collect())
 }
 
-/// Returns the storage of each service, given its attachments and its number of replicas.
-pub(super) fn assign(services: &[(&[Attachment], u8)], import: &mut Import) -> Vec<Storage> {
-    let mut users: BTreeMap<&Source, u32> = BTreeMap::new();
-    for (attachments, count) in services {
-        for Attachment { source, .. } in *attachments {
-            *users.entry(source).or_default() += u32::from(*count);
-        }
-    }
-    // The number keeps the names of different sources apart.
-    let mut templates: BTreeMap<&Source, String> = BTreeMap::new();
-    for (number, (source, users)) in (1..).zip(users) {
-        let name = |path: &Path| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-            format!("{number}-{}", name.replace(|c| !is_plain(c), "_"))
-        };
-        let mut share = |volume: &Path| {
-            let note = "is mounted several times, so it is shared and disk faults do not affect it";
-            import
-                .notes
-                .push(format!("the volume {} {note}", volume.display()));
-            format!("{{shared}}/{}", name(volume))
-        };
-        let template = match source {
-            Source::Named(volume) if users > 1 => share(volume.as_ref()),
-            Source::Unused(path) if users > 1 => share(path),
-            Source::Memory => crate::image::TMPFS.to_owned(),
-            // It keeps its mode and owner that way, and stays out of the plans.
-            Source::File(path) if path.metadata().is_ok_and(|it| it.mode() & 0o004 == 0) => {
-                super::literal(&path.display().to_string())
-            }
-            Source::File(path) => {
-                import
-                    .files
-                    .insert(format!("mounts/{}", name(path)), path.clone());
-                format!("{{dir}}/mounts/{}", name(path))
-            }
-            Source::Directory(path) => super::literal(&path.display().to_string()),
-            _ => continue,
-        };
-        templates.insert(source, template);
-    }
-    let storage = |(attachments, _): &(&[Attachment], u8)| {
-        let mut storage = Storage::default();
-        for Attachment { source, target, .. } in *attachments {
-            match templates.get(source) {
-                Some(template) => drop(storage.mounts.insert(target.clone(), template.clone())),
+fn extension(path: &Path) -> Option<&str> {
+    path.extension()?.to_str()
+}
 
-                None => storage.volumes.push(target.clone()),
-            }
-        }
-        storage
-    };
-    services.iter().map(storage).collect()
+/// Returns true if the name of `path` suggests a regular file.
+fn is_file(path: &Path) -> bool {
+    let is_format = |it: &str| it.starts_with(char::is_alphabetic) && !["d", "sock"].contains(&it);
+    extension(path).is_some_and(is_format)
+}
+
+fn is_empty(path: &Path) -> bool {
+    !path.exists() || path.read_dir().is_ok_and(|mut it| it.next().is_none())
 }

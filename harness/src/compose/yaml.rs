@@ -1,6 +1,7 @@
 //! Parses YAML into a tree whose scalars are strings as written, or null. A compose file has no use
 //! for other types, and `1.10` or `0755` must reach a program unchanged.
 
+use super::quote;
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -34,16 +35,29 @@ impl Reader<'_> {
         format!("line {}: {problem}", self.line)
     }
 
+    fn too_deep(&self) -> String {
+        self.error(&format!(
+            "the nesting exceeds the limit of {DEPTH_MAX} levels"
+        ))
+    }
+
     /// Reads the next value. Returns `None` at the end of a collection.
     fn value(&mut self, depth: usize) -> Result<Option<Value>, String> {
         let Some(event) = self.parser.next_event() else {
             return Ok(None);
         };
-        let (event, span) = event.map_err(|error| format!("invalid YAML: {error}"))?;
+        let (event, span) = event.map_err(|error| match error.info() {
+            // The parser's own limit is higher, but it reads ahead.
+            "recursion limit exceeded" => self.too_deep(),
+            _ => format!("invalid YAML: {error}"),
+        })?;
         let before = self.size;
         (self.line, self.size) = (span.start.line(), before + 1);
-        if depth > DEPTH_MAX || self.size > SIZE_MAX {
-            return Err(self.error("the document is too large, or nested too deeply"));
+        if depth > DEPTH_MAX {
+            return Err(self.too_deep());
+        }
+        if self.size > SIZE_MAX {
+            return Err(self.error("with its aliases, the document exceeds the limit of 4 MiB"));
         }
         let (value, anchor) = match event {
             Event::StreamStart | Event::DocumentStart(_) => return self.value(depth),
@@ -68,7 +82,7 @@ impl Reader<'_> {
         };
         if anchor != 0 {
             if depth_of(&value) > DEPTH_MAX {
-                return Err(self.error("the document is nested too deeply"));
+                return Err(self.too_deep());
             }
             self.anchors
                 .insert(anchor, (value.clone(), self.size - before));
@@ -83,7 +97,7 @@ impl Reader<'_> {
                 return Err(self.error("a key must be a string"));
             };
             if entries.contains_key(&key) {
-                return Err(self.error(&format!("the key {key:?} appears twice")));
+                return Err(self.error(&format!("the key {} appears twice", quote(&*key))));
             }
             match (key == "<<", self.value(depth)?.unwrap_or_default()) {
                 (true, Value::Array(sources)) => merged.extend(sources),

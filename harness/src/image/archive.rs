@@ -2,9 +2,10 @@
 
 use super::config::{Document, Platform};
 use super::{context, digest, root};
+use crate::printable::excerpt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Take};
 use std::path::{Component, Path, PathBuf};
@@ -83,12 +84,7 @@ impl Archive {
         let metadata = path.metadata().map_err(context("cannot read the file"))?;
         let members = match (metadata.is_dir(), metadata.is_file()) {
             (true, _) => None,
-            (_, true) => Some(index(File::open(path)?).map_err(|error| {
-                io::Error::other(format!(
-                    "it is not an uncompressed tar file ({error}); decompress it, or write it \
-                     with `docker save`"
-                ))
-            })?),
+            (_, true) => Some(index(File::open(path)?)?),
             _ => return Err(io::Error::other("it is neither a file nor a directory")),
         };
         let path = path.to_owned();
@@ -142,7 +138,12 @@ impl Archive {
     pub(super) fn manifest(&self, tag: Option<&str>) -> io::Result<Manifest> {
         let (name, members) = if self.member("manifest.json").is_ok() {
             let saved: Vec<SavedImage> = parse("manifest.json", &self.document("manifest.json")?)?;
-            let image = select(saved, tag, |it| it.repo_tags.clone().unwrap_or_default())?;
+            let platform = |image: &SavedImage| {
+                let config = self.document(&image.config).ok()?;
+                serde_json::from_slice(&config).ok()
+            };
+            let tags = |image: &SavedImage| image.repo_tags.clone().unwrap_or_default();
+            let image = select(saved, tag, tags, platform)?;
             (image.config, image.layers)
         } else if self.member("index.json").is_ok() {
             self.follow_index(tag)?
@@ -177,37 +178,58 @@ impl Archive {
     fn follow_index(&self, mut tag: Option<&str>) -> io::Result<(String, Vec<String>)> {
         let mut name = "index.json".to_owned();
         for _ in 0..=DEPTH_MAX {
-            let mut listing: Listing = parse(&name, &self.document(&name)?)?;
+            let listing: Listing = parse(&name, &self.document(&name)?)?;
             if let Some(config) = listing.config {
                 let layers = listing.layers.iter().map(Descriptor::member);
                 return Ok((config.member(), layers.collect()));
             }
-            let check = |it: &Descriptor| it.platform.as_ref().map_or(Ok(()), Platform::check);
-            let first = listing.manifests.first().map_or(Ok(()), check);
-            listing.manifests.retain(|it| check(it).is_ok());
-            if listing.manifests.is_empty() {
-                first?;
-            }
-            name = select(listing.manifests, tag.take(), Descriptor::tags)?.member();
+            let platform = |it: &Descriptor| it.platform.clone();
+            name = select(listing.manifests, tag.take(), Descriptor::tags, platform)?.member();
         }
         let message = format!("its indexes are nested more than {DEPTH_MAX} deep");
         Err(io::Error::other(message))
     }
 }
 
-/// Returns the only one of `images` that has `tag`, or the only one if there is no tag.
-fn select<T>(mut images: Vec<T>, tag: Option<&str>, tags: fn(&T) -> Vec<String>) -> io::Result<T> {
-    let known = Vec::from_iter(images.iter().flat_map(tags)).join(", ");
-    if let Some(tag) = tag {
-        let is_wanted = |name: &String| name == tag || name.ends_with(&format!("/{tag}"));
-        images.retain(|image| tags(image).iter().any(is_wanted));
+/// Returns the one of `images` that has `tag`, or the only one if there is no tag. Of several
+/// variants of an image, returns the first that this machine can run.
+fn select<T>(
+    images: Vec<T>,
+    tag: Option<&str>,
+    tags: fn(&T) -> Vec<String>,
+    platform: impl Fn(&T) -> Option<Platform>,
+) -> io::Result<T> {
+    let known = BTreeSet::from_iter(images.iter().flat_map(tags));
+    let is_wanted = |image: &T| {
+        let has =
+            |tag| (tags(image).iter()).any(|it| it == tag || it.ends_with(&format!("/{tag}")));
+        tag.is_none_or(has)
+    };
+    let images = images.into_iter().filter(is_wanted);
+    let mut images = Vec::from_iter(images.map(|image| (platform(&image), image)));
+    let check = |(it, _): &(Option<Platform>, T)| it.as_ref().map_or(Ok(()), Platform::check);
+    let first = images.first().map_or(Ok(()), check);
+    images.retain(|it| check(it).is_ok());
+    if images.is_empty() {
+        first?;
     }
-    match images.len() {
-        1 => Ok(images.remove(0)),
-        count => Err(io::Error::other(format!(
-            "{count} images in the archive match; select one with PATH#TAG (tags: {known})"
-        ))),
+    let differ = |pair: &[(Option<Platform>, T)]| {
+        let names = tags(&pair[0].1);
+        names != tags(&pair[1].1) || names.is_empty() && pair[0].0 == pair[1].0
+    };
+    if images.is_empty() || images.windows(2).any(differ) {
+        let advice = match Vec::from_iter(known).join(", ") {
+            known if known.is_empty() => "none has a tag, so save one by its name".to_owned(),
+            known => format!("select one with PATH#TAG (tags: {})", excerpt(&known, 300)),
+        };
+        let count = images.len();
+        let message = format!("{count} images in the archive match; {advice}");
+        return Err(io::Error::other(message));
     }
+    let is_supported =
+        |(it, _): &(Option<Platform>, T)| it.as_ref().is_none_or(Platform::has_supported_variant);
+    let index = images.iter().position(is_supported).unwrap_or(0);
+    Ok(images.swap_remove(index).1)
 }
 
 fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> io::Result<T> {
@@ -219,10 +241,18 @@ fn index(file: File) -> io::Result<BTreeMap<PathBuf, Member>> {
     let (mut archive, mut members) = (tar::Archive::new(file), BTreeMap::new());
     for (number, entry) in archive.entries_with_seek()?.enumerate() {
         if number == MEMBERS_MAX {
-            return Err(io::Error::other(format!("more than {MEMBERS_MAX} members")));
+            return Err(io::Error::other(format!(
+                "it exceeds the limit of {MEMBERS_MAX} members; save only the image that you \
+                 need, with `docker save`"
+            )));
         }
         // The library's message would quote the bytes that it cannot parse.
-        let entry = entry.map_err(|_| io::Error::other("invalid header"))?;
+        let entry = entry.map_err(|_| {
+            io::Error::other(
+                "it is not an uncompressed tar file (invalid header); decompress it, or write it \
+                 with `docker save`",
+            )
+        })?;
         let path = normalized(&entry.path()?);
         let member = match entry.link_name()? {
             Some(target) if entry.header().entry_type().is_symlink() => {
@@ -250,4 +280,47 @@ fn normalized(path: &Path) -> PathBuf {
         }
     }
     normal
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn first_variant_that_the_machine_can_run_is_selected() {
+        let native = if cfg!(target_arch = "x86_64") {
+            "amd64"
+        } else {
+            "arm64"
+        };
+        // Each image is `TAG/VARIANT`, and the variant `foreign` is for another architecture.
+        for (images, tag, expected) in [
+            ("/ /v3", None, Some("/")),
+            ("/foreign /v99 /v1 /", None, Some("/v1")),
+            ("/v99", None, Some("/v99")),
+            ("a/ b/v99 b/", Some("b"), Some("b/")),
+            ("a/ b/", None, None),
+            ("/ /", None, None),
+            ("/foreign", None, None),
+        ] {
+            let tags = |image: &&str| {
+                let tag = image.split('/').next().filter(|it| !it.is_empty());
+                Vec::from_iter(tag.map(str::to_owned))
+            };
+            let platform = |image: &&str| {
+                let variant = image.split_once('/')?.1;
+                let architecture = if variant == "foreign" {
+                    "s390x"
+                } else {
+                    native
+                };
+                let platform =
+                    json!({"os": "linux", "architecture": architecture, "variant": variant});
+                serde_json::from_value(platform).ok()
+            };
+            let selected = select(images.split(' ').collect(), tag, tags, platform);
+            assert_eq!(selected.ok(), expected, "{images}");
+        }
+    }
 }

@@ -4,7 +4,7 @@ use super::root;
 use nix::sys::signal::Signal;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -27,13 +27,28 @@ pub(super) struct Layers {
     pub(super) diff_ids: Vec<String>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, PartialEq, Deserialize)]
 pub(super) struct Platform {
     os: String,
     architecture: String,
+    variant: Option<String>,
 }
 
 impl Platform {
+    /// Returns true if this machine is known to have the instructions that the variant requires.
+    pub(super) fn has_supported_variant(&self) -> bool {
+        match self.variant.as_deref().unwrap_or_default() {
+            "" | "v1" | "v8" | "v8.0" => true,
+            #[cfg(target_arch = "x86_64")]
+            "v2" => is_x86_feature_detected!("sse4.2"),
+            #[cfg(target_arch = "x86_64")]
+            "v3" => is_x86_feature_detected!("avx2") && is_x86_feature_detected!("bmi2"),
+            #[cfg(target_arch = "x86_64")]
+            "v4" => is_x86_feature_detected!("avx512vl") && is_x86_feature_detected!("avx512bw"),
+            _ => false,
+        }
+    }
+
     /// Checks that this machine can run the image.
     pub(super) fn check(&self) -> io::Result<()> {
         let native = match std::env::consts::ARCH {
@@ -41,7 +56,7 @@ impl Platform {
             "aarch64" => "arm64",
             other => other,
         };
-        let Platform { os, architecture } = self;
+        let (os, architecture) = (&self.os, &self.architecture);
         if os == "linux" && architecture == native {
             return Ok(());
         }
@@ -65,6 +80,8 @@ pub(crate) struct Config {
     exposed_ports: Option<BTreeMap<String, IgnoredAny>>,
     stop_signal: Option<String>,
     healthcheck: Option<HealthCheck>,
+    /// The program and the arguments that run a command line.
+    pub(crate) shell: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -84,11 +101,11 @@ impl Config {
         test.unwrap_or_default()
     }
 
-    /// Returns the lowest exposed TCP port.
-    pub(crate) fn port(&self) -> Option<u16> {
+    /// Returns the exposed TCP ports.
+    pub(crate) fn ports(&self) -> BTreeSet<u16> {
         let ports = self.exposed_ports.iter().flat_map(BTreeMap::keys);
         let tcp = ports.filter_map(|port| port.trim_end_matches("/tcp").parse().ok());
-        tcp.min()
+        tcp.collect()
     }
 
     /// Returns the signal of `STOPSIGNAL`, or SIGTERM.

@@ -24,20 +24,23 @@ name: shop
 x-db: &db
   image: ./${IMAGE:-app}.tar
   restart: always
-  env_file: [db.env, {path: absent.env, required: false}]
+  env_file: [db.env, {path: absent.env, required: false}, {path: raw.env, format: raw}]
 services:
   db_1:
     <<: *db
     command: server --json '{"a":1}' --color=#fff $$HOME ${UNSET}
-    ports: ["127.0.0.1:15432:5432", "53:53/udp"]
+    ports: ["127.0.0.1:15432:5432", "53:53/udp", "9100:9100"]
     environment: {VERSION: 1.10, FROM_FILE: overridden, FROM_SHELL: }
     volumes: [one:/data, ./db.env:/etc/db.conf:ro, ./conf:/conf, backups:/backups]
     healthcheck: {test: [CMD-SHELL, "ready || exit 1"], interval: 1s}
     networks: {back: {aliases: [primary], ipv4_address: 10.0.0.2}}
     stop_signal: SIGINT
+    secrets: [key]
+    configs: [{source: motd, target: /etc/motd}]
   db_2:
     <<: *db
-    command: [server]
+    command: [server, --join=10.0.0.2:5432]
+    ports: ["5433:5433", "9101:9101"]
     hostname: second
     depends_on: [db_1]
     environment: [A=b=c, FROM_DOT_ENV]
@@ -63,6 +66,8 @@ services:
     volumes: [./conf:/state, ./key:/key:ro, ./absent.conf:/absent.conf:ro, ./p:/p, ./p/:/q]
   debug: {image: ./absent.tar, profiles: [debug]}
 volumes: {one: , backups: {driver: local}}
+secrets: {key: {file: ./key}}
+configs: {motd: {content: "in $COMPOSE_PROJECT_NAME"}}
 "#;
 
 fn services_become_roles_and_ignored_keys_are_listed() {
@@ -74,7 +79,8 @@ fn services_become_roles_and_ignored_keys_are_listed() {
     fs::set_permissions(user.path("key"), fs::Permissions::from_mode(0o400)).unwrap();
     user.write("compose.yaml", VARIED);
     user.write(".env", "FROM_DOT_ENV=dot\nFROM_SHELL=loses");
-    user.write("db.env", "FROM_FILE=file\nQUOTED='$a b'");
+    user.write("db.env", "FROM_FILE=file\nQUOTED='$a b'\nCOLON: $FROM_FILE");
+    user.write("raw.env", "RAW='ab$cd'");
     user.write("conf/file", "");
     let output = user
         .command(NEW)
@@ -84,6 +90,10 @@ fn services_become_roles_and_ignored_keys_are_listed() {
     let description = fs::read_to_string(user.path("new/target.toml")).unwrap();
     let text = format!("{}\n{description}", transcript(&output));
     insta::assert_snapshot!(text.replace(user.results().path().to_str().unwrap(), "DIR"));
+    assert_eq!(
+        fs::read(user.path("new/mounts/10-motd")).unwrap(),
+        b"in shop"
+    );
     user.expect(0, "run --target ./new --dry-run");
 }
 
@@ -104,11 +114,29 @@ fn invalid_compose_files_name_the_key() {
         service("env_file: absent.env"),
         service("volumes: ['data:relative']"),
         service("healthcheck: {test: [true]}"),
+        service("depends_on: [a]"),
+        service("env_file: [{path: a.env, format: json}]"),
+        service("secrets: [typo]"),
+        service("deploy: {replicas: 300}"),
+        service(&format!(
+            "user: '{}{}'",
+            "${A:-".repeat(400),
+            "}".repeat(400)
+        )),
+        service(&format!("x: {}{}", "[".repeat(400), "]".repeat(400))),
+        service("ports: [90, 80], command: --http=:80}, b: {image: ./b.tar"),
+        service("ports: [70, 80, 90]"),
     ];
     let errors = files.map(|file| {
         user.write("compose.yaml", &file);
-        format!("{file}\n  {}", user.expect(64, NEW).trim())
+        format!("{file:.120}\n  {}", user.expect(64, NEW).trim())
     });
+    assert!(!user.path("new").exists());
+    user.expect(64, &format!("{NEW} --serves typo:80"));
+    assert!(
+        user.expect(0, &format!("{NEW} --serves a:80"))
+            .contains("to a on port 80")
+    );
     let directory = user.results().path().to_str().unwrap();
     insta::assert_snapshot!(errors.join("\n").replace(directory, "DIR"));
 }
@@ -176,6 +204,7 @@ fn test_commands_run_in_order_under_faults() {
     user.write_plan("time = '4s'\nwarm_up = '500ms'\nconcurrency = 3", &faults);
     let printed = user.expect(0, "run plan.toml --results . --target ./new");
     assert!(printed.contains("no history was checked") && printed.contains("t/unknown_a"));
+    // The shared directory starts as a copy of the store's volume.
     let order = fs::read_dir(user.results().latest("shared"))
         .unwrap()
         .next();
@@ -187,7 +216,7 @@ fn test_commands_run_in_order_under_faults() {
         order[5..].iter().all(|it| ["driver", "setup"].contains(it)),
         "{order:?}"
     );
-    assert!(user.read("commands.log").contains(" store n"));
+    assert!(user.read("commands.log").contains("-store-1 n"));
     let verdict = user.results().verdict();
     let counts = &finding(&verdict, "test_commands")["details"]["commands"];
     let driver = &counts["t/parallel_driver_a"];

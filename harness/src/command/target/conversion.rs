@@ -1,16 +1,20 @@
 //! `ordeal target new --from`: combines the roles of a compose file with a client.
 
-use crate::compose::{self, Import};
+use crate::compose::{self, Contents, Import, Request, Serves};
 use crate::failure::Failure;
 use crate::printable;
 use crate::target::system::built_in_files;
 use std::fmt::Write as _;
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 use toml::{Table, Value};
 
 /// The keys of a built-in system that belong to its client and its protocol, not to its servers.
 const CLIENT_KEYS: [&str; 5] = ["workloads", "rate", "guarantees", "client", "options"];
+
+/// The number of characters of a line, and the number of lines of an error, that are printed.
+const LINE_MAX: usize = 1000;
+const LINES_MAX: usize = 200;
 
 /// The client of a new target.
 pub(super) struct Client {
@@ -47,25 +51,22 @@ impl Client {
     }
 }
 
-/// Converts the compose file `from`, and copies the files that it mounts into `directory`. Replaces
-/// the description among `files`, and removes those that the result does not use. Returns the
-/// report for the user, and whether the target has a client.
+/// Converts the compose file `from`. Replaces the description among `files`, and removes those that
+/// the result does not use.
 pub(super) fn convert(
-    (from, directory): (&Path, &Path),
+    (from, serves): (&Path, &[Serves]),
     name: &str,
     client: &Client,
     files: &mut Vec<(&str, String)>,
-) -> Result<(String, bool), Failure> {
-    let mut import = compose::import(from, client.port).map_err(|problem| {
-        Failure::usage(format!("cannot convert {}: {problem}", from.display()))
+) -> Result<Import, Failure> {
+    let request = Request {
+        serves,
+        client_port: client.port,
+    };
+    let mut import = compose::import(from, &request).map_err(|problem| {
+        let lines = Vec::from_iter(problem.lines().take(LINES_MAX).map(shorten)).join("\n");
+        Failure::usage(format!("cannot convert {}: {lines}", from.display()))
     })?;
-    for (name, source) in &import.files {
-        let created = fs::create_dir_all(directory.join("mounts"));
-        let copied = created.and_then(|()| fs::copy(source, directory.join(name)));
-        copied.map_err(|error| {
-            Failure::usage(format!("cannot copy {}: {error}", source.display()))
-        })?;
-    }
     if client.port.is_none() && !import.has_test_commands {
         let note = "the client reports HTTP 503 as a definite failure; remove that unless your \
                     system promises it";
@@ -84,16 +85,36 @@ pub(super) fn convert(
     );
     files.retain(|(file, _)| file.starts_with("client") && !import.has_test_commands);
     files.insert(0, ("target.toml", description));
-    Ok((report(&import), !import.has_test_commands))
+    Ok(import)
 }
 
-fn report(import: &Import) -> String {
+/// Writes the files that the roles mount into the target's `directory`.
+pub(super) fn write_mounts(import: &Import, directory: &Path) -> io::Result<()> {
+    for (name, contents) in &import.files {
+        fs::create_dir_all(directory.join("mounts"))?;
+        match contents {
+            Contents::Text(text) => fs::write(directory.join(name), text)?,
+            Contents::Copy(source) => {
+                let failed = |error| format!("cannot copy {}: {error}", source.display());
+                fs::copy(source, directory.join(name))
+                    .map_err(|it| io::Error::other(failed(it)))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Formats one line of a message, which may contain names of any length.
+fn shorten(line: &str) -> String {
+    printable::line(&printable::excerpt(line, LINE_MAX)).into_owned()
+}
+
+/// Lists the keys that the conversion ignored, and the decisions that the user should review.
+pub(super) fn report(import: &Import) -> String {
     let mut text = String::new();
     for (heading, lines) in [("Ignored keys", &import.ignored), ("Review", &import.notes)] {
         if !lines.is_empty() {
-            let lines = lines
-                .iter()
-                .map(|line| format!("  {}\n", printable::line(line)));
+            let lines = lines.iter().map(|line| format!("  {}\n", shorten(line)));
             let _ = write!(text, "{heading}:\n{}", String::from_iter(lines));
         }
     }

@@ -144,6 +144,9 @@ fn invalid_archives_are_rejected_and_leave_nothing() {
     let image = Image::new(&json!({}), &[]);
     image.lay_out(&user.path("layout"));
     errors += &(reject("text", "text.tar") + &reject("absent", "absent.tar"));
+    let members = (0..=10_000).fold(Layer::default(), |it, n| it.file(&n.to_string(), ""));
+    fs::write(user.path("members.tar"), members.finish()).unwrap();
+    errors += &reject("members", "members.tar");
     errors += &reject("tag", "layout#old");
     user.write(
         &format!("layout/blobs/sha256/{}", &image.digest()[7..]),

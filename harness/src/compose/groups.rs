@@ -1,0 +1,186 @@
+//! Decides which services replicate each other: those whose image, command, role and dependencies
+//! agree.
+
+use super::Import;
+use super::relations::reachable;
+use super::service::{Kind, Service};
+use super::settings::{JOINING, ROLES, addresses, ends_with_word, has_word, is_among, stem, words};
+use std::collections::BTreeSet;
+
+/// Words that end the name of a setting that selects a role.
+const SELECTORS: &str = "role roles mode type target kind component services";
+/// Words for the set of nodes to which a node belongs.
+const SETS: &str = "shard cluster replset set group scope";
+/// Words for settings that are expected to differ between replicas.
+const PERSONAL: &str = "zone rack region dc datacenter locality az priority weight heap memory mem \
+    opts log debug verbose ui password user";
+/// Words for settings that identify a node.
+const IDENTITIES: &str = "id name host hostname node addr address dir path file key token uuid";
+
+/// Services that replicate each other, or a single one.
+pub(super) struct Group<'a> {
+    pub(super) services: Vec<&'a Service>,
+}
+
+impl Group<'_> {
+    pub(super) fn kind(&self) -> Kind {
+        self.services[0].kind
+    }
+
+    /// Returns the number of nodes.
+    pub(super) fn size(&self) -> u32 {
+        self.services.iter().map(|it| it.count).sum()
+    }
+
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.services.iter().any(|it| it.name == name)
+    }
+
+    /// Lists the names of the services.
+    pub(super) fn members(&self) -> String {
+        Vec::from_iter(self.services.iter().map(|it| &*it.name)).join(", ")
+    }
+}
+
+/// Returns the groups of `services`, and notes why similar services are in different ones.
+pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Group<'a>> {
+    let mut groups: Vec<Group<'a>> = Vec::new();
+    for service in services {
+        let is_similar = |it: &Service| {
+            it.kind == Kind::Server && service.kind == Kind::Server && it.origin == service.origin
+        };
+        let (mut home, mut reason) = (None, None);
+        for group in groups.iter_mut().filter(|it| is_similar(it.services[0])) {
+            let differs = |other: &&Service| {
+                let (name, what) = (&other.name, difference(service, other, services)?);
+                Some(format!("{} and {name} differ in {what}", service.name))
+            };
+            reason = group.services.iter().find_map(differs);
+            if reason.is_none() {
+                home = Some(group);
+                break;
+            }
+        }
+        let advice = "so they are in different groups; if they replicate each other, set `group`";
+        import
+            .notes
+            .extend(reason.map(|it| format!("{it}, {advice}")));
+        match home {
+            Some(group) => group.services.push(service),
+            None => groups.push(Group {
+                services: vec![service],
+            }),
+        }
+    }
+    groups
+}
+
+/// Returns what gives two services of one image different roles, if anything does.
+fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
+    let is_numbered = stem(&a.name) == stem(&b.name);
+    // A replica's script may wait for a peer or join it, and run what the image runs by default.
+    let is_delayed = |one: &Service, other: &Service| {
+        let mut texts = one.arguments().cloned().chain(one.script());
+        is_numbered && !other.has_command() && texts.any(|it| has_word(&it, "sleep join"))
+    };
+    if !a.settings.runs_same_program(&b.settings) && !is_delayed(a, b) && !is_delayed(b, a) {
+        return Some("their command".to_owned());
+    }
+    let mut names = a.settings.values.keys().chain(b.settings.values.keys());
+    if let Some(name) = names.find(|name| defines_role(name, [a, b], is_numbered, all)) {
+        return Some(format!("the setting {name}"));
+    }
+    let needs = |service: &Service| {
+        let needed = all.iter().filter(|it| service.ancestors.contains(&it.name));
+        let foreign = needed.filter(|it| it.kind == Kind::Server && it.origin != service.origin);
+        BTreeSet::from_iter(foreign.map(|it| &it.origin))
+    };
+    let is_ordered = a.ancestors.contains(&b.name) || b.ancestors.contains(&a.name);
+    if needs(a) != needs(b) || is_ordered && !is_numbered && !are_peers(a, b) {
+        return Some("their dependencies".to_owned());
+    }
+    let (one, other) = (circle(a, all), circle(b, all));
+    let is_apart = one.zip(other).is_some_and(|(a, b)| a.is_disjoint(&b));
+    is_apart.then(|| "the peers that they name".to_owned())
+}
+
+/// Returns true if two services name the same cluster, or if one only joins the other.
+fn are_peers(a: &Service, b: &Service) -> bool {
+    let (one, other) = (&a.settings.values, &b.settings.values);
+    let roles = |it: &Service| Vec::from_iter(words(&it.name).filter(|it| is_among(it, ROLES)));
+    let joins = one
+        .keys()
+        .chain(other.keys())
+        .any(|it| has_word(it, JOINING));
+    name_one_set(a, b) || joins && roles(a) == roles(b)
+}
+
+/// Returns true if two services name the same shard or cluster.
+fn name_one_set(a: &Service, b: &Service) -> bool {
+    let mut own = a.settings.values.iter();
+    own.any(|(name, value)| names_set(name) && b.settings.values.get(name) == Some(value))
+}
+
+/// Returns true for a setting such as `--shard` or `CLUSTER_NAME`.
+fn names_set(name: &str) -> bool {
+    ends_with_word(name, SETS) || has_word(name, SETS) && ends_with_word(name, "name id")
+}
+
+/// Returns `service` and those with its image that it refers to, if it refers to a replica.
+fn circle(service: &Service, all: &[Service]) -> Option<BTreeSet<String>> {
+    let is_linked = |a: &Service, b: &Service| {
+        a.origin == b.origin && b.kind == Kind::Server && (a.uses(b) || b.uses(a))
+    };
+    let circle = reachable(service, all, is_linked);
+    let is_replica = |name: &String| *name != service.name && stem(name) == stem(&service.name);
+    circle.iter().any(is_replica).then_some(circle)
+}
+
+/// Returns true if the setting `name` gives the two services different roles. `is_numbered` says
+/// that their names differ only in a counter.
+fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Service]) -> bool {
+    let values = pair.map(|it| it.settings.values.get(name));
+    let is_host = |host: &str| all.iter().any(|it| it.has_host(host));
+    // A line of a configuration file may be an element of a list of peers.
+    let is_peer = || is_host(name) && !is_among(name, ROLES);
+    if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PERSONAL) || is_peer() {
+        return false;
+    }
+    let texts = values.map(|it| it.map_or("", String::as_str));
+    if ends_with_word(name, SELECTORS) {
+        let is_joining = texts.iter().any(|it| has_word(it, JOINING));
+        return !is_joining && !words(texts[0]).eq(words(texts[1]));
+    }
+    let names_other = |index: usize| {
+        addresses(texts[index]).any(|it| is_host(it.host) && !pair[index].has_host(it.host))
+    };
+    let (has_both, has_peer) = (!values.contains(&None), names_other(0) || names_other(1));
+    let is_repeated = values.map(|value| {
+        let similar = all.iter().filter(|it| it.origin == pair[0].origin);
+        let holders = similar.filter(|it| it.settings.values.get(name) == value);
+        holders.map(|it| it.count).sum::<u32>() > 1
+    });
+    if names_set(name) && has_both && !has_peer && is_repeated.contains(&true) {
+        return true;
+    }
+    let is_identity = has_word(name, IDENTITIES);
+    let [one, other] = texts.map(|text| {
+        let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c));
+        let kept = parts.filter(|it| !is_host(it) || !is_identity && is_among(it, ROLES));
+        BTreeSet::from_iter(kept.flat_map(words))
+    });
+    if has_both && one == other {
+        return false;
+    }
+    let is_switch = |it: &&str| is_among(&it.to_lowercase(), " true false yes no on off 0 1");
+    let has_role = texts.iter().all(is_switch) && ends_with_word(name, ROLES)
+        || has_peer && !has_both && has_word(name, ROLES)
+        || !is_identity && (one.symmetric_difference(&other)).any(|it| is_among(it, ROLES));
+    let names_itself =
+        |index: usize| addresses(texts[index]).any(|it| it.port.is_some() && is_host(it.host));
+    let is_unique = has_both && is_identity && !is_repeated.contains(&true)
+        || !has_both && (names_itself(0) || names_itself(1));
+    let is_extra = || !has_both && name_one_set(pair[0], pair[1]);
+    let forms_classes = || !is_repeated.contains(&false) && !is_extra();
+    has_role || !has_peer && !is_unique && (!is_numbered || forms_classes())
+}

@@ -1,0 +1,192 @@
+//! Finds out how services refer to each other, and which of them are jobs or clients.
+
+use super::Import;
+use super::service::{Condition, Kind, Service};
+use super::settings::{ROLES, Settings, addresses, commands, has_word, is_among, stem};
+use super::volumes::Attachment;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Words for a task that ends.
+const JOBS: &str = "init initializer initialize initiate setup bootstrap migrate migration \
+    migrations seeder create creator configure configurator provision prepare format job checker";
+/// Words for a program that keeps running, besides those for roles.
+const DAEMONS: &str = "serve start daemon agent node manager scheduler consumer";
+/// Words for a program that uses the system.
+const CLIENTS: &str = "client cli workload test tests tester driver bench benchmark tools";
+/// Words for a program that shows the state of the system.
+const VIEWERS: &str = "ui webui gui console dashboard exporter monitor monitoring metrics admin";
+
+/// Sets the `mentions`, `ancestors` and `origin` of each service.
+///
+/// # Errors
+/// If the dependencies are circular.
+pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
+    for index in 0..services.len() {
+        if let Some(command) = wrapped_command(&services[index], services) {
+            services[index].settings.programs.clear();
+            services[index].settings.add_script(&command);
+        }
+        let service = &services[index];
+        let values = service.settings.values.values();
+        let hosts = BTreeSet::from_iter(values.flat_map(|it| addresses(it)).map(|it| it.host));
+        let named =
+            others(service, services).filter(|other| hosts.iter().any(|host| other.has_host(host)));
+        let mentions = named.map(|it| it.name.clone()).collect();
+        let ancestors = reachable(service, services, Service::depends_on);
+        if ancestors.contains(&service.name) {
+            let name = &service.name;
+            return Err(format!(
+                "services.{name}.depends_on: {name} depends on itself; remove an entry"
+            ));
+        }
+        let is_alike = |it: &&Service| it.build.is_some() && it.build == service.build;
+        let origin = services.iter().find(is_alike).unwrap_or(service);
+        let origin = origin.image.clone();
+        let service = &mut services[index];
+        (service.mentions, service.ancestors, service.origin) = (mentions, ancestors, origin);
+    }
+    Ok(())
+}
+
+/// Returns the command in the script of `service` that starts the program which another service of
+/// its image runs directly. Such a script usually also forms the cluster.
+fn wrapped_command(service: &Service, all: &[Service]) -> Option<String> {
+    let is_direct = |it: &&Service| it.image == service.image && it.has_command();
+    let is_run_directly = |command: &String| {
+        let own = Settings::new([command].into_iter(), &BTreeMap::new());
+        let is_same = |it: &Service| it.settings.programs == own.programs;
+        !own.main_program().is_empty() && others(service, all).filter(is_direct).any(is_same)
+    };
+    let commands = commands(&service.script()?);
+    commands.into_iter().find(is_run_directly)
+}
+
+/// Returns the names of the services that one or more edges lead to from `start`.
+pub(super) fn reachable(
+    start: &Service,
+    services: &[Service],
+    has_edge: impl Fn(&Service, &Service) -> bool,
+) -> BTreeSet<String> {
+    let (mut reached, mut pending) = (BTreeSet::new(), vec![start]);
+    while let Some(from) = pending.pop() {
+        let next = services.iter().filter(|to| has_edge(from, to));
+        pending.extend(next.filter(|to| reached.insert(to.name.clone())));
+    }
+    reached
+}
+
+/// Sets the `kind` of each service. Those that the user has `chosen` for clients are servers.
+pub(super) fn classify(services: &mut [Service], chosen: &[&str], import: &mut Import) {
+    for index in 0..services.len() {
+        let name = &services[index].name;
+        let (kind, doubt) = if chosen.contains(&&**name) {
+            (Kind::Server, None)
+        } else {
+            kind(&services[index], services)
+        };
+        import.notes.extend(doubt.map(|it| format!("{name} {it}")));
+        services[index].kind = kind;
+    }
+}
+
+fn others<'a>(service: &'a Service, all: &'a [Service]) -> impl Iterator<Item = &'a Service> {
+    all.iter().filter(|it| it.name != service.name)
+}
+
+fn is_replicated(service: &Service, all: &[Service]) -> bool {
+    let is_replica = |it: &Service| service.is_like(it) && stem(&it.name) == stem(&service.name);
+    service.count > 1 || others(service, all).any(is_replica)
+}
+
+/// Returns true if a service other than a job depends on `service`, or names it.
+fn is_needed(service: &Service, all: &[Service]) -> bool {
+    others(service, all).any(|it| it.uses(service) && !has_word(&it.name, JOBS))
+}
+
+fn is_viewer(service: &Service) -> bool {
+    let image = service.image.rsplit('/').next().unwrap_or_default();
+    let image = image.split([':', '@']).next().unwrap_or_default();
+    has_word(&service.name, VIEWERS) || has_word(image, VIEWERS)
+}
+
+/// Returns true if the command of `service` ends with one that only keeps its container running.
+fn is_idle(service: &Service) -> bool {
+    let last = service.settings.last_command.first();
+    last.is_some_and(|it| has_word(it, "sleep tail"))
+}
+
+/// Returns the kind of a service that keeps running.
+fn lasting_kind(service: &Service, all: &[Service]) -> Kind {
+    let has_tests =
+        service.has_test_commands && others(service, all).any(|it| !it.has_test_commands);
+    let is_unused = !others(service, all).any(|it| it.uses(service));
+    let is_tool = has_word(&service.name, CLIENTS) || is_idle(service) && is_unused;
+    let is_optional = !is_replicated(service, all) && !is_needed(service, all);
+    if is_optional && is_viewer(service)
+        || service.ports.is_empty() && (has_tests || is_optional && is_tool)
+    {
+        Kind::Client
+    } else {
+        Kind::Server
+    }
+}
+
+/// Returns the kind of `service`, and what the user should review about it.
+fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
+    const IS_JOB: &str = "looks like a job that ends; if not, remove `one_shot`";
+    const MAY_BE_JOB: &str = "may be a job; if it ends, set `one_shot = true`";
+    const IS_AWAITED: &str = "may be a job, but others wait for its health check; if it ends, \
+                              make its command sleep afterward";
+    let (others, lasting) = (|| others(service, all), lasting_kind(service, all));
+    let is_awaited = |how| others().any(|it| it.dependencies.get(&service.name) == Some(&how));
+    let must_last = matches!(
+        service.restart.as_deref(),
+        Some("always" | "unless-stopped")
+    ) || others().any(|it| it.mentions.contains(&service.name))
+        || is_idle(service)
+        || service.has_test_commands
+        || !service.ports.is_empty();
+    let is_named = has_word(&service.name, JOBS) && others().any(|it| !has_word(&it.name, JOBS));
+    let has_twin = others().any(|it| service.is_like(it) && !has_word(&it.name, JOBS));
+    let is_leaf = !is_needed(service, all) && others().any(|it| service.uses(it));
+    let is_possible = is_named || is_leaf && !has_twin && !is_replicated(service, all);
+    let is_likely = if is_named {
+        !has_twin || !service.has_command()
+    } else {
+        seems_to_end(service, all)
+    };
+    if is_awaited(Condition::Completed) {
+        (Kind::Job, None)
+    } else if must_last || !is_possible {
+        (lasting, None)
+    } else if is_awaited(Condition::Healthy) {
+        (lasting, Some(IS_AWAITED))
+    } else if is_likely {
+        (Kind::Job, Some(IS_JOB))
+    } else {
+        (lasting, Some(MAY_BE_JOB))
+    }
+}
+
+/// Returns true unless something suggests that `service` keeps running, although it is not
+/// restarted, has no port, and is not needed by any other.
+fn seems_to_end(service: &Service, all: &[Service]) -> bool {
+    let program = service.settings.main_program().join(" ");
+    let title = format!("{} {program}", service.name);
+    let is_loop = |it: &Vec<String>| it.len() <= 2 && it.first().is_some_and(|it| it == "while");
+    let mut unnamed = others(service, all).filter(|it| !has_word(&it.name, JOBS));
+    let is_marked = service.restart.is_some() && unnamed.all(|it| it.restart != service.restart);
+    let mut last = service.settings.last_command.iter();
+    if is_marked || last.any(|it| is_among(it, JOBS)) {
+        return true;
+    }
+    let is_daemon = has_word(&title, ROLES)
+        || has_word(&title, DAEMONS)
+        || is_viewer(service)
+        || service.settings.programs.iter().any(is_loop)
+        || !service.health_command().is_empty()
+        || service.attachments.iter().any(Attachment::is_storage);
+    let exposes_nothing = service.image_ports.as_ref().is_some_and(BTreeSet::is_empty);
+    let follows_another = !service.dependencies.is_empty();
+    !is_daemon && follows_another && (!program.is_empty() || exposes_nothing)
+}
