@@ -1,7 +1,9 @@
 """A client of one node of a MariaDB Galera cluster: client.py IP PORT.
 
 Each operation is one transaction at REPEATABLE READ. Nothing takes effect before COMMIT. An error
-of COMMIT is definite only if it is a deadlock, which is how Galera reports a failed certification.
+of COMMIT is definite only if it is a deadlock, which is how Galera reports a failed certification,
+and if the cluster's membership has not changed. A node that loses its connection also reports a
+deadlock for an aborted transaction that it has already sent, and that the others may commit.
 
 The statements vary with the request: a write is an upsert, or an update and then an insert if there
 is no row; a row is found by its primary or by a secondary key; some transactions pause.
@@ -20,7 +22,7 @@ from typing import Any
 import pymysql
 from pymysql.constants import CLIENT, ER
 
-from ordeal_client import Client, Declined, Failed, Request, serve
+from ordeal_client import Client, Declined, Failed, Indeterminate, Request, serve
 
 IP, PORT = sys.argv[1:3]
 # The longest time, in seconds, that a transaction pauses between its statements in total.
@@ -52,12 +54,28 @@ class Galera(Client):
             connect_timeout=request.remaining(),
             read_timeout=request.remaining(),
         )
+        self.request = request
+        self.view = self.current_view()
 
     def close(self) -> None:
         self.connection.close()
 
-    def is_definite(self, error: Exception) -> bool:
-        return isinstance(error, pymysql.MySQLError) and error.args[:1] == (ER.LOCK_DEADLOCK,)
+    def current_view(self) -> Any:
+        """Returns the number of the membership that the node has last applied."""
+        return self.execute("SHOW GLOBAL STATUS LIKE 'wsrep_cluster_conf_id'")
+
+    def commit(self) -> None:
+        try:
+            self.execute("COMMIT")
+        except pymysql.MySQLError as error:
+            if error.args[:1] != (ER.LOCK_DEADLOCK,):
+                raise
+            # This makes SHOW wait for all that the cluster has sent, or fail in a minority. The
+            # connection is not used again after a failure.
+            self.execute("SET SESSION wsrep_sync_wait = 15")
+            if self.current_view() != self.view:
+                raise Indeterminate(f"{error}, and the membership has changed") from error
+            raise Failed(str(error)) from error
 
     def execute(self, statement: str, *values: object) -> Any:
         """Returns the rows of a query, or the number of rows that another statement matched."""
@@ -74,7 +92,7 @@ class Galera(Client):
         with request.no_effect():
             self.execute("BEGIN")
             yield
-        self.execute("COMMIT")
+        self.commit()
 
     def row(self, key: int) -> str:
         """Returns a condition that finds the row of `key`, by either of its indexes."""

@@ -96,9 +96,14 @@ class Database(Client):
             raise
 
     @contextmanager
-    def transaction(self, request: Request) -> Iterator[Any]:
+    def transaction(self, request: Request, is_current: bool = False) -> Iterator[Any]:
         with self.operation(request), self.server.start_session() as session:
             with request.no_effect():
+                if is_current:
+                    # A snapshot may be stale, but it includes all that precedes the session's last
+                    # write. This one reaches every shard, and changes no balance.
+                    accounts = {"_id": {"$in": ACCOUNTS}}
+                    self.objects.update_many(accounts, {"$inc": {"version": 1}}, session=session)
                 session.start_transaction(TRANSACTIONS, WRITES)
                 yield session
             session.commit_transaction()
@@ -165,8 +170,10 @@ class Database(Client):
                 self.update({"_id": request.key}, "$inc", request.value, upsert=True)
 
     def read_set(self, request: Request) -> list[int]:
-        with request.no_effect(), self.operation(request):
-            found = self.objects.find({"element": {"$exists": True}}, batch_size=1_000_000)
+        # A read is linearizable only if its filter identifies one document.
+        with request.no_effect(), self.transaction(request, is_current=True) as session:
+            query = {"element": {"$exists": True}}
+            found = self.objects.find(query, batch_size=1_000_000, session=session)
             return [document["element"] for document in found]
 
     def txn(self, request: Request) -> Any:
