@@ -41,7 +41,7 @@ mod workload;
 pub(crate) use capabilities::Capabilities;
 pub(crate) use closing::ClosingSteps;
 pub(crate) use disk::DiskSetting;
-pub(crate) use draft::{Draft, read};
+pub(crate) use draft::{Draft, is_blank, read};
 pub(crate) use error::PlanError;
 pub(crate) use guarantees::components;
 pub(crate) use layer::over;

@@ -130,6 +130,10 @@ impl Campaign {
             return Err(unread(io::ErrorKind::FileTooLarge.into()));
         }
         let text = fs::read_to_string(path).map_err(unread)?;
+        if plan::is_blank(&text) {
+            let message = "the campaign is empty; add a key such as `seeds`";
+            return Err(Failure::in_file(path, message));
+        }
         let malformed = |error| Failure::usage(format!("invalid campaign file {shown}: {error}"));
         let mut campaign: Campaign = toml::from_str(&text).map_err(malformed)?;
         let directory = path.parent().unwrap_or(Path::new(""));

@@ -10,6 +10,7 @@ use crate::custom::Definition;
 use crate::guarantees::Guarantees;
 use crate::level::{LevelParser, RequestedLevels};
 use crate::maelstrom;
+use crate::printable;
 use crate::span::Span;
 use crate::target::system::Description;
 use clap::Args;
@@ -275,12 +276,31 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
             directory.display()
         )));
     }
-    let mut draft = parse(&read_text(path)?, path)?;
+    let text = read_text(path)?;
+    if is_blank(&text) {
+        let hint = if path.is_file() {
+            "add a key, or omit the file for a default run"
+        } else {
+            "save it to a file, because a pipe can be read only once"
+        };
+        let path = printable::path(path);
+        return Err(PlanError::Invalid(format!(
+            "the plan {path} is empty; {hint}"
+        )));
+    }
+    let mut draft = parse(&text, path)?;
     if let Some(system) = &mut draft.system {
         let resolved = system.resolve_programs(directory);
         resolved.map_err(|error| PlanError::Invalid(error.to_string()))?;
     }
     Ok(draft)
+}
+
+/// Returns true if the TOML document `text` has only comments and white space. Such a file is
+/// usually the output of a command that failed.
+pub(crate) fn is_blank(text: &str) -> bool {
+    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    lines.all(|line| line.is_empty() || line.starts_with('#'))
 }
 
 /// Reads a file of less than [`PLAN_BYTES_MAX`] bytes.

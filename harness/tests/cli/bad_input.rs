@@ -106,6 +106,14 @@ fn malformed_plan_is_rejected_with_its_location() {
     let plan = directory.path().join("plan.toml");
     let path = plan.display().to_string();
     assert_rejected(&[&path], &[&path, "No such file"]);
+    for blank in ["", "\u{feff} \r\n\t# seed = 1\n"] {
+        fs::write(&plan, blank).unwrap();
+        assert_rejected(&[&path, "--dry-run"], &[&path, "is empty"]);
+        assert_rejected(&[&path, "--runs", "2"], &[&path, "is empty"]);
+        let campaign = ordeal(&["campaign", &path]).output().unwrap();
+        assert_eq!(campaign.status.code(), Some(64));
+    }
+    assert_rejected(&["/dev/stdin"], &["/dev/stdin", "is empty"]);
     fs::write(&plan, "seed = 1\nnodez = 5\n").unwrap();
     assert_rejected(&[&path], &[&path, "nodez", "line 2"]);
     fs::write(&plan, "seed = one\n").unwrap();

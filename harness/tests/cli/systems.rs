@@ -444,6 +444,10 @@ fn example_on_hashicorp_raft_passes_a_default_run() {
     assert!(build.current_dir(source).status().unwrap().success());
     let target = results.path().join("target.toml");
     fs::copy(format!("{source}/target.toml"), &target).unwrap();
-    let output = results.run(&[&results.plan(""), "--target", target.to_str().unwrap()]);
+    let output = results.run(&[
+        &results.plan("seed = 1"),
+        "--target",
+        target.to_str().unwrap(),
+    ]);
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
 }
