@@ -17,6 +17,7 @@ mod engine;
 mod layer;
 mod outside;
 mod root;
+mod voidstar;
 
 pub(crate) use cache::{Cache, Image};
 pub(crate) use config::Config;
@@ -26,6 +27,7 @@ pub(crate) use container::{
 pub(crate) use digest::is_digest;
 pub(crate) use engine::LOCAL;
 pub(crate) use outside::{Watched, WatchedDisks};
+pub(crate) use voidstar::{VOIDSTAR, link_voidstar};
 
 use archive::Archive;
 use std::io;

@@ -34,6 +34,7 @@ mod latencies;
 mod level;
 mod maelstrom;
 mod names;
+mod node_names;
 mod plan;
 mod printable;
 mod render;

@@ -91,10 +91,13 @@ async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> 
             return runner.run_test_commands().await;
         }
         runner.crash_first_start().await?;
-        if let Err(error) = runner.first_write().await {
+        let started = async {
+            runner.first_write().await?;
+            runner.await_members().await
+        };
+        if let Err(error) = started.await {
             return runner.explain_failed_start(error).await;
         }
-        runner.await_members().await?;
         runner.warm_up().await?;
         runner.main_phase().await?;
         runner.recover().await?;

@@ -6,6 +6,7 @@
 use crate::facts::EpisodeRef;
 use crate::facts::{Convergence, LostFiles};
 use crate::guarantees::Guarantees;
+use crate::node_names::NodeNames;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::internal::FaultKind;
@@ -180,6 +181,19 @@ pub(crate) struct Timing {
 }
 
 impl Verdict {
+    /// Returns the verdict as it is shown, in which the nodes have their `names`.
+    pub(crate) fn with_names(&self, names: &mut NodeNames) -> Self {
+        Verdict {
+            progress: names.apply(&self.progress),
+            consistency: names.apply(&self.consistency),
+            durability: names.apply(&self.durability),
+            coverage: names.apply(&self.coverage),
+            assertions: names.apply(&self.assertions),
+            interrupted: self.interrupted.as_ref().map(|it| names.rename(it)),
+            ..self.clone()
+        }
+    }
+
     /// Returns true if the history names the node that answered each operation. In older runs, that
     /// holds only for the bundled node.
     pub(crate) fn knows_responders(&self) -> bool {

@@ -26,6 +26,7 @@ mod page_store;
 mod reach;
 mod rename;
 mod seccomp;
+pub(crate) mod sink;
 mod survival;
 mod sync_calls;
 mod volume;

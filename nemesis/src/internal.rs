@@ -6,7 +6,10 @@ pub use crate::{
     aim::{Aim, Region},
     backend::declared::{CustomStep, DeclaredFaults},
     crash_point::{CrashPoint, DiskOperation, PointTrigger},
-    disk::crash_points::CrashPoints,
+    disk::{
+        crash_points::CrashPoints,
+        sink::{Sink, Writer},
+    },
     doctor::{choose_network, seccomp::choose_disks},
     episode::{
         Budget, Cluster, Demand, Episode, EpisodeRecord, FaultStatus, Halt, Limits, Now, Outage,

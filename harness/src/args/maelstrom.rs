@@ -1,11 +1,13 @@
 //! The flags of `ordeal maelstrom`. Those of `test` have the names and defaults of Maelstrom's.
 
 mod draft;
+mod jepsen;
 
 use super::RESULTS;
 use crate::level::{LevelParser, RequestedLevels};
 use crate::maelstrom::Settings;
 use clap::{Args, Subcommand, value_parser};
+use jepsen::JepsenArgs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -59,9 +61,6 @@ pub(crate) struct MaelstromArgs {
     /// The flags that the plan's `[maelstrom]` table records.
     #[command(flatten)]
     pub(crate) settings: Settings,
-    /// Has no effect: each node's stderr is always in the run directory, as nodes/NODE/log.txt
-    #[arg(long)]
-    pub(crate) log_stderr: bool,
     /// Time that nodes get to converge before the final reads of sets, counters and logs
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = seconds)]
     pub(crate) settle_time: Duration,
@@ -74,6 +73,8 @@ pub(crate) struct MaelstromArgs {
     /// Print the plan for `ordeal run` and exit without starting anything
     #[arg(long)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) jepsen: JepsenArgs,
 }
 
 fn seconds(text: &str) -> Result<Duration, &'static str> {

@@ -74,7 +74,8 @@ impl CaseOutcome {
         verdict: &Verdict,
     ) -> Result<Self, HistoryError> {
         let signature = Signature::of(verdict, &opened.evidence)?;
-        let summary = decisive_finding(verdict).map_or("", |worst| worst.summary);
+        let shown = verdict.with_names(&mut opened.evidence.plan.node_names());
+        let summary = decisive_finding(&shown).map_or("", |worst| worst.summary);
         Ok(CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),

@@ -1,12 +1,11 @@
 //! The checks on evidence from inside the nodes: log patterns, SDK assertions and state digests.
 
-use super::progress::excuses;
+use super::excuse::Symptom;
 use super::survey::Survey;
 use crate::facts::{AssertionSummary, ReachedEvents};
-use crate::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
+use crate::facts::{AssertionType, CommandOutcome, NodeEventKind};
 use crate::verdict::EVENTS;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::internal::{FaultKind, FaultReport};
 use std::collections::BTreeSet;
 
 /// The maximum number of anomalies in the finding.
@@ -25,7 +24,8 @@ pub(super) fn check(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
         let Some((kind, key)) = classify(&event.kind) else {
             continue;
         };
-        if event.kind.is_excusable() && is_excused(event, &evidence.record.faults) {
+        let (error, faults) = (Symptom::Error(event.node), &evidence.record.faults);
+        if event.kind.is_excusable() && error.is_excused(faults, event.time) {
             excused += 1;
         } else if seen.insert((kind, key, event.node)) {
             violations.push((kind, key, event));
@@ -81,20 +81,6 @@ fn classify(event: &NodeEventKind) -> Option<(&'static str, Option<&str>)> {
         }
         _ => return None,
     })
-}
-
-/// Returns true if the node had just hit a fault at which it may give up.
-fn is_excused(event: &NodeEvent, faults: &[FaultReport]) -> bool {
-    faults.iter().any(|fault| {
-        let is_hit = fault.met_by.iter().any(|(node, _)| *node == event.node);
-        is_hit && may_excuse(fault.planned.fault.class()) && excuses(fault, event.time)
-    })
-}
-
-/// Returns true if a fault of this class can explain an error in a node's log.
-pub(crate) fn may_excuse(class: FaultKind) -> bool {
-    use FaultKind::{Custom, Damage, Disk, Memory};
-    matches!(class, Disk | Damage | Memory | Custom)
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.

@@ -1,6 +1,7 @@
 //! The progress checks: every node must recover within the bound after the last heal, and no node
 //! may exit unexpectedly.
 
+use super::excuse::Symptom;
 use super::page_cache;
 use super::survey::Survey;
 use crate::clock::nanos;
@@ -8,7 +9,6 @@ use crate::evidence::{Evidence, NodeDeath, RunRecord};
 use crate::facts::{Crashes, NodeCrash, Overload, StalledGroups};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::FaultReport;
 use ordeal_nemesis::internal::Halt;
 use std::time::Duration;
 
@@ -65,30 +65,11 @@ pub(super) fn groups(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
     (!groups.is_empty()).then_some(finding)
 }
 
-/// The time after a disk, damage or memory fault is healed during which a node may still exit
-/// because of it.
-pub(crate) const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
-
-/// Returns true if `time` is close enough to the fault for a node to give up because of it.
-pub(super) fn excuses(record: &FaultReport, time: Time) -> bool {
-    record.window_ns.is_some_and(|(from, to)| {
-        // A fault that could not be healed stays active.
-        from <= time.0 && (!record.healed || time.0 <= to.saturating_add(nanos(EXCUSED_WITHIN)))
-    })
-}
-
-/// Returns the node exits that no fault explains. A node may legitimately exit because its disk
-/// fails or it runs out of memory, but only if it was affected by that fault; see
-/// `FaultReport::explains`.
+/// Returns the node exits that no fault excuses.
 pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
-    let is_excused = |NodeDeath { time, death }: &&NodeDeath| {
-        let mut faults = evidence.record.faults.iter();
-        faults.any(|record| excuses(record, *time) && record.explains(death))
-    };
-    let deaths = evidence.record.deaths.iter();
-    deaths
-        .filter(|node_death| !is_excused(node_death))
-        .collect()
+    let RunRecord { deaths, faults, .. } = &evidence.record;
+    let is_excused = |it: &NodeDeath| Symptom::Exit(&it.death).is_excused(faults, it.time);
+    deaths.iter().filter(|it| !is_excused(it)).collect()
 }
 
 /// Returns an invalid finding if any node exited unexpectedly, even if the cluster stayed

@@ -98,7 +98,9 @@ impl<'a> RecoveryObserver<'a> {
 
     pub(super) fn record(&mut self, operation: &Operation) {
         self.recovery.record(operation);
-        self.diagnosis.record(operation);
+        let node = operation.invocation.node.as_deref();
+        let has_served = node.is_some_and(|node| self.recovery.has_served(node));
+        self.diagnosis.record(operation, has_served);
     }
 
     pub(super) fn finish(self) -> Recovery {

@@ -1,7 +1,9 @@
 //! The checks of a run that has no history, because the target's own test commands drive it.
 
 use super::survey::Survey;
-use crate::facts::{CommandCounts, CommandCoverage, CommandOutcome, NodeEventKind, WithoutHistory};
+use crate::facts::{
+    CommandCounts, CommandCoverage, CommandOutcome, NodeEvent, NodeEventKind, WithoutHistory,
+};
 use crate::verdict::{NO_HISTORY, RECOVERY, TEST_COMMANDS};
 use ordeal_checker::finding::{Finding, Validity};
 use std::collections::BTreeMap;
@@ -66,7 +68,10 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
     } else {
         Validity::Unknown
     };
+    let is_evaluated =
+        |it: &&NodeEvent| matches!(&it.kind, NodeEventKind::Assertion(one) if one.hit);
     let facts = CommandCoverage {
+        assertions: evidence.events.iter().filter(is_evaluated).count(),
         commands,
         has_driven,
         unfinished,

@@ -1,8 +1,10 @@
 //! `ordeal maelstrom`: runs the plan that Maelstrom's flags describe, or one of its nodes.
 
-use super::run;
+use super::{campaign, run};
 use crate::args::{Cli, Command, MaelstromCommand};
+use crate::campaign::Shard;
 use crate::console::print_error_line;
+use crate::failure::Failure;
 use crate::maelstrom::run_node;
 use crate::target::Targets;
 use clap::Parser;
@@ -28,5 +30,15 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
              flag but an argument of the node"
         ));
     }
-    run::run(&run_args, targets, None).code().into()
+    for note in args.jepsen.notes(args.node_count.is_some()) {
+        print_error_line(format_args!("ordeal: note: {note}"));
+    }
+    if args.jepsen.test_count == 1 || args.dry_run {
+        return run::run(&run_args, targets, None).code().into();
+    }
+    run_args.runs = Some(args.jepsen.test_count);
+    let options = &mut run_args.campaign;
+    (options.shard, options.jobs, options.stop_at_first) = (Some(Shard::ALL), Some(1), true);
+    let exit = campaign::many(&run_args, targets);
+    exit.unwrap_or_else(Failure::report).code().into()
 }

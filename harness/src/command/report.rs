@@ -28,7 +28,7 @@ pub(super) fn regenerate(path: &Path) -> Result<String, Failure> {
     let (opened, verdict) = open_with_verdict(path)?;
     let (dir, evidence) = (&opened.directory, &opened.evidence);
     let text = with_report(dir, evidence, &verdict, |report| {
-        store(dir, report).map(|()| report::text(report))
+        store(dir, &verdict, report).map(|()| report::text(report))
     });
     text?.map_err(Failure::harness)
 }

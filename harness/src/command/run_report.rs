@@ -9,6 +9,7 @@ use crate::printable;
 use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
 use crate::store::{HistoryError, RunDirectory, StoreError};
 use crate::verdict::{Exit, Verdict};
+use ordeal_checker::history::Event;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Topology;
 use ordeal_nemesis::process::UnexpectedExit;
@@ -38,7 +39,7 @@ pub(crate) fn publish(
         let alone = alone.map_or(Ok(()), |plan| {
             dir.write("episode.toml", plan.to_toml().as_bytes())
         });
-        let stored = store(dir, view).and(alone);
+        let stored = store(dir, verdict, view).and(alone);
         if stored.is_ok() && verdict.exit() == Exit::Valid && !keep_data {
             dir.remove_node_data()?;
         }
@@ -63,13 +64,16 @@ pub(super) fn with_report<T>(
     verdict: &Verdict,
     render: impl FnOnce(&Report<'_>) -> T,
 ) -> Result<T, HistoryError> {
-    let record = &evidence.record;
+    let (record, mut names) = (&evidence.record, evidence.plan.node_names());
+    let verdict = &verdict.with_names(&mut names);
+    let (observations, steps) = (names.apply(&evidence.cluster), names.apply(&evidence.steps));
+    let clocks = names.apply(&evidence.clocks);
     let faults = record.faults.iter();
-    let faults = faults.map(|fault| FaultView::of(fault, record.phases.main));
+    let faults = faults.map(|fault| FaultView::of(fault, record.phases.main).with_names(&names));
     let faults: Vec<FaultView> = faults.collect();
     let topology = evidence.plan.topology();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
-        .map(|node| node_view(node, &topology, dir, record))
+        .map(|node| node_view((node, names.of(node)), &topology, dir, record))
         .collect();
     let path = display_path(dir.path());
     let program = shell_quote(match record.rerun.program.as_str() {
@@ -83,28 +87,37 @@ pub(super) fn with_report<T>(
         .map(|flag| format!(" {}", shell_quote(flag)))
         .collect();
     let until = report::last_instant(&faults, &evidence.cluster);
-    let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
+    let rename = |mut event: Event| {
+        event.node = event.node.map(|name| names.rename(&name));
+        event
+    };
+    let history = || Ok(evidence.history.events()?.map(|event| event.map(rename)));
+    let clients = HistoryView::of::<HistoryError, _>(verdict, until, history)?;
     Ok(render(&Report::new(RunView {
         verdict,
         has_built_in_operations: evidence.plan.capabilities().has_built_in_operations,
         clients: &clients,
         faults: &faults,
-        observations: &evidence.cluster,
-        clocks: &evidence.clocks,
+        observations: &observations,
+        clocks: &clocks,
         nodes: &nodes,
         plan: &evidence.plan.to_toml(),
         facts: &record.facts,
         directory: &path,
         program: &program,
         reproduce: &format!("{program} run {plan}{flags}"),
-        steps: &evidence.steps,
+        steps: &steps,
     })))
 }
 
 /// Writes the verdict and the reports, and returns the first error. Every file is attempted,
 /// because a small one may still fit on a full disk.
-pub(super) fn store(dir: &RunDirectory, view: &Report<'_>) -> Result<(), StoreError> {
-    let json = serde_json::to_vec_pretty(view.run.verdict).expect("a verdict is serializable");
+pub(super) fn store(
+    dir: &RunDirectory,
+    verdict: &Verdict,
+    view: &Report<'_>,
+) -> Result<(), StoreError> {
+    let json = serde_json::to_vec_pretty(verdict).expect("a verdict is serializable");
     let files = [
         dir.write("verdict.json", &json),
         dir.write("junit.xml", report::junit(view).as_bytes()),
@@ -158,7 +171,12 @@ fn display_path(path: &Path) -> String {
     below.as_deref().unwrap_or(path).display().to_string()
 }
 
-fn node_view(node: Node, topology: &Topology, dir: &RunDirectory, record: &RunRecord) -> NodeView {
+fn node_view(
+    (node, name): (Node, String),
+    topology: &Topology,
+    dir: &RunDirectory,
+    record: &RunRecord,
+) -> NodeView {
     let deaths = record.deaths.iter();
     NodeView {
         restarts: restarts(node, record),
@@ -167,7 +185,7 @@ fn node_view(node: Node, topology: &Topology, dir: &RunDirectory, record: &RunRe
             .map(|ended| (ended.time, describe_exit(&ended.death)))
             .collect(),
         log_tail: dir.node_log_tail(node, LOG_LINES),
-        name: node.to_string(),
+        name,
         role: (topology.roles.len() > 1).then(|| topology.role_of(node).name.clone()),
     }
 }

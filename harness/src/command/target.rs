@@ -273,6 +273,7 @@ mod tests {
     fn errors_select_the_relevant_logs() {
         let died = RunError::DiedAtStart {
             node: Node(2),
+            name: String::new(),
             status: String::new(),
             log: String::new(),
         };

@@ -41,6 +41,8 @@ pub(crate) struct CommandCoverage {
     pub(crate) has_driven: bool,
     /// The first command that ran without faults and did not end by itself.
     pub(crate) unfinished: Option<String>,
+    /// The number of SDK assertions that were evaluated, each counted once per process and result.
+    pub(crate) assertions: usize,
 }
 
 /// The number of times that a test command ended in each way.

@@ -28,17 +28,17 @@ pub(super) enum Party {
 }
 
 impl Network {
-    fn id_offset(&self) -> u16 {
-        self.settings.ids_from_zero.into()
-    }
-
     /// Returns the id of `node` in messages.
     pub(super) fn id(&self, node: Node) -> String {
-        format!("n{}", node.0 - self.id_offset())
+        self.settings.id(node)
     }
 
     /// Returns the party that has the given `id`, if there is one.
     pub(super) fn party(&self, id: &str) -> Option<Party> {
+        let ids = &self.settings.node_ids;
+        if let Some((number, _)) = (1..).zip(ids).find(|(_, it)| *it == id) {
+            return Some(Party::Node(Node(number)));
+        }
         if id.starts_with('c') {
             return Some(Party::Client);
         }
@@ -46,7 +46,7 @@ impl Network {
             return Some(Party::Service);
         }
         let number: u16 = id.strip_prefix('n')?.parse().ok()?;
-        let node = Node(number.checked_add(self.id_offset())?);
+        let node = Node(number.checked_add(self.settings.ids_from_zero.into())?);
         ((1..=self.nodes).contains(&node.0) && self.id(node) == id).then_some(Party::Node(node))
     }
 
@@ -131,7 +131,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn ids_start_at_zero_or_one() {
+    fn ids_are_listed_or_start_at_zero_or_one() {
         let mut network = network("");
         let first = Some(Party::Node(Node(1)));
         assert_eq!([network.party("n0"), network.party("n1")], [None, first]);
@@ -140,6 +140,8 @@ pub(super) mod tests {
         for unknown in ["n3", "n01", "n65535", "n", "", "kv"] {
             assert_eq!(network.party(unknown), None, "{unknown}");
         }
+        network.settings.node_ids = ["cat", "b", "n9"].map(str::to_owned).into();
+        assert_eq!([network.party("n0"), network.party("cat")], [None, first]);
     }
 
     #[test]

@@ -15,11 +15,7 @@ impl Display for Settings {
             (0, _) => Ok(()),
             (ms, Distribution::Constant) => write!(f, ", {ms} ms of latency"),
             (ms, _) => write!(f, ", {ms} ms of mean latency"),
-        }?;
-        if self.ids_from_zero {
-            f.write_str("; node n1 has the id n0, and so on")?;
         }
-        Ok(())
     }
 }
 

@@ -1,6 +1,8 @@
 //! The `[maelstrom]` table of a plan. Its keys are also flags of `ordeal maelstrom test`.
 
+use super::services::SERVICES;
 use clap::{Args, ValueEnum};
+use ordeal_nemesis::Node;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU16;
@@ -40,9 +42,52 @@ pub(crate) struct Settings {
     /// Write each message that a node receives to its log
     #[arg(long)]
     pub(super) log_net_recv: bool,
+    /// Show the nodes' stderr, which is always in the run directory, as it is written
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) log_stderr: bool,
     /// Whether the nodes' ids start at `n0` instead of `n1`.
     #[arg(skip)]
     pub(crate) ids_from_zero: bool,
+    /// The id of each node, if they are not numbered.
+    #[arg(skip)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) node_ids: Vec<String>,
+}
+
+impl Settings {
+    /// Returns the id of `node` in messages.
+    pub(crate) fn id(&self, node: Node) -> String {
+        let listed = self.node_ids.get(usize::from(node.0) - 1).cloned();
+        listed.unwrap_or_else(|| format!("n{}", node.0 - u16::from(self.ids_from_zero)))
+    }
+
+    /// Checks that `node_ids` is empty, or has a distinct and unambiguous id for each of `nodes`.
+    pub(crate) fn check_ids(&self, nodes: Option<u32>) -> Result<(), String> {
+        let (ids, count) = (&self.node_ids, self.node_ids.len());
+        if count > 0 && nodes != u32::try_from(count).ok() {
+            return Err(format!(
+                "maelstrom.node_ids has {count} ids, so `nodes` must be {count}"
+            ));
+        }
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+        for (index, id) in ids.iter().enumerate() {
+            let is_client = id
+                .strip_prefix('c')
+                .is_some_and(|it| it.parse::<u64>().is_ok());
+            let problem = if !(1..=64).contains(&id.len()) || !id.chars().all(is_plain) {
+                "must consist of 1 to 64 letters, digits, `-`, `_`, `.` and `:`"
+            } else if is_client || SERVICES.contains(&id.as_str()) {
+                "belongs to a client or a service; choose another"
+            } else if ids[..index].contains(id) {
+                "is listed twice; remove one"
+            } else {
+                continue;
+            };
+            return Err(format!("the node id {:?} {problem}", format!("{id:.70}")));
+        }
+        Ok(())
+    }
 }
 
 fn share(text: &str) -> Result<f64, &'static str> {

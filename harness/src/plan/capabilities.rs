@@ -3,6 +3,7 @@
 
 use super::Plan;
 use crate::maelstrom::Measurements;
+use crate::node_names::NodeNames;
 use crate::target::system::{Description, Logs, Role, UnsupportedOperation};
 use crate::target::{Raft, Target as _, Times};
 use ordeal_nemesis::Node;
@@ -103,6 +104,21 @@ impl Plan {
     /// Returns the patterns that the target declares for its nodes' output.
     pub(crate) fn log_patterns(&self) -> Option<&Logs> {
         Some(&self.system.as_ref()?.logs)
+    }
+
+    /// Returns the names by which the nodes know each other.
+    pub(crate) fn node_names(&self) -> NodeNames {
+        let nodes = Node::first(self.nodes);
+        let ids = self
+            .maelstrom
+            .as_ref()
+            .map(|test| nodes.map(|it| test.id(it)).collect());
+        NodeNames::new(ids.unwrap_or_default())
+    }
+
+    /// Returns true if the live log includes the nodes' output.
+    pub(crate) fn shows_node_output(&self) -> bool {
+        self.maelstrom.as_ref().is_some_and(|test| test.log_stderr)
     }
 
     /// Returns true if no fault can have an effect on `group`.

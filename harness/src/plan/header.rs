@@ -41,6 +41,7 @@ impl Plan {
         vec![
             ("target", Some(self.describe_cluster())),
             ("roles", self.describe_roles()),
+            ("names", self.node_names().legend()),
             ("options", list(&options, ", ")),
             ("binary", binary.map(|path| path.display().to_string())),
             ("flags", list(&self.node_flags, " ")),
@@ -183,7 +184,7 @@ impl Plan {
     /// Describes which node substitutes for the leader, if the plan needs a substitute.
     pub(crate) fn describe_substitute_leader(&self, reports_leader: bool) -> Option<String> {
         let substitute = match self.fixed_primary() {
-            Some(primary) => primary.to_string(),
+            Some(primary) => self.node_names().of(primary),
             None => "a different node every 5 s".to_owned(),
         };
         let is_needed = self.needs_substitute_leader(reports_leader);

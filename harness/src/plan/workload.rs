@@ -157,6 +157,7 @@ impl Draft {
                            describes; remove --target";
             return Err(PlanError::Invalid(message.to_owned()));
         }
+        settings.check_ids(self.nodes).map_err(PlanError::Invalid)?;
         Ok((
             base,
             maelstrom::load(settings, 1, RequestSettings::default()),

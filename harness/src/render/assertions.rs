@@ -153,7 +153,11 @@ impl Display for CommandCoverage {
             let all = list(all.map(|(count, word)| format!("{} {word}", grouped(count))));
             format!("{name} {}", if all.is_empty() { "not run" } else { &all })
         });
-        f.write_str(&Vec::from_iter(each).join("; "))
+        f.write_str(&Vec::from_iter(each).join("; "))?;
+        if self.assertions == 0 {
+            f.write_str("; no SDK assertion reached $ANTITHESIS_SDK_LOCAL_OUTPUT")?;
+        }
+        Ok(())
     }
 }
 

@@ -125,7 +125,7 @@ impl<'a> NodeFault<'a> {
         let is_uniform = run.nodes.iter().all(|node| node.role.is_none());
         let group_size = is_uniform.then_some(run.nodes.len());
         let effect = effect(&fault.what.action, group_size);
-        format!("{prefix}{node} {effect} ({}{window})", fault.what)
+        format!("{prefix}{node} {effect} ({}{window})", fault.notation)
     }
 
     /// Returns [`describe`](Self::describe) as a sentence. If no fault was active on any node in
@@ -139,7 +139,7 @@ impl<'a> NodeFault<'a> {
         match healed.max_by_key(|(_, (_, end))| *end) {
             Some((fault, (_, end))) => format!(
                 "No fault was active at the time; the last one on {node} ({}) ended at {}.",
-                fault.what,
+                fault.notation,
                 at(end)
             ),
             None => "No fault was active at the time.".to_owned(),

@@ -1,5 +1,6 @@
 //! The view of one fault, from its plan to its heal.
 
+use crate::node_names::NodeNames;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultEffect, FaultReport, FaultSpec};
 use ordeal_nemesis::{Edge, Endpoint, Node, Packets, Scope, Shape, Targets};
@@ -38,6 +39,8 @@ impl FaultStatus {
 pub(crate) struct FaultView {
     /// The fault as planned, such as `isolate leader`.
     pub(crate) what: FaultSpec,
+    /// The text of `what`.
+    pub(crate) notation: String,
     /// The affected nodes, with roles such as `leader` resolved. Empty if they are unknown or the
     /// fault is not specific to any node.
     pub(crate) nodes: Vec<String>,
@@ -77,6 +80,7 @@ impl FaultView {
         };
         FaultView {
             what: record.fault_as_injected(),
+            notation: record.fault_as_injected().to_string(),
             restarted: restarted.iter().map(ToString::to_string).collect(),
             nodes: affected_nodes(record)
                 .iter()
@@ -96,6 +100,15 @@ impl FaultView {
         }
     }
 
+    /// Returns the view in which the nodes have their `names`.
+    pub(crate) fn with_names(mut self, names: &NodeNames) -> Self {
+        let nodes = self.nodes.iter_mut().chain(&mut self.restarted);
+        for text in nodes.chain([&mut self.notation, &mut self.evidence]) {
+            *text = names.rename(text);
+        }
+        self
+    }
+
     /// Returns the interval in which the fault was active. An unhealed fault lasts until `end`.
     pub(super) fn window(&self, end: Time) -> Option<TimeInterval> {
         let installed = self.installed?;
@@ -104,7 +117,7 @@ impl FaultView {
 
     /// Returns the fault's notation, followed by the affected nodes unless it names them all.
     pub(super) fn label(&self) -> String {
-        let what = self.what.to_string();
+        let what = self.notation.clone();
         let tokens: Vec<&str> = what.split(|c: char| !c.is_alphanumeric()).collect();
         if self
             .nodes
@@ -232,6 +245,7 @@ mod tests {
         FaultView {
             restarted: Vec::new(),
             what: what.parse().unwrap(),
+            notation: what.to_owned(),
             nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
             planned: Time(1),
             installed: Some(Time(2)),

@@ -304,6 +304,7 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
 fn faults(ms: u64) -> Vec<FaultView> {
     let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| FaultView {
         what: what.parse().unwrap(),
+        notation: what.to_owned(),
         restarted: Vec::from_iter(what.starts_with("kill").then(|| nodes[0].to_owned())),
         nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
         planned: Time(ms * MS * from / 100),

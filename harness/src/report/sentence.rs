@@ -1,7 +1,7 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
 
 use crate::maelstrom::AVAILABILITY;
-use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, NotExercised, RECOVERY, Verdict};
+use crate::verdict::{AxisVerdict, Exit, NotExercised, RECOVERY, TEST_COMMANDS, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
@@ -23,14 +23,13 @@ pub(super) fn title(exit: Exit) -> &'static str {
 /// Returns the phrase that follows the [`title`] of a run.
 pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: &str| failed(&verdict.progress).any(|found| found.check == check);
+    let mut coverage = verdict.coverage.findings.iter();
+    let commands = coverage.find(|it| it.check == TEST_COMMANDS);
     let reason = match verdict.exit() {
-        Exit::Valid
-            if verdict
-                .consistency
-                .findings
-                .iter()
-                .any(|it| it.check == NO_HISTORY) =>
-        {
+        Exit::Valid if commands.is_some_and(|it| it.details["assertions"] == 0) => {
+            "no test command failed, but no assertion was seen and no history was checked"
+        }
+        Exit::Valid if commands.is_some() => {
             "no assertion or test command failed; no history was checked"
         }
         Exit::Valid => NO_VIOLATIONS,
@@ -38,10 +37,11 @@ pub(super) fn headline(verdict: &Verdict) -> String {
             return violations(&verdict.consistency, Some(&verdict.durability))
                 .unwrap_or_else(|| internal_violation(verdict).to_owned());
         }
+        // A node that has crashed cannot recover.
+        Exit::NoProgress if has_failed("unplanned_deaths") => "a node exited unexpectedly",
         Exit::NoProgress if has_failed(RECOVERY) || has_failed("groups") => {
             "the cluster did not recover after healing"
         }
-        Exit::NoProgress if has_failed("unplanned_deaths") => "a node exited unexpectedly",
         Exit::NoProgress if has_failed("expectations") => "a scenario expectation failed",
         Exit::NoProgress if has_failed(AVAILABILITY) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",

@@ -1,6 +1,7 @@
 //! The latest status of every node, which observers write and faults read.
 
 use super::mortality::Mortality;
+use crate::evidence::NodeDeath;
 use crate::plan::Plan;
 use crate::target::parts::Status;
 use crate::target::{NodeReport, Target};
@@ -48,7 +49,7 @@ pub(crate) struct ClusterView {
     attended_at: Mutex<Option<Instant>>,
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
-    mortality: Mutex<Mortality>,
+    pub(super) mortality: Mutex<Mortality>,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,
 }
@@ -131,19 +132,18 @@ impl ClusterView {
 
     /// Takes note of a fault's progress, which may have changed a node's state.
     pub(super) fn observe(&self, update: &FaultUpdate) {
-        self.mortality.lock().observe(update);
         self.attend();
         if update.class == FaultKind::Pause {
             self.wake.notify_waiters();
         }
     }
 
-    /// Records that `node` has exited on its own. Returns true if no fault can explain that.
-    pub(super) fn record_exit(&self, node: Node, topology: &Topology) -> bool {
+    /// Records that a node has exited on its own. Returns true if no fault can excuse that.
+    pub(super) fn record_exit(&self, death: &NodeDeath, topology: &Topology) -> bool {
         let mut mortality = self.mortality.lock();
         // A spare could take the place of a dead member.
         let spares = self.node_count().saturating_sub(topology.count());
-        let is_unexplained = mortality.record_exit(node);
+        let is_unexplained = mortality.record_exit(death);
         if mortality.is_fatal(topology, spares.into()) {
             self.dead.cancel();
         }

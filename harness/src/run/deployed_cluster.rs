@@ -127,6 +127,7 @@ impl DeployedCluster {
             ("kernel", Some(kernel)),
             ("version", target.version()),
             ("roles", plan.describe_roles()),
+            ("node names", plan.node_names().legend()),
             ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
         ];
         all.extend(self.deployment.facts());
@@ -219,8 +220,9 @@ fn exit_handler(
         if roster.get(death.node).is_none() {
             live.print_death(&death);
             let (time, node) = (clock.now(), death.node);
-            deaths.lock().push(NodeDeath { time, death });
-            if cluster.record_exit(node, &topology)
+            let death = NodeDeath { time, death };
+            deaths.lock().push(death.clone());
+            if cluster.record_exit(&death, &topology)
                 && let Some(violation) = &violation
             {
                 drop(violation.set(format!("{node} crashed")));

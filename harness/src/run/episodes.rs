@@ -2,6 +2,7 @@
 //! supplies the clock, the observations and the threads of the faults.
 
 use super::scenario::{RunningFault, ScenarioRunner, end};
+use crate::checks::Symptom;
 use crate::clock::nanos;
 use crate::plan::Plan;
 use ordeal_nemesis::Node;
@@ -184,9 +185,10 @@ impl Cluster for LiveCluster<'_, '_> {
         let is_pending = self.running.iter().any(has_finished);
         Node::first(context.plan.nodes).all(|node| match context.nodes.state(node) {
             State::Died(exit) => {
-                let mut reports = self.finished.iter();
+                let time = context.cluster.mortality.lock().time_of(&exit);
+                let time = time.unwrap_or_else(|| context.clock.now());
                 // The report of a fault that has only just finished may not have arrived yet.
-                let is_explained = reports.any(|it| it.explains(&exit));
+                let is_explained = Symptom::Exit(&exit).is_excused(&self.finished, time);
                 is_explained && context.nodes.start(node).is_ok() || !is_explained && is_pending
             }
             _ => true,

@@ -55,10 +55,12 @@ pub(crate) enum RunError {
     /// A thread could not be started.
     #[error("cannot start the thread {name}: {source}")]
     Thread { name: String, source: io::Error },
-    /// A node exited before the cluster acknowledged its first write.
-    #[error("{node} exited during startup ({status}); {log}")]
+    /// A node exited before all nodes had acknowledged a write.
+    #[error("{name} exited during startup ({status}); {log}")]
     DiedAtStart {
         node: Node,
+        /// The name under which the node is shown.
+        name: String,
         /// The exit status of the process.
         status: String,
         /// The node's panic message or last output, and the path of its log.

@@ -7,8 +7,10 @@
 //!   traces ────────▶ auditor ────────┘
 //! ```
 
+mod assertions;
 mod digests;
 mod monitor;
+mod sdk_output;
 mod tail;
 
 pub(super) use digests::Digests;

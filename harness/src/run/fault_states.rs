@@ -57,13 +57,13 @@ impl FaultStates {
         }
     }
 
+    pub(super) fn fault(&self, id: u32) -> Option<FaultSpec> {
+        self.0.lock().get(&id).map(|it| it.fault.clone())
+    }
+
     /// Returns the notation of fault `id`, or an empty string if it is unknown.
     pub(super) fn notation(&self, id: u32) -> String {
-        self.0
-            .lock()
-            .get(&id)
-            .map(|it| it.fault.to_string())
-            .unwrap_or_default()
+        self.fault(id).map_or(String::new(), |it| it.to_string())
     }
 
     pub(super) fn is_background(&self, id: u32) -> bool {

@@ -54,6 +54,9 @@ impl InjectionContext {
                 let notation = fault_states.notation(event.fault);
                 self.live.announce(&event, &notation);
             }
+            if let Some(fault) = fault_states.fault(event.fault) {
+                self.cluster.mortality.lock().observe(&event, fault);
+            }
             self.cluster.observe(&event);
             if !fault_states.is_background(event.fault) {
                 self.nodes.tasks.observe(&event);

@@ -71,7 +71,7 @@ pub(crate) async fn inspect(
     run_examples(&*setting.parts.target, node, requests, report).await?;
     let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
     report(status_result(&*setting.parts.target, status.as_ref()));
-    if setting.site.has_private_network() {
+    if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
         broken::inspect(target, node, requests, &*network, report).await?;
     } else {

@@ -9,9 +9,11 @@ use super::recorder::Counters;
 use crate::clock::RunClock;
 use crate::console::{self, print_error_line};
 use crate::facts::NodeOutput;
+use crate::node_names::NodeNames;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_checker::render::counted;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::FaultPhase;
 use ordeal_nemesis::internal::{EpisodeRecord, Halt};
 use ordeal_nemesis::internal::{FaultKind, FaultUpdate};
@@ -36,6 +38,7 @@ pub(super) struct Live {
     terminal: bool,
     /// Whether each fault gets its own lines.
     pub(super) shows_faults: bool,
+    pub(super) names: Mutex<NodeNames>,
     state: Mutex<LiveState>,
 }
 
@@ -71,6 +74,7 @@ impl Live {
             bar,
             terminal: console::is_terminal(),
             shows_faults: true,
+            names: Mutex::default(),
             state: Mutex::new(state),
         }
     }
@@ -156,7 +160,16 @@ impl Live {
 
     /// Logs an unexpected node exit.
     pub(super) fn print_death(&self, death: &UnexpectedExit) {
+        self.names
+            .lock()
+            .quote(death.exit_message().unwrap_or_default());
         self.print(death_line(death));
+    }
+
+    /// Shows a line of the output of `node`.
+    pub(super) fn print_output(&self, node: Node, line: &str) {
+        let name = self.names.lock().of(node);
+        self.print_verbatim(&self.timestamped(event_line(&name, line)));
     }
 
     /// Logs any other event, such as a warning.
@@ -172,9 +185,13 @@ impl Live {
 
     /// Prints a permanent line.
     fn print(&self, line: impl Display) {
-        let line = self.timestamped(line);
+        let line = self.names.lock().rename(&self.timestamped(line));
+        self.print_verbatim(&line);
+    }
+
+    fn print_verbatim(&self, line: &str) {
         if self.terminal {
-            self.bar.println(printable::log(&line));
+            self.bar.println(printable::log(line));
         } else {
             print_error_line(line);
         }
@@ -204,7 +221,8 @@ impl Live {
             phase: state.phase,
             faults: state.faults.values().map(String::as_str).collect(),
         };
-        Some(self.timestamped(event_line("status", status)))
+        let line = self.timestamped(event_line("status", status));
+        Some(self.names.lock().rename(&line))
     }
 }
 
@@ -286,7 +304,6 @@ fn death_line(death: &UnexpectedExit) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::Node;
 
     #[test]
     fn event_lines() {

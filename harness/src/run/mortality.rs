@@ -1,42 +1,113 @@
 //! Decides during a run whether crashed nodes will stay down, so that the run can end early.
 
-use crate::checks::{EXCUSED_WITHIN, may_excuse};
+use crate::checks::Symptom;
+use crate::evidence::NodeDeath;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::FaultPhase;
-use ordeal_nemesis::internal::{FaultUpdate, Topology};
+use ordeal_nemesis::internal::{
+    FaultEffect, FaultReport, FaultSpec, FaultUpdate, ScheduledFault, Topology,
+};
+use ordeal_nemesis::process::UnexpectedExit;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 /// The nodes that have exited for good.
 #[derive(Debug, Default)]
 pub(super) struct Mortality {
-    /// For each fault that can make nodes exit, those nodes and the time at which it ended.
-    excuses: BTreeMap<u32, (Vec<Node>, Option<Instant>)>,
+    /// A provisional report of each fault that can make nodes exit, by id.
+    faults: BTreeMap<u32, FaultReport>,
+    /// The time of each exit, by node and pid.
+    exits: BTreeMap<(Node, u32), Time>,
     dead: BTreeSet<Node>,
 }
 
 impl Mortality {
-    pub(super) fn observe(&mut self, update: &FaultUpdate) {
-        use FaultPhase::{Healing, Injecting, Installed};
-        if may_excuse(update.class) {
-            let is_over = !matches!(update.what, Injecting | Installed | Healing);
-            let excuse = (update.nodes.clone(), is_over.then(Instant::now));
-            self.excuses.insert(update.fault, excuse);
+    pub(super) fn observe(&mut self, update: &FaultUpdate, fault: FaultSpec) {
+        use FaultPhase::{Healed, NoEffect, Skipped};
+        if !fault.may_stop_nodes() {
+            return;
         }
+        let earlier = self.faults.get(&update.fault).and_then(|it| it.window_ns);
+        let from = earlier.map_or(update.time_ns, |(from, _)| from);
+        let report = FaultReport {
+            planned: ScheduledFault {
+                id: update.fault,
+                at_ms: 0,
+                for_ms: 0,
+                fault,
+            },
+            nodes: update.nodes.clone(),
+            window_ns: Some((from, update.time_ns)),
+            effect: FaultEffect::Indeterminate(String::new()),
+            healed: matches!(update.what, Healed | NoEffect | Skipped),
+            met_by: Vec::new(),
+        };
+        self.faults.insert(update.fault, report);
     }
 
-    /// Records that `node` has just exited on its own. Returns true if no fault can explain that,
-    /// in which case it is a violation and nothing will restart the node.
-    pub(super) fn record_exit(&mut self, node: Node) -> bool {
-        let is_excused = self.excuses.values().any(|(nodes, end)| {
-            nodes.contains(&node) && end.is_none_or(|end| end.elapsed() <= EXCUSED_WITHIN)
-        });
-        !is_excused && self.dead.insert(node)
+    /// Returns true unless the verdict is certain to count `symptom`. Which processes hit a fault
+    /// is known only once it has ended, so this assumes that the one in question did.
+    pub(super) fn may_excuse(&mut self, symptom: Symptom<'_>, time: Time) -> bool {
+        let process = match symptom {
+            Symptom::Exit(exit) => (exit.node, exit.pid),
+            Symptom::Error(node) => (node, 0),
+        };
+        self.faults.values_mut().any(|fault| {
+            fault.met_by = Vec::from_iter(fault.nodes.contains(&process.0).then_some(process));
+            symptom.is_excused_by(fault, time)
+        })
+    }
+
+    /// Records an exit. Returns true if no fault can excuse it, in which case it is a violation and
+    /// nothing will restart the node.
+    pub(super) fn record_exit(&mut self, NodeDeath { time, death }: &NodeDeath) -> bool {
+        self.exits.insert((death.node, death.pid), *time);
+        !self.may_excuse(Symptom::Exit(death), *time) && self.dead.insert(death.node)
+    }
+
+    /// Returns the time of `exit`, if it has been recorded.
+    pub(super) fn time_of(&self, exit: &UnexpectedExit) -> Option<Time> {
+        self.exits.get(&(exit.node, exit.pid)).copied()
     }
 
     /// Returns true if the remaining nodes of `topology` cannot serve, even with `spares` more.
     pub(super) fn is_fatal(&self, topology: &Topology, spares: usize) -> bool {
         let down = BTreeSet::from_iter(self.dead.iter().copied().skip(spares));
         !down.is_empty() && !topology.is_available(&down, &BTreeSet::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn only_a_plausible_exit_near_its_fault_is_not_final() {
+        let (error, segfault) = ("exit status: 1", "signal: 11 (SIGSEGV)");
+        for (fault, phase, status, seconds, is_final) in [
+            ("disk n2: write-error", "installed", error, 60, false),
+            ("disk n2: write-error", "healed", error, 11, false),
+            ("disk n2: write-error", "healed", error, 12, true),
+            ("disk n2: write-error", "installed", segfault, 2, true),
+            ("disk n2: slow-fsync 50ms", "installed", error, 2, true),
+            ("memory n2: 64mb", "installed", error, 2, true),
+            ("pause n2", "installed", error, 2, true),
+        ] {
+            let (mut mortality, second) = (Mortality::default(), 1_000_000_000_u64);
+            let update = json!({
+                "time_ns": second, "fault": 1, "class": "disk", "what": phase, "nodes": ["n2"],
+                "message": "",
+            });
+            mortality.observe(&from_value(update).unwrap(), fault.parse().unwrap());
+            for (node, is_final) in [("n2", is_final), ("n3", true)] {
+                let death = json!({
+                    "time": seconds * second, "node": node, "pid": 7, "status": status,
+                    "log_tail": [],
+                });
+                let actual = mortality.record_exit(&from_value(death).unwrap());
+                assert_eq!(actual, is_final, "{fault}, {phase}, {status}, {node}");
+            }
+        }
     }
 }

@@ -25,7 +25,7 @@ use super::recording::Recordings;
 use super::setting::RunSetting;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
-use crate::checks::may_excuse;
+use crate::checks::Symptom;
 use crate::evidence::{FaultLine, RunRecord};
 use crate::facts::NodeEventKind;
 use crate::plan::Plan;
@@ -85,19 +85,18 @@ impl<'a> Runner<'a> {
         let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+        live.names = plan.node_names().into();
         live.shows_faults = setting.is_verbose || plan.episodes.is_empty();
         let live = Arc::new(live);
-        let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
         let (is_set_up, setup) = setup_watcher();
-        let subscribers = vec![recordings.subscriber(), stopper(&plan, setting), setup];
-        let stream = EventStream::new(setting.clock, subscribers);
-        let audit = Audit::start(setting, &plan, stream.clone());
+        let stopper = stopper(&plan, setting, cluster.clone());
+        let stream = EventStream::new(setting.clock, vec![recordings.subscriber(), stopper, setup]);
+        // The nodes' assertion files must be in place before the first process starts.
         let output = OutputMonitor::is_needed(&plan)
-            .then(|| OutputMonitor::start(&plan, setting, stream.clone(), cluster.clone()));
-        let name = "output".to_owned();
-        let output = output
-            .transpose()
-            .map_err(|source| RunError::Thread { name, source })?;
+            .then(|| OutputMonitor::start(&plan, setting, stream.clone(), &cluster, &live))
+            .transpose()?;
+        let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
+        let audit = Audit::start(setting, &plan, stream.clone());
         let record = RunRecord {
             facts: deployed.facts(&plan, setting),
             rerun: setting.rerun.clone(),
@@ -194,7 +193,7 @@ impl<'a> Runner<'a> {
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
             let stopped = deployed.stop();
-            self.output.into_iter().for_each(OutputMonitor::stop);
+            drop(self.output);
             stopped.map(|()| (deployed.deaths(), digests))
         });
         // This includes nodes that crashed during shutdown.
@@ -204,11 +203,12 @@ impl<'a> Runner<'a> {
 }
 
 /// Returns a subscriber that ends the run at the first certain violation, if the plan says so.
-fn stopper(plan: &Plan, setting: &RunSetting) -> Subscriber {
+fn stopper(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
     let (stops, violation) = (plan.stop_on_violation, setting.violation.clone());
-    let has_excuses = plan.classes().into_keys().any(may_excuse);
     Box::new(move |event| {
-        if stops && event.kind.is_violation() && !(has_excuses && event.kind.is_excusable()) {
+        let error = Symptom::Error(event.node);
+        let may_be_excused = || cluster.mortality.lock().may_excuse(error, event.time);
+        if stops && event.kind.is_violation() && !(event.kind.is_excusable() && may_be_excused()) {
             drop(violation.set(event.to_string()));
         }
     })

@@ -54,8 +54,8 @@ pub(crate) trait Site {
     /// Returns the source of the CPU times by which overload is detected.
     fn cpu_meter(&self) -> CpuMeter;
 
-    /// Returns true if the nodes have network namespaces in which the run can act.
-    fn has_private_network(&self) -> bool {
+    /// Returns true if the nodes have network and mount namespaces in which the run can act.
+    fn has_private_namespaces(&self) -> bool {
         false
     }
 }

@@ -18,6 +18,7 @@ mod library;
 mod pool;
 mod probe;
 mod program;
+mod reporting;
 mod request;
 mod response;
 mod status;
@@ -30,6 +31,7 @@ pub(crate) use installation::search_path;
 pub(crate) use launch::launch;
 pub(crate) use library::{files as built_in_files, get as built_in, names as built_in_names};
 pub(crate) use program::describe_stderr;
+pub(crate) use reporting::{ASSERTIONS_DIR, SDK_OUTPUT};
 pub(super) use response::ForeignValues;
 pub(crate) use task::COMMANDS_LOCK;
 
@@ -58,9 +60,6 @@ use std::time::Duration;
 
 /// The subdirectory of a run directory that holds the target's own files.
 const DIR: &str = "target";
-
-/// The subdirectory of a node's directory to which its processes write SDK assertions.
-pub(crate) const ASSERTIONS_DIR: &str = "assertions";
 
 /// The name and contents of the Python module for clients, which every target may import.
 pub(crate) const PYTHON_MODULE: (&str, &str) = (

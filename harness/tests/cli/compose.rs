@@ -2,6 +2,7 @@
 
 use crate::image::builder::{Image, Layer};
 use crate::image::{SETUP_COMPLETE, User};
+use crate::rootless::Rootless;
 use crate::{finding, prerequisite, transcript};
 use serde_json::{Value, json};
 use std::fs;
@@ -14,6 +15,7 @@ tests! {
     failed_commands_and_assertions_are_violations: Cluster(3),
     commands_wait_for_setup_complete_and_must_end: Cluster(7),
     three_etcd_services_pass_default_runs: Slow("six default runs of etcd"),
+    job_may_complete_the_setup_but_not_divert_assertions: Cluster(4),
 }
 
 const NEW: &str = "target new new --from compose.yaml";
@@ -157,14 +159,18 @@ services:
   tester:
     image: ./image.tar
     depends_on: {job: {condition: service_completed_successfully}}
+    environment: {ANTITHESIS_SDK_LOCAL_OUTPUT: /tmp/sdk.json}
     volumes: [log:/log, ./tests:/opt/antithesis/test/v1:ro]
 ";
 
 /// Converts [`SET_UP`] with these test commands. `setup` is the tester's first command.
 fn convert_set_up(user: &User, setup: &str, commands: &[(&str, &str)]) {
     let main = format!("sleep 0.2; echo setup >>/log/order; {setup}; exec sleep 99");
-    let config = json!({"Cmd": ["/main"]});
-    Image::new(&config, &[Layer::base().script("main", &main)]).save(&user.path("image.tar"));
+    let config = json!({"Cmd": ["/main"], "Env": ["ANTITHESIS_OUTPUT_DIR=/tmp"]});
+    let layer = Layer::base()
+        .script("main", &main)
+        .script("ready", SETUP_COMPLETE);
+    Image::new(&config, &[layer.file("usr/lib/libvoidstar.so", "")]).save(&user.path("image.tar"));
     for (name, script) in commands {
         user.write(
             &format!("tests/t/{name}"),
@@ -232,36 +238,69 @@ fn test_commands_run_in_order_under_faults() {
     );
 }
 
+/// A command with SDK programs that run one after another and then concurrently. Each truncates its
+/// file, and would report to the library if it found one.
+const PROGRAMS: &str = r#"sdk='[ -e /usr/lib/libvoidstar.so ] && exit
+exec >"$ANTITHESIS_SDK_LOCAL_OUTPUT"
+printf %s "{\"antithesis_assert\": {\"assert_type\": \"always\", \"message\": \"$0\","
+sleep $1; echo "\"hit\": true, \"must_hit\": true, \"condition\": false}}"'
+sh -c "$sdk" a 0; sh -c "$sdk" b 0; sh -c "$sdk" c 0.2 & sh -c "$sdk" d 0.2; wait
+[ -e "$LD_LIBRARY_PATH/libvoidstar.so" ]"#;
+
+const SHORT_RUN: &str =
+    "run --results . --target ./new --nemesis none --time 1s --warm-up 0s --seed 1";
+
 fn failed_commands_and_assertions_are_violations() {
+    // The second user cannot use FUSE, if the tests run as root.
+    for user in [User::current(), User::Unprivileged(Rootless::new("0600"))] {
+        let commands = [
+            ("singleton_driver_a", PROGRAMS),
+            ("finally_a", "echo off by 1; exit 3"),
+        ];
+        convert_set_up(&user, SETUP_COMPLETE, &commands);
+        let printed = user.expect(1, SHORT_RUN);
+        let verdict = user.results().verdict();
+        let anomalies = verdict["assertions"]["findings"][0]["anomalies"]
+            .as_array()
+            .unwrap();
+        let found = anomalies
+            .iter()
+            .map(|it| json!([it["kind"], it["key"], it["details"]["code"]]));
+        let mut found = Vec::from_iter(found);
+        found.sort_by_key(Value::to_string);
+        let mut expected =
+            Vec::from(["a", "b", "c", "d"].map(|it| json!(["failed_assertion", it, null])));
+        expected.push(json!(["failed_command", "t/finally_a", 3]));
+        assert_eq!(found, expected, "{printed}");
+        assert!(printed.contains("off by 1"), "{printed}");
+        assert!(
+            user.results()
+                .latest("nodes/n3/assertions/.sdk")
+                .symlink_metadata()
+                .is_err()
+        );
+    }
+}
+
+fn job_may_complete_the_setup_but_not_divert_assertions() {
     let user = User::current();
-    let record = json!({"antithesis_assert": {
-        "assert_type": "always", "message": "balanced", "hit": true, "condition": false,
-        "must_hit": true,
-    }});
-    let assertion = format!("echo '{record}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
-    let commands = [
-        ("singleton_driver_a", &*assertion),
-        ("finally_a", "echo off by 1; exit 3"),
-    ];
-    convert_set_up(&user, SETUP_COMPLETE, &commands);
-    let printed = user.expect(
-        1,
-        "run --results . --target ./new --nemesis none --time 1s --seed 1",
-    );
-    let verdict = user.results().verdict();
-    let anomalies = verdict["assertions"]["findings"][0]["anomalies"]
-        .as_array()
-        .unwrap();
-    let found = Vec::from_iter(anomalies.iter().map(|it| json!([it["kind"], it["key"]])));
-    let expected = json!([
-        ["failed_assertion", "balanced"],
-        ["failed_command", "t/finally_a"]
-    ]);
-    assert_eq!(Value::from(found), expected);
-    assert!(
-        printed.contains("off by 1") && anomalies[1]["details"]["code"] == 3,
-        "{printed}"
-    );
+    convert_set_up(&user, ":", &[("parallel_driver_a", "")]);
+    let text = fs::read_to_string(user.path("new/target.toml")).unwrap();
+    let with_job = |command| text.replace("echo job >>/log/order", command);
+    let diverting = with_job("ANTITHESIS_SDK_LOCAL_OUTPUT=/tmp/sdk.json /ready");
+    for (description, code, expected) in [
+        (with_job("/ready"), 0, "no assertion was seen"),
+        (
+            text.replace("one_shot = true", ""),
+            70,
+            "during startup (exit status: 0)",
+        ),
+        (diverting, 70, "would be lost"),
+    ] {
+        user.write("new/target.toml", &description);
+        let printed = user.expect(code, SHORT_RUN);
+        assert!(printed.contains(expected), "{printed}");
+    }
 }
 
 fn commands_wait_for_setup_complete_and_must_end() {
@@ -283,10 +322,7 @@ fn commands_wait_for_setup_complete_and_must_end() {
             }
         });
         user.write("new/target.toml", &Vec::from_iter(lines).join("\n"));
-        user.expect(
-            code,
-            "run --results . --target ./new --nemesis none --time 1s --warm-up 0s --seed 1",
-        );
+        user.expect(code, SHORT_RUN);
         assert_eq!(
             user.results().latest("commands.log").exists()
                 && user.read("commands.log").contains("anytime_a"),

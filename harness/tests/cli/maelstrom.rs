@@ -1,7 +1,7 @@
 //! `ordeal maelstrom test`, with the example node in its correct and its broken forms.
 
 use crate::script::{assert_exit, scenario};
-use crate::{Results, finding, findings, ordeal, prerequisite, stdout, transcript};
+use crate::{Results, finding, findings, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,7 +13,9 @@ tests! {
     partitions_lose_messages_and_availability: Cluster(18),
     adapter_counts_delays_and_reinitializes: Cluster(5),
     protocol_errors_are_reported_with_their_line: Cluster(5),
+    listed_nodes_are_tested_repeatedly: Cluster(4),
     invalid_flags_are_usage_errors,
+    every_flag_of_maelstrom_is_accepted,
     plan_of_every_challenge_can_be_read_again,
     every_challenge_passes_and_fails_at_full_size: SlowAlone("takes 12 min"),
     violation_can_be_replayed_and_shrunk: Slow("takes about twenty runs"),
@@ -174,7 +176,18 @@ fn adapter_counts_delays_and_reinitializes() {
         "heal = 'all'",
         "wait = 'ok 20'",
     ];
-    let (results, _) = run_steps("lin-kv", "--node-count 3 --log-net-recv", &steps, 0);
+    let flags = "--node-count 3 --log-net-recv --log-stderr";
+    let (results, output) = run_steps("lin-kv", flags, &steps, 0);
+    let (printed, page) = (
+        transcript(&output),
+        fs::read_to_string(results.latest("report.html")),
+    );
+    assert!(
+        printed.contains("kill n1") && !printed.contains("kill n2"),
+        "{printed}"
+    );
+    assert!(printed.contains("s  n0         recv {"), "{printed}");
+    assert!(page.unwrap().contains("End of the log of n0"));
     let log = |node| fs::read_to_string(results.latest(&format!("nodes/n{node}/log.txt")));
     let logs = [1, 2, 3].map(|node| log(node).unwrap());
     assert!(logs[0].contains(r#""node_id":"n0","node_ids":["n0","n1","n2"]"#));
@@ -187,14 +200,22 @@ fn protocol_errors_are_reported_with_their_line() {
         ("malformed", r#""type":"echo_ok"}"#),
         ("crash", "RuntimeError: request 10 is too many"),
     ] {
-        let (results, _) = run(
+        let (results, output) = run(
             "echo",
             &format!("{defect} --node-count 1 --time-limit 120"),
             3,
         );
         let verdict = results.verdict();
         let message = &finding(&verdict, "unplanned_deaths")["anomalies"][0]["message"];
-        assert!(message.as_str().unwrap().contains(line), "{message}");
+        let (message, printed) = (message.as_str().unwrap(), transcript(&output));
+        assert!(
+            message.starts_with("n1 exited") && message.contains(line),
+            "{message}"
+        );
+        assert!(
+            printed.contains("n0 exited") && !printed.contains("n1 exited"),
+            "{printed}"
+        );
     }
 
     // Before the first request, an error gives no verdict.
@@ -212,7 +233,10 @@ fn protocol_errors_are_reported_with_their_line() {
         let script = results.path().join("node.sh").display().to_string();
         let line = format!("maelstrom test -w echo --node-count 1 --bin /bin/sh {script}");
         let text = transcript(&exits(&results, &line, 70));
-        assert!(text.contains(quoted), "{text}");
+        assert!(
+            text.contains(quoted) && text.contains("n0 exited during"),
+            "{text}"
+        );
     }
 }
 
@@ -249,6 +273,44 @@ fn assert_large_messages_and_ids_arrive_intact() {
     }
 }
 
+fn listed_nodes_are_tested_repeatedly() {
+    let results = Results::new();
+    let line = short("echo", "--nodes cat,dog --test-count 2").replace("--node-count 2", "");
+    exits(&results, &line, 0);
+    let journal = fs::read_to_string(results.path().join("campaigns/seeds-1/journal.jsonl"));
+    assert_eq!(journal.unwrap().lines().count(), 2);
+}
+
+fn every_flag_of_maelstrom_is_accepted() {
+    let results = Results::new();
+    fs::write(results.path().join("ids"), "x\n\n y\n").unwrap();
+    let applied = "--workload broadcast --nodes a,b -n c --node d --nodes-file ids --test-count 3 \
+        --concurrency 2n --time-limit 9 --rate 0.5 --latency 1 --latency-dist uniform \
+        --nemesis partition --nemesis-interval 1.5 --availability total --topology tree \
+        --consistency-models serializable --key-count 2 --max-txn-length 2 \
+        --max-writes-per-key 2 --log-net-send --log-net-recv --log-stderr";
+    let noted = "--username u --password p --ssh-private-key k --strict-host-key-checking \
+        --no-ssh --leave-db-running --logging-json";
+    let line = format!("maelstrom test --bin NODE --dry-run {applied} {noted}");
+    let output = exits(&results, &line, 0);
+    let (plan, notes) = (stdout(&output), stderr(&output));
+    for key in [
+        r#"node_ids = ["x", "y", "a", "b", "c", "d"]"#,
+        "concurrency = 12",
+    ] {
+        assert!(plan.contains(key), "{plan}");
+    }
+    let notes = notes
+        .lines()
+        .filter_map(|it| it.strip_prefix("ordeal: note: ")?.split(' ').next());
+    assert!(notes.eq(noted.split(' ').filter(|it| it.starts_with("--"))));
+    fs::write(results.path().join("plan.toml"), &plan).unwrap();
+    assert_eq!(stdout(&exits(&results, "run plan.toml --dry-run", 0)), plan);
+    exits(&results, "run plan.toml --dry-run --nodes 7", 64);
+    let counted = exits(&results, &format!("{line} --node-count 2"), 0);
+    assert!(!stdout(&counted).contains("node_ids") && stderr(&counted).contains("overrides"));
+}
+
 fn invalid_flags_are_usage_errors() {
     let results = Results::new();
     let plain = results.path().join("plain");
@@ -260,6 +322,14 @@ fn invalid_flags_are_usage_errors() {
         "--bin .",
         "--bin NODE --availability 1.5",
         "--bin NODE --concurrency 0",
+        "--bin NODE --test-count 0",
+        "--bin NODE --nodes ,",
+        "--bin NODE --nodes a -n a",
+        "--bin NODE --nodes c1",
+        "--bin NODE --nodes lin-kv",
+        "--bin NODE --nodes a/b",
+        "--bin NODE --nodes-file missing",
+        "--bin NODE --nodes-file /dev/zero",
         "--bin NODE --time-limit nan",
         "--bin NODE --nemesis power-loss",
         "--bin NODE -w txn-rw-register --consistency-models linearizable",

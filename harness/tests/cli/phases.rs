@@ -15,6 +15,7 @@ tests! {
     every_node_is_probed_before_and_after_the_faults,
     cluster_that_never_serves_gets_no_verdict,
     exit_during_startup_gets_no_verdict,
+    exit_during_the_warm_up_ends_the_run,
     unplanned_defect_gets_no_verdict,
     data_of_the_warm_up_is_durable,
     outage_beyond_the_bound_violates_progress,
@@ -132,20 +133,33 @@ fn cluster_that_never_serves_gets_no_verdict() {
 }
 
 fn exit_during_startup_gets_no_verdict() {
-    let start_time = seconds(5);
-    let (_, output) = run(
-        Behavior {
-            start_time,
-            ..crashes(1, &[2])
-        },
-        "",
-    );
-    assert_exit(&output, 70);
-    let printed = stderr(&output);
-    assert!(
-        printed.contains("n2 exited during startup") && printed.contains(PANIC),
-        "{printed}"
-    );
+    // In the second case, n1 has acknowledged a write, and the others have not yet.
+    for (start_time, latency, second) in [(5000, 0, 1), (0, 700, 1)] {
+        let behavior = Behavior {
+            start_time: Duration::from_millis(start_time),
+            latency: Duration::from_millis(latency),
+            ..crashes(second, &[2])
+        };
+        let (results, output) = run(behavior, "op_timeout = '2s'");
+        assert_exit(&output, 70);
+        let printed = stderr(&output);
+        assert!(
+            printed.contains("n2 exited during startup") && printed.contains(PANIC),
+            "{printed}"
+        );
+        let has_served = results
+            .json_lines("history.jsonl")
+            .iter()
+            .any(|it| it["type"] == "ok");
+        assert_eq!(has_served, latency > 0);
+    }
+}
+
+fn exit_during_the_warm_up_ends_the_run() {
+    let (results, output) = run(crashes(2, &[2]), "warm_up = '3s'");
+    assert_exit(&output, 3);
+    assert!(transcript(&output).contains("NO PROGRESS: a node exited"));
+    assert!(results.verdict()["timing"]["main_ms"].as_u64() < Some(100));
 }
 
 fn unplanned_defect_gets_no_verdict() {

@@ -257,6 +257,15 @@ fn failing_commands_are_errors_and_not_verdicts() {
             "wait = 'ok 30'",
             "malformed assertion",
         ),
+        (
+            &[(
+                r#""python3", "{dir}/client.py""#,
+                r#""sh", "-c", "echo x >$ANTITHESIS_SDK_LOCAL_OUTPUT; exec python3 $0 $1",
+                "{dir}/client.py""#,
+            )],
+            "wait = 'ok 30'",
+            "malformed assertion",
+        ),
     ] {
         let results = Results::new();
         let output = run_layered(&results, changes, &[&scenario(&results, &[step])]);

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use fuser::{BackgroundSession, Config, INodeNo, Session, SessionACL};
+use fuser::{BackgroundSession, Config, Filesystem, INodeNo, Session, SessionACL};
 use nix::{
     mount::{MntFlags, MsFlags, mount, umount2},
     unistd::{getegid, geteuid},
@@ -34,10 +34,19 @@ pub(super) struct Mount {
 impl Mount {
     pub(super) fn new(path: &Path, server: FuseServer) -> Result<Self, DiskError> {
         limit_retention();
+        Self::with_options(path, server, "rootmode=40000,default_permissions")
+    }
+
+    /// Mounts any FUSE `server`. `options` must include the type of its root.
+    pub(super) fn with_options(
+        path: &Path,
+        server: impl Filesystem + 'static,
+        options: &str,
+    ) -> Result<Self, DiskError> {
         let device = open_fuse()?;
         let failed = |call| DiskError::call(path, call);
         let data = format!(
-            "fd={},rootmode=40000,user_id={},group_id={},default_permissions,allow_other",
+            "fd={},user_id={},group_id={},allow_other,{options}",
             device.as_raw_fd(),
             geteuid(),
             getegid()
@@ -83,7 +92,7 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // This cannot fail: the mount exists, and no other mount namespace has a copy of it.
+        // This cannot fail, because the mount exists.
         let _ = umount2(&self.path, MntFlags::MNT_DETACH);
     }
 }

@@ -7,6 +7,7 @@ use crate::maelstrom::{MaelstromWorkload, Settings, describe};
 use crate::plan::Draft;
 use crate::span::Span;
 use ordeal_checker::check::Level;
+use ordeal_nemesis::network::NODES_MAX;
 use ordeal_workloads::internal::meaning;
 use std::time::Duration;
 
@@ -18,7 +19,18 @@ impl MaelstromArgs {
     pub(crate) fn draft(&self) -> Result<Draft, Failure> {
         let mut settings = self.settings.clone();
         settings.ids_from_zero = self.node_count.is_some();
-        let (workload, nodes) = (settings.workload, u32::from(self.node_count.unwrap_or(5)));
+        let mut nodes = self.node_count.map_or(5, u32::from);
+        if let (None, Some(ids)) = (self.node_count, self.jepsen.node_ids()?) {
+            if !(1..=NODES_MAX.into()).contains(&ids.len()) {
+                return Err(Failure::usage(format!(
+                    "--nodes, --node and --nodes-file must name 1 to {NODES_MAX} nodes, got {}",
+                    ids.len()
+                )));
+            }
+            nodes = u32::try_from(ids.len()).expect("the count is within NODES_MAX");
+            settings.node_ids = ids;
+        }
+        let workload = settings.workload;
         let has_wait = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
         let settle = Some(self.settle_time).filter(|_| has_wait);
         let (count, is_per_node) = self.concurrency;
@@ -77,7 +89,7 @@ fn nemesis(names: &[String], nodes: u32) -> String {
         ("partition", _) => Some("halves,isolate,ring"),
         _ => Some(name),
     };
-    match Vec::from_iter(names.iter().map(String::as_str).filter_map(expand)) {
+    match Vec::from_iter(names.iter().map(|it| it.trim()).filter_map(expand)) {
         names if names.is_empty() => "none".to_owned(),
         names => names.join(","),
     }

@@ -4,6 +4,7 @@
 use crate::evidence::{NodeStatus, RunRecord};
 use crate::facts::{FailedOperation, NodeDiagnosis, NodeOutput, NodeReport, ReplicationLag};
 use ordeal_checker::history::Event;
+use ordeal_nemesis::Node;
 use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeMap;
 
@@ -22,14 +23,15 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Records `operation` if it failed between the last heal and the final reads. Operations may
-    /// arrive in any order.
-    pub(crate) fn record(&mut self, operation: &Operation) {
-        let invoked = &operation.invocation;
-        if invoked.time >= self.record.phases.last_heal
+    /// Records `operation` if it failed during its node's outage. That begins at the last heal. It
+    /// ends with the probe or, for a node that passed the probe, once the node `has_served`.
+    pub(crate) fn record(&mut self, operation: &Operation, has_served: bool) {
+        let (invoked, at) = (&operation.invocation, &self.record.phases);
+        if (at.last_heal..at.recovered).contains(&invoked.time)
             && !operation.is_final()
             && operation.success().is_none()
             && let (Some(node), Some(end)) = (&invoked.node, &operation.completion)
+            && !(has_served && self.has_passed_probe(node))
             && self
                 .failures
                 .get(node)
@@ -39,10 +41,23 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Returns the evidence about `node`.
+    fn has_passed_probe(&self, node: &str) -> bool {
+        let index = node
+            .parse()
+            .ok()
+            .map(|Node(number)| usize::from(number) - 1);
+        matches!(
+            index.and_then(|it| self.record.served.get(it)),
+            Some(Some(_))
+        )
+    }
+
+    /// Returns the evidence about `node`. Its status and log are from the end of the probe, so they
+    /// are omitted if it had recovered by then.
     pub(crate) fn diagnose(&self, node: &str) -> NodeDiagnosis {
         let all = &self.record.statuses;
         let status = all.iter().find(|status| status.node == node);
+        let status = status.filter(|_| !self.has_passed_probe(node));
         let last_failure = self.failures.get(node).map(|end| FailedOperation {
             f: end.f.clone(),
             key: end.key.clone(),
@@ -115,19 +130,34 @@ mod tests {
     }
 
     #[test]
-    fn finds_the_last_failure_after_the_heal() {
-        let mut record = RunRecord::new();
-        record.phases.last_heal = Time(10);
+    fn evidence_is_from_the_outage_of_its_node() {
+        let statuses = json!([{ "node": "n3", "log_tail": "serving" }]);
+        let mut record = RunRecord {
+            served: vec![None, None, Some(Time(44))],
+            statuses: serde_json::from_value(statuses).unwrap(),
+            ..RunRecord::new()
+        };
+        (record.phases.last_heal, record.phases.recovered) = (Time(10), Time(45));
         let mut diagnosis = Diagnosis::new(&record);
-        diagnosis.record(&operation("n1", 9, "fail", "warm-up"));
-        diagnosis.record(&operation("n2", 30, "info", "recovery"));
-        diagnosis.record(&operation("n2", 20, "fail", "recovery"));
-        diagnosis.record(&operation("n2", 40, "ok", "recovery"));
-        diagnosis.record(&operation("n2", 50, "fail", "final"));
+        for (node, time, end, phase, has_served) in [
+            ("n1", 9, "fail", "warm-up", false),
+            ("n2", 30, "info", "recovery", true),
+            ("n2", 20, "fail", "recovery", false),
+            ("n2", 40, "ok", "recovery", true),
+            ("n2", 46, "fail", "recovery", false),
+            ("n2", 50, "fail", "final", false),
+            ("n3", 30, "fail", "main", false),
+            ("n3", 40, "fail", "main", true),
+        ] {
+            diagnosis.record(&operation(node, time, end, phase), has_served);
+        }
         assert_eq!(diagnosis.diagnose("n1"), NodeDiagnosis::default());
-        let failure = diagnosis.diagnose("n2").last_failure.unwrap();
-        assert_eq!((failure.time, failure.key), (Time(30), Some(json!(30))));
-        assert_eq!(failure.error.unwrap().code, "NO_LEADER");
+        assert_eq!(diagnosis.diagnose("n3").output, None);
+        for node in ["n2", "n3"] {
+            let failure = diagnosis.diagnose(node).last_failure.unwrap();
+            assert_eq!((failure.time, failure.key), (Time(30), Some(json!(30))));
+            assert_eq!(failure.error.unwrap().code, "NO_LEADER");
+        }
     }
 
     #[test]

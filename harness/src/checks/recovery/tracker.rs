@@ -154,6 +154,12 @@ impl<'a> RecoveryTracker<'a> {
         }
     }
 
+    /// Returns true if `node` has served both kinds in the operations recorded so far.
+    pub(crate) fn has_served(&self, node: &str) -> bool {
+        let times = self.service_times.get(node);
+        times.is_some_and(|times| times.iter().all(|kind| kind.served.is_some()))
+    }
+
     /// Returns the recovery of all nodes. `probed` holds the time at which each served the final
     /// probe.
     pub(crate) fn finish(self, probed: &[Option<Time>]) -> Recovery {

@@ -6,7 +6,7 @@
 
 use super::super::cache::Image;
 use super::super::config::{Config, has_many_ids};
-use super::super::{context, root};
+use super::super::{context, root, voidstar};
 use super::{Container, PID_FILE};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
@@ -91,6 +91,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         let copied = provide(source, &root::resolve(&root, target)?);
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
     }
+    voidstar::hide(&root, PROVIDED).map_err(context("cannot move libvoidstar.so"))?;
     // The run's directories keep their paths, which may lead through one like the image's `/root`.
     let mounts = container.mounts.iter().chain(&container.writable);
     let unmoved = mounts.filter_map(|(target, source)| (target == source).then_some(target));
@@ -216,7 +217,15 @@ fn mount_directory(
         if source != path {
             fill_if_empty(source, initial)?;
         }
-        return bind(source, &target);
+        // The directory for assertions contains a mount.
+        let mounted = mount(
+            Some(source),
+            &target,
+            NONE,
+            MsFlags::MS_BIND | MsFlags::MS_REC,
+            NONE,
+        );
+        return mounted.map_err(context(format!("cannot bind {source:?}")));
     }
     if container.tmpfs.contains(path) {
         return mount_new("tmpfs", &target, MsFlags::MS_NOSUID, "mode=1777");

@@ -1,18 +1,19 @@
 //! Turns the output and the SDK assertion files of the nodes into events.
 
 use super::EventStream;
-use super::tail::{LINE_BYTES_MAX, Tail};
-use crate::facts::{Assertion, AssertionType, NodeEventKind};
+use super::assertions::AssertionReader;
+use super::tail::Tail;
+use crate::facts::NodeEventKind;
 use crate::plan::Plan;
 use crate::run::cluster_view::ClusterView;
+use crate::run::error::RunError;
+use crate::run::live::Live;
 use crate::run::setting::RunSetting;
 use crate::target::system::{ASSERTIONS_DIR, Logs};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{EventTraps, Occurrence, Trigger};
 use regex_lite::Regex;
-use serde::Deserialize;
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
@@ -34,11 +35,11 @@ const SANITIZER: &str =
 /// A part of every match of [`SANITIZER`]. Searching for these is much faster.
 const SANITIZER_PARTS: [&str; 3] = ["Sanitizer: ", "runtime error: ", "DATA RACE"];
 
-/// A thread that reads the nodes' files until it is stopped.
+/// A thread that reads the nodes' files. Dropping this reads the rest, so do that after all nodes
+/// have exited.
 pub(in crate::run) struct OutputMonitor {
-    /// Dropping this sender stops the thread.
-    stop: Sender<()>,
-    thread: JoinHandle<()>,
+    /// The thread, and a sender whose drop stops it.
+    running: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 impl OutputMonitor {
@@ -52,10 +53,11 @@ impl OutputMonitor {
         plan: &Plan,
         setting: &RunSetting,
         stream: EventStream,
-        cluster: Arc<ClusterView>,
-    ) -> io::Result<Self> {
+        cluster: &Arc<ClusterView>,
+        live: &Arc<Live>,
+    ) -> Result<Self, RunError> {
         let patterns = plan.log_patterns().map(Patterns::of);
-        let (directory, error) = (&setting.directory, setting.declaration_error.clone());
+        let (cluster, error) = (cluster.clone(), setting.declaration_error.clone());
         let has_trigger = has_log_trigger(plan);
         let interval = if has_trigger {
             TRIGGER_INTERVAL
@@ -63,32 +65,63 @@ impl OutputMonitor {
             READ_INTERVAL
         };
         let nodes = Node::first(plan.processes());
-        let readers = nodes.map(|node| NodeReader::new(node, directory.node_log(node)));
-        let mut readers: Vec<NodeReader> = readers.collect();
+        let mut readers = Vec::from_iter(nodes.map(|node| {
+            let log_path = setting.directory.node_log(node);
+            NodeReader {
+                node,
+                assertions: AssertionReader::new(log_path.with_file_name(ASSERTIONS_DIR)),
+                log_path,
+                log: Tail::default(),
+                echo: plan.shows_node_output().then(|| live.clone()),
+                matches: BTreeMap::new(),
+            }
+        }));
+        if plan.capabilities().has_node_events
+            && setting.site.has_private_namespaces()
+            && let Err(error) = readers
+                .iter_mut()
+                .try_for_each(|it| it.assertions.mount_output())
+        {
+            let risk = "programs of one command can overwrite each other's SDK assertions";
+            live.log(
+                "warning",
+                format!("{risk}, because mounting failed: {error}"),
+            );
+        }
         let (stop, stopped) = mpsc::channel();
         let read_all = move || loop {
             let is_last = stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout);
             for reader in &mut readers {
                 let traps = has_trigger.then_some(&cluster.traps);
                 reader.read_log(patterns.as_ref(), (&stream, traps), is_last);
-                reader
-                    .read_assertions(&stream)
-                    .unwrap_or_else(|message| error.raise(message));
+                for record in reader.assertions.read(is_last) {
+                    match record {
+                        Ok(event) => stream.publish(reader.node, event),
+                        Err(message) => error.raise(format!("{}: {message}", reader.node)),
+                    }
+                }
             }
             if is_last {
                 break;
             }
         };
+        let name = "output".to_owned();
         let thread = std::thread::Builder::new()
-            .name("output".to_owned())
-            .spawn(read_all)?;
-        Ok(OutputMonitor { stop, thread })
+            .name(name.clone())
+            .spawn(read_all);
+        let thread = thread.map_err(|source| RunError::Thread { name, source })?;
+        Ok(OutputMonitor {
+            running: Some((stop, thread)),
+        })
     }
+}
 
-    /// Reads the rest of the files, and stops. Call this after all nodes have exited.
-    pub(in crate::run) fn stop(self) {
-        drop(self.stop);
-        self.thread.join().expect("the monitor does not panic");
+impl Drop for OutputMonitor {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.running.take() {
+            drop(stop);
+            thread.join().expect("the monitor does not panic");
+        }
     }
 }
 
@@ -152,49 +185,30 @@ impl Patterns {
     }
 }
 
-/// What tells the records of one file apart: the property, and `hit` and `condition`.
-type RecordKey = (AssertionType, String, bool, bool);
-
 /// The state of reading one node's files.
 struct NodeReader {
     node: Node,
     log_path: PathBuf,
     log: Tail,
+    /// The live log, if it shows the node's output.
+    echo: Option<Arc<Live>>,
     /// The number of matches of each pattern.
     matches: BTreeMap<usize, u32>,
-    assertions: BTreeMap<PathBuf, (Tail, BTreeSet<RecordKey>)>,
-    /// The properties that were declared. Every start of a process repeats them.
-    declared: BTreeSet<RecordKey>,
-}
-
-/// One line of an SDK's output. Lines of other kinds are ignored.
-#[derive(Deserialize)]
-#[serde(expecting = "a JSON object")]
-struct SdkRecord {
-    antithesis_assert: Option<Assertion>,
-    #[serde(default)]
-    antithesis_setup: serde_json::Value,
+    assertions: AssertionReader,
 }
 
 impl NodeReader {
-    fn new(node: Node, log_path: PathBuf) -> Self {
-        NodeReader {
-            node,
-            log_path,
-            log: Tail::default(),
-            matches: BTreeMap::new(),
-            assertions: BTreeMap::new(),
-            declared: BTreeSet::new(),
-        }
-    }
-
     fn read_log(
         &mut self,
         patterns: Option<&Patterns>,
         (stream, traps): (&EventStream, Option<&EventTraps>),
         is_last: bool,
     ) {
+        let mut has_failed = false;
         let mut visit = |line: &str| {
+            self.echo
+                .iter()
+                .for_each(|it| it.print_output(self.node, line));
             if let Some(traps) = traps {
                 traps.publish(self.node, &Occurrence::Log(line.to_owned()));
             }
@@ -203,73 +217,19 @@ impl NodeReader {
                     traps.publish(self.node, &Occurrence::Event(name.clone()));
                 }
                 let count = self.matches.entry(pattern).or_default();
-                if *count < MATCHES_MAX {
-                    *count += 1;
+                // A fault may excuse all earlier failures, so each read still reports one.
+                if *count < MATCHES_MAX || event.is_violation() && !has_failed {
+                    has_failed |= event.is_violation();
+                    *count = count.saturating_add(1);
                     stream.publish(self.node, event);
                 }
             }
         };
         // After a failed read, the next one continues at the same position.
         let _ = self.log.read(&self.log_path, &mut visit);
-        if is_last {
-            visit(&self.log.rest());
+        if is_last && !self.log.lines.is_empty() {
+            visit(&self.log.lines.take());
         }
-    }
-
-    /// Publishes the new records of all assertion files.
-    ///
-    /// # Errors
-    /// If a record is malformed.
-    fn read_assertions(&mut self, stream: &EventStream) -> Result<(), String> {
-        let entries = self.log_path.with_file_name(ASSERTIONS_DIR).read_dir();
-        let paths = entries
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path());
-        let mut result = Ok(());
-        for path in paths.filter(|path| path.extension().is_some_and(|it| it == "jsonl")) {
-            let (tail, seen) = self.assertions.entry(path.clone()).or_default();
-            let _ = tail.read(&path, |line| match parse(line) {
-                Ok(None) => {}
-                Ok(Some(NodeEventKind::Assertion(one))) => {
-                    let seen = if one.hit {
-                        &mut *seen
-                    } else {
-                        &mut self.declared
-                    };
-                    if seen.insert((one.assert_type, one.message.clone(), one.hit, one.condition)) {
-                        stream.publish(self.node, NodeEventKind::Assertion(one));
-                    }
-                }
-                Ok(Some(event)) => stream.publish(self.node, event),
-                Err(_) if result.is_err() => {}
-                Err(problem) => {
-                    result = Err(format!(
-                        "malformed assertion in {}: {problem}; the line is {:?}. Each process \
-                         must write complete Antithesis SDK records to a file of its own",
-                        path.display(),
-                        String::from_iter(line.chars().take(LINE_CHARS_MAX)),
-                    ));
-                }
-            });
-        }
-        result
-    }
-}
-
-fn parse(line: &str) -> Result<Option<NodeEventKind>, String> {
-    // A file that was truncated under a writer has a hole before that writer's next record.
-    match line.trim_start_matches('\0').trim() {
-        "" => Ok(None),
-        _ if line.len() as u64 >= LINE_BYTES_MAX => Err("the record exceeds 1 MiB".to_owned()),
-        record => match serde_json::from_str::<SdkRecord>(record) {
-            Ok(record) if record.antithesis_setup["status"] == "complete" => {
-                Ok(Some(NodeEventKind::SetupComplete))
-            }
-            Ok(record) => Ok(record.antithesis_assert.map(NodeEventKind::Assertion)),
-            Err(error) => Err(error.to_string()),
-        },
     }
 }
 

@@ -78,7 +78,8 @@ impl Runner<'_> {
             let (load, now) = (self.load_monitor.current(), self.setting.clock.now());
             let has_died = |node| self.deployed.nodes.has_died(node);
             let mut halts = self.record.episodes.iter().map(|it| it.halt);
-            if self.record.served.iter().any(Option::is_some)
+            if self.probers.is_empty()
+                || self.record.served.iter().any(Option::is_some)
                 || halts.any(|halt| halt == Some(Halt::Unrecovered))
                 || Node::first(self.plan.nodes).any(has_died)
                 || self.setting.interrupt.is_requested()

@@ -7,6 +7,7 @@ use crate::facts::NodeOutput;
 use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
 use ordeal_checker::history::Outcome;
+use ordeal_nemesis::Node;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -52,7 +53,8 @@ impl Runner<'_> {
                 self.record.phases.first_write = self.setting.clock.now();
                 return Ok(());
             };
-            last = format!("{write} failed on n{}: {}", node + 1, error.0);
+            let name = self.plan.node_names().rename(&format!("n{}", node + 1));
+            last = format!("{write} failed on {name}: {}", error.0);
             sleep(RETRY_DELAY).await;
         }
         let logs = self.logs();
@@ -60,7 +62,8 @@ impl Runner<'_> {
     }
 
     /// Waits until every node answers status polls and has acknowledged a write, so that faults hit
-    /// a complete cluster. A node that does not join in time is left to the recovery check.
+    /// a complete cluster. A node that does not join in time is left to the recovery check, but an
+    /// exit is an error.
     pub(in crate::run) async fn await_members(&mut self) -> Result<(), RunError> {
         if self.plan.crash_first_start {
             return Ok(());
@@ -68,7 +71,10 @@ impl Runner<'_> {
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
         let (cluster, interrupt) = (self.cluster.clone(), self.setting.interrupt.clone());
         let deadline = Instant::now() + self.setting.parts.target.times().serve;
-        let joined = self.on_every_node(move |mut session, has_died| {
+        let (nodes, count) = (self.deployed.nodes.clone(), self.plan.nodes);
+        let joined = self.on_every_node(move |mut session, _| {
+            let nodes = nodes.clone();
+            let has_died = move || Node::first(count).any(|node| nodes.has_died(node));
             let (workload, probes) = (workload.clone(), probes.clone());
             let (cluster, interrupt) = (cluster.clone(), interrupt.clone());
             async move {
@@ -86,7 +92,9 @@ impl Runner<'_> {
                 (session, joined)
             }
         });
-        for (number, has_joined) in (1..).zip(joined.await?) {
+        let joined = joined.await?;
+        self.check_no_exit()?;
+        for (number, has_joined) in (1..).zip(joined) {
             if !has_joined && !self.setting.interrupt.is_requested() {
                 let warning = format!("n{number} has not joined the cluster; starting without it");
                 self.live.log("warning", warning);
@@ -135,6 +143,7 @@ impl Runner<'_> {
         let output = NodeOutput::from(&death);
         Err(RunError::DiedAtStart {
             node: death.node,
+            name: self.plan.node_names().of(death.node),
             log: format!("{output}; see {}", log.display()),
             status: death.status,
         })

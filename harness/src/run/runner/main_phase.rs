@@ -1,7 +1,7 @@
 //! The phases in which the workers run: the warm-up without faults, then the main phase with them.
 
 use super::Runner;
-use crate::checks::{backoff_ms, has_remaining_fault};
+use crate::checks::{Symptom, backoff_ms, has_remaining_fault};
 use crate::facts::{LostFiles, Unhealed};
 use crate::plan::Plan;
 use crate::run::error::RunError;
@@ -55,6 +55,11 @@ impl Runner<'_> {
         tokio::select! {
             _ = async { tokio::join!(sleep(self.plan.warm_up.0), self.use_each_workload()) } => {}
             () = self.setting.interrupt.requested() => {}
+        }
+        // Faults would only obscure a crash that needed none.
+        if let Some(first) = self.deployed.deaths().first() {
+            let reason = format!("{} crashed during the warm-up", first.death.node);
+            drop(self.setting.violation.set(reason));
         }
         // A real cluster's installation is durable long before its first crash.
         let disks = self.deployed.disks.clone();
@@ -159,9 +164,12 @@ impl Runner<'_> {
     fn restart_late_victims(&self, records: &[FaultReport]) -> Result<bool, RunError> {
         let (nodes, mut has_restarted) = (&self.deployed.nodes, false);
         for node in Node::first(self.plan.nodes) {
-            if let State::Died(exit) = nodes.state(node)
-                && records.iter().any(|record| record.explains(&exit))
-            {
+            let State::Died(exit) = nodes.state(node) else {
+                continue;
+            };
+            let time = self.cluster.mortality.lock().time_of(&exit);
+            let time = time.unwrap_or_else(|| self.setting.clock.now());
+            if Symptom::Exit(&exit).is_excused(records, time) {
                 let message = format!("{node} exited after its fault was healed; restarting it");
                 self.live.log("restart", message);
                 nodes.start(node)?;

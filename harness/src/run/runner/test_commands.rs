@@ -53,8 +53,17 @@ impl Runner<'_> {
             setting.directory.file("commands.log"),
         );
         let mut composer = Composer::new(template, programs, self.stream.clone(), log);
-        self.unless_interrupted(composer.run_one(&[CommandKind::First], timeout))
-            .await?;
+        let failed = async {
+            while self.check_startup().is_ok() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            result = composer.run_one(&[CommandKind::First], timeout) => {
+                result.map_err(|error| failure(&error))?;
+            }
+            () = failed => {}
+        }
         self.check_startup()?;
         self.warm_up().await?;
         let parallel = usize::try_from(self.plan.concurrency).unwrap_or(usize::MAX);

@@ -73,7 +73,7 @@ impl Site for SandboxSite {
         meter_of_all_processes()
     }
 
-    fn has_private_network(&self) -> bool {
+    fn has_private_namespaces(&self) -> bool {
         true
     }
 }

@@ -98,7 +98,6 @@ impl NodePrograms for System {
             let name = self.name();
             ClientError::new(format!("cannot write the files of target {name}: {error}"))
         })?;
-        self.pool.log.set_path(run_dir.join("clients.log"));
         // A run begins only once.
         let _ = self.site.set(Site::new(
             &self.description,
@@ -106,6 +105,11 @@ impl NodePrograms for System {
             addresses,
             members,
         ));
+        let site = self.site();
+        let homes = site.nodes().map(|node| (site.ip(node), site.home(node)));
+        self.pool
+            .log
+            .set_paths(run_dir.join("clients.log"), homes.collect());
         let _ = self.pool.cluster.set(addresses.into());
         self.publish_hostnames().map_err(|error| {
             ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))

@@ -8,15 +8,18 @@
 //! The launcher stays as a supervisor if the node has sidecars, needs custom stop handling or runs
 //! in a container. It then forwards stop signals, and stops all processes if one exits.
 
-use super::ASSERTIONS_DIR;
+mod children;
+
 use super::container::{self, FINISHED};
 use super::description::{Placeholders, StopSignal};
 use super::host::{self, Host};
 use super::installation::search_path;
-use crate::image::{Container, Entered, Process};
+use super::reporting::{ASSERTIONS_DIR, Reporting};
+use crate::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
 use crate::target::parts::Start;
-use nix::sys::signal::{SigSet, Signal, kill};
-use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use children::{exit_code, reap_child, signal_all, spawn_unblocked, supervised_signals};
+use nix::sys::signal::Signal;
+use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,8 +27,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::process::{Command, ExitCode};
 
 /// The marker file that is not empty once the `prepare` commands have completed. It is outside the
 /// data directory, so disk faults do not affect it.
@@ -47,6 +49,7 @@ pub(super) struct Launch {
     programs: Vec<(String, Vec<String>)>,
     stop_signal: StopSignal,
     stop_codes: Vec<i32>,
+    has_test_commands: bool,
     /// The launcher's pid in the sandbox. In a container, every start would have the same one.
     #[serde(skip)]
     pid: u32,
@@ -134,6 +137,7 @@ impl Launch {
             programs: vec![(values.description.name.clone(), args)],
             stop_signal: StopSignal::default(),
             stop_codes: Vec::new(),
+            has_test_commands: values.description.test_commands,
             pid: 0,
             inside: None,
         }
@@ -144,14 +148,6 @@ impl Launch {
     }
 
     fn command(&self, args: &[String]) -> Command {
-        // An SDK truncates its file, so each process needs a new one.
-        static COMMANDS: AtomicU32 = AtomicU32::new(0);
-        let file = format!(
-            "{}-{}.jsonl",
-            self.pid,
-            COMMANDS.fetch_add(1, Ordering::Relaxed)
-        );
-        let assertions = self.home.join(ASSERTIONS_DIR);
         let mut command = Command::new(&args[0]);
         match &self.inside {
             Some(image) => command
@@ -164,12 +160,20 @@ impl Launch {
             // The nodes would share this directory instead of using their own `/tmp`.
             command.env_remove("TMPDIR");
         }
+        command.args(&args[1..]).envs(&self.env);
+        if self.inside.is_some() {
+            link_voidstar(&mut command);
+        }
+        self.reporting()
+            .connect(&mut command, self.inside.is_none());
         command
-            .args(&args[1..])
-            .env("ANTITHESIS_SDK_LOCAL_OUTPUT", assertions.join(file))
-            .env("ANTITHESIS_OUTPUT_DIR", assertions)
-            .envs(&self.env);
-        command
+    }
+
+    fn reporting(&self) -> Reporting {
+        Reporting {
+            directory: self.home.join(ASSERTIONS_DIR),
+            starter: self.pid,
+        }
     }
 
     /// Returns the marker file if the `prepare` commands must run, which they do unless the node
@@ -243,6 +247,13 @@ impl Launch {
                 Entered::Inside(image) => {
                     self.programs[0].1.splice(..0, image.prefix.clone());
                     self.inside = Some(image);
+                    if Path::new(VOIDSTAR).is_file() {
+                        let message = format!(
+                            "a mount provides {VOIDSTAR}, which would receive \
+                                               all assertions; mount the file alone"
+                        );
+                        self.reporting().report(&message)?;
+                    }
                 }
             }
         }
@@ -250,6 +261,10 @@ impl Launch {
             return Err(io::Error::other(
                 "the image has no ENTRYPOINT or CMD; set `command`",
             ));
+        }
+        let programs = self.programs.iter().map(|(_, args)| args);
+        for command in programs.chain(&self.prepare).map(|args| self.command(args)) {
+            self.reporting().inspect(&command, self.has_test_commands)?;
         }
         marker.into_iter().try_for_each(|it| self.prepare(it))?;
         self.configure()?;
@@ -318,7 +333,7 @@ impl Launch {
                     };
                     println!("ordeal launch: {name} exited unexpectedly: {status:?}{hint}");
                     is_stopping = true;
-                    code = Some(self.code(status, stop_signal).max(1));
+                    code = Some(exit_code(status));
                     signal_all(&running, Signal::SIGTERM);
                 } else if pid == first && code.is_none() {
                     code = Some(self.code(status, stop_signal));
@@ -334,55 +349,9 @@ impl Launch {
     fn code(&self, status: WaitStatus, stop_signal: Signal) -> u8 {
         match status {
             WaitStatus::Exited(_, code) if self.stop_codes.contains(&code) => 0,
-            WaitStatus::Exited(_, code) => u8::try_from(code).unwrap_or(1),
             WaitStatus::Signaled(_, signal, _) if signal == stop_signal => 0,
-            WaitStatus::Signaled(_, signal, _) => 128 + u8::try_from(signal as i32).unwrap_or(0),
-            _ => 1,
+            status => exit_code(status),
         }
-    }
-}
-
-impl From<StopSignal> for Signal {
-    fn from(signal: StopSignal) -> Self {
-        match signal {
-            StopSignal::Term => Signal::SIGTERM,
-            StopSignal::Int => Signal::SIGINT,
-            StopSignal::Quit => Signal::SIGQUIT,
-            StopSignal::Usr1 => Signal::SIGUSR1,
-            StopSignal::Usr2 => Signal::SIGUSR2,
-        }
-    }
-}
-
-/// Returns the signals that a supervising launcher waits for.
-fn supervised_signals() -> SigSet {
-    SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD])
-}
-
-/// Starts `command` with `signals` unblocked. A child inherits the signal mask of the thread that
-/// starts it, and the launcher blocks these signals, so this uses a temporary thread.
-fn spawn_unblocked(mut command: Command, signals: SigSet) -> io::Result<Child> {
-    let start = move || {
-        signals.thread_unblock()?;
-        command.spawn()
-    };
-    let started = std::thread::spawn(start).join();
-    started.expect("spawning a process does not panic")
-}
-
-/// Reaps one child that has exited, if there is any, without blocking.
-fn reap_child() -> io::Result<Option<(Pid, WaitStatus)>> {
-    match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
-        Ok(status) => Ok(status.pid().map(|pid| (pid, status))),
-        Err(nix::Error::ECHILD) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn signal_all(running: &[(Pid, &str)], signal: Signal) {
-    for (pid, _) in running {
-        // If the process has already exited, the caller reaps it next.
-        let _ = kill(*pid, signal);
     }
 }
 
@@ -452,146 +421,4 @@ pub(crate) fn launch(instructions: &str) -> ExitCode {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::description::{Description, Site};
-    use super::super::library;
-    use super::*;
-    use crate::fuzz::fuzz;
-    use ordeal_nemesis::Node;
-    use std::net::Ipv4Addr;
-    use std::os::unix::process::ExitStatusExt;
-
-    /// Returns the instructions for the last node of the smallest cluster with at least two.
-    fn last_node(description: &Description, flags: &[String]) -> Launch {
-        let options = description.resolve_options(&BTreeMap::new()).unwrap();
-        let count = u8::try_from(description.min_nodes(&options).max(2)).unwrap();
-        let addresses = Vec::from_iter((1..=count).map(|id| Ipv4Addr::new(10, 77, 0, id)));
-        let directories = ["/run", "/run/target"].map(Path::new);
-        let site = Site::new(description, directories, &addresses, count.into());
-        let values = Placeholders::new(description, &options, &site, Node(count.into()));
-        Launch::of_node(&Placeholders { flags, ..values }, &Start::default())
-    }
-
-    #[test]
-    fn node_with_its_own_host_does_not_inherit_tmpdir() {
-        let base = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv']";
-        for (keys, expected) in [
-            ("", None),
-            ("own_host = true", Some(None)),
-            ("own_host = true\nenv = { TMPDIR = '/a' }", Some(Some("/a"))),
-        ] {
-            let text = format!("{base}\nclient.command = ['c']\n{keys}");
-            let launch = last_node(&Description::parse(&text).unwrap(), &[]);
-            let command = launch.command(&["kv".to_owned()]);
-            let change = command.get_envs().find(|(name, _)| *name == "TMPDIR");
-            assert_eq!(change.map(|it| it.1?.to_str()), expected, "{keys}");
-        }
-    }
-
-    #[test]
-    fn placeholders_expand_for_the_node() {
-        let text = "name = 'kv'\nworkloads = ['set']\nport = 80\ncommand = ['kv', \
-                    '--me={node}', '{flags}', '--peers={peers}', '--mode={mode}']\n\
-                    env = { HOME = '{home}' }\n[config]\n'{data}/kv.conf' = '{{{count}}}'\n\
-                    [lists]\npeers = { each = 'n{id}={ip}', join = ' ' }\n\
-                    [options.mode]\nvalues = ['safe', 'fast']\n[client]\ncommand = ['c']\n";
-        let description = Description::parse(text).unwrap();
-        let launch = last_node(&description, &["-v".to_owned()]);
-        let peers = "--peers=n1=10.77.0.1 n2=10.77.0.2";
-        let args = ["kv", "--me=10.77.0.2:80", "-v", peers, "--mode=safe"];
-        assert_eq!(
-            launch.programs,
-            [("kv".to_owned(), args.map(str::to_owned).to_vec())]
-        );
-        assert_eq!(launch.env["HOME"], "/run/nodes/n2");
-        assert_eq!(
-            launch.config[Path::new("/run/nodes/n2/data/kv.conf")],
-            "{2}"
-        );
-        assert_eq!(
-            serde_json::from_str::<Launch>(&launch.to_json()).unwrap(),
-            launch
-        );
-    }
-
-    #[test]
-    fn prepare_repeats_only_after_a_wipe_or_interruption() {
-        let home = tempfile::tempdir().unwrap();
-        let (data, count) = (home.path().join("data"), home.path().join("count"));
-        let script = format!(
-            "echo x >> {}; touch {}/made",
-            count.display(),
-            data.display()
-        );
-        let launch = Launch {
-            data: data.clone(),
-            home: home.path().to_owned(),
-            env: BTreeMap::new(),
-            host: None,
-            user: None,
-            container: None,
-            kind: Kind::Server,
-            pid: 0,
-            inside: None,
-            prepare: vec![["sh", "-c", &script].map(str::to_owned).to_vec()],
-            config: [(data.join("conf"), "text".to_owned())].into(),
-            programs: Vec::new(),
-            stop_signal: StopSignal::Term,
-            stop_codes: Vec::new(),
-        };
-        let prepared = || {
-            let marker = launch.begin_preparation().unwrap();
-            marker
-                .into_iter()
-                .for_each(|it| launch.prepare(it).unwrap());
-            launch.configure().unwrap();
-            assert_eq!(fs::read_to_string(data.join("conf")).unwrap(), "text");
-            fs::read_to_string(&count).unwrap().lines().count()
-        };
-        assert_eq!([prepared(), prepared()], [1, 1]);
-        fs::remove_dir_all(&data).unwrap();
-        assert_eq!(prepared(), 2, "a wiped disk is prepared again");
-        fs::remove_file(home.path().join(PREPARED)).unwrap();
-        assert_eq!(prepared(), 3, "an interrupted preparation is repeated");
-    }
-
-    #[test]
-    fn child_receives_signals_that_the_launcher_blocks() {
-        let mut signals = SigSet::empty();
-        signals.add(Signal::SIGTERM);
-        signals.thread_block().unwrap();
-        let mut command = Command::new("sleep");
-        command.arg("60");
-        let mut sleeper = spawn_unblocked(command, signals).unwrap();
-        let pid = Pid::from_raw(i32::try_from(sleeper.id()).unwrap());
-        kill(pid, Signal::SIGTERM).unwrap();
-        let status = sleeper.wait().unwrap();
-        assert_eq!(status.signal(), Some(Signal::SIGTERM as i32));
-    }
-
-    #[test]
-    fn descriptions_fuzzed() {
-        let names = library::names();
-        let samples = names.map(|name| library::files(name)[0].1.to_owned());
-        fuzz("descriptions", samples, move |text| {
-            let description = match Description::parse(text) {
-                Ok(description) => description,
-                Err(error) => {
-                    assert!(!error.to_string().is_empty());
-                    return false;
-                }
-            };
-            let stored = toml::to_string(&description).unwrap();
-            assert_eq!(
-                Description::parse(&stored).unwrap(),
-                description,
-                "{stored}"
-            );
-            description.referenced_files();
-            let launch = last_node(&description, &[]);
-            let json = launch.to_json();
-            assert_eq!(serde_json::from_str::<Launch>(&json).unwrap(), launch);
-            true
-        });
-    }
-}
+mod tests;

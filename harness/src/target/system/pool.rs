@@ -4,7 +4,7 @@
 //! time starting interpreters.
 
 use super::description::ClientProgram;
-use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
+use super::program::{ClientOutput, Program, ProtocolViolation, network_namespace};
 use super::request::ProgramRequest;
 use super::{Protocol, compat};
 use crate::target::{BoxFuture, Client, ClientError, Outcome, Reply, RequestContext};
@@ -23,7 +23,7 @@ pub(super) struct Pool {
     client: ClientProgram,
     programs: Mutex<BTreeMap<Route, Vec<PooledProgram>>>,
     violation: ProtocolViolation,
-    pub(super) log: StderrLog,
+    pub(super) log: ClientOutput,
     /// The address of each node, set when the run begins.
     pub(super) cluster: OnceLock<Arc<[Ipv4Addr]>>,
     /// The time that a program may take to print `ready`.
@@ -63,7 +63,7 @@ impl Pool {
             ready_timeout,
             programs: Mutex::default(),
             violation: ProtocolViolation::default(),
-            log: StderrLog::default(),
+            log: ClientOutput::default(),
             cluster: OnceLock::new(),
         }
     }

@@ -2,7 +2,7 @@
 //! faults do not affect them.
 
 use super::description::Protocol;
-use super::program::{Program, ProtocolViolation, StderrLog, network_namespace};
+use super::program::{ClientOutput, Program, ProtocolViolation, network_namespace};
 use super::request::ProgramRequest;
 use super::status::StatusFormat;
 use crate::target::parts::{Status, StatusProbe};
@@ -22,7 +22,7 @@ pub(super) struct ProgramProbe {
     command: Vec<String>,
     protocol: Protocol,
     format: StatusFormat,
-    log: StderrLog,
+    log: ClientOutput,
     deadline: Duration,
     /// The running program and the network namespace in which it was started. A node gets a new
     /// namespace after a power loss, and then needs a new program.
@@ -34,7 +34,7 @@ impl ProgramProbe {
         command: Vec<String>,
         protocol: Protocol,
         format: StatusFormat,
-        log: StderrLog,
+        log: ClientOutput,
         deadline: Duration,
     ) -> Self {
         ProgramProbe {

@@ -8,6 +8,7 @@ mod process;
 
 pub(crate) use process::describe_stderr;
 
+use super::reporting::{ASSERTIONS_DIR, Reporting};
 use super::request::ProgramRequest;
 use super::response::ProgramResponse;
 use crate::target::ClientError;
@@ -15,8 +16,9 @@ use process::Process;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -38,30 +40,51 @@ impl ProtocolViolation {
     }
 
     /// Returns the recorded violation, if any, as an error that also points to the stderr log.
-    pub(super) fn check(&self, log: &StderrLog) -> Result<(), ClientError> {
+    pub(super) fn check(&self, log: &ClientOutput) -> Result<(), ClientError> {
         let Some(message) = self.0.get() else {
             return Ok(());
         };
-        let hint = log.0.get().map_or_else(String::new, |path| {
+        let hint = log.0.get().map_or_else(String::new, |(path, _)| {
             format!("; the client's stderr is in {}", path.display())
         });
         Err(ClientError::new(format!("{message}{hint}")))
     }
 }
 
-/// The path of the file that collects the stderr of all client programs.
+/// The places to which client programs report, which are known once the run begins.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StderrLog(Arc<OnceLock<PathBuf>>);
+pub(super) struct ClientOutput(Arc<OnceLock<(PathBuf, Homes)>>);
 
-impl StderrLog {
-    pub(super) fn set_path(&self, path: PathBuf) {
-        // The path is set only once, when the run begins.
-        let _ = self.0.set(path);
+/// The address and the directory of each node.
+type Homes = Vec<(Ipv4Addr, PathBuf)>;
+
+impl ClientOutput {
+    /// Sets the file for the stderr of all programs, and the directories for assertions.
+    pub(super) fn set_paths(&self, stderr: PathBuf, homes: Homes) {
+        // A run begins only once.
+        let _ = self.0.set((stderr, homes));
     }
 
     fn open(&self) -> Option<File> {
-        let path = self.0.get()?;
+        let (path, _) = self.0.get()?;
         OpenOptions::new().append(true).create(true).open(path).ok()
+    }
+
+    /// Makes the assertions of `command` count as those of `node`. Any other address, such as a
+    /// relay's, stands for n1.
+    fn connect(&self, command: &mut Command, node: SocketAddr) -> io::Result<()> {
+        let homes = self.0.get().map_or(&[][..], |(_, homes)| homes);
+        let own = homes.iter().find(|(ip, _)| node.ip() == *ip);
+        let Some((_, home)) = own.or(homes.first()) else {
+            return Ok(());
+        };
+        let reporting = Reporting {
+            directory: home.join(ASSERTIONS_DIR),
+            starter: std::process::id(),
+        };
+        std::fs::create_dir_all(&reporting.directory)?;
+        reporting.connect(command, true);
+        reporting.inspect(command, false)
     }
 }
 
@@ -97,7 +120,7 @@ impl Program {
     pub(super) async fn start(
         command: &[String],
         node: SocketAddr,
-        log: &StderrLog,
+        log: &ClientOutput,
         violation: &ProtocolViolation,
         ready_timeout: Duration,
     ) -> Result<Self, ClientError> {
@@ -107,7 +130,7 @@ impl Program {
                 "cannot start client program `{command_line}`: {error}"
             ))
         };
-        let mut process = Process::start(command, log).map_err(start_error)?;
+        let mut process = Process::start(command, node, log).map_err(start_error)?;
         let ready = timeout(ready_timeout, process.next_line()).await;
         let not_ready = |message| {
             Err(ClientError::new(format!(

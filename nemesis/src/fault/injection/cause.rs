@@ -38,18 +38,29 @@ impl Injection<'_> {
     }
 }
 
+impl FaultSpec {
+    /// Returns true if a correct process that hits this fault may report an error and exit.
+    pub fn may_stop_nodes(&self) -> bool {
+        match &self.action {
+            FaultAction::Custom(custom) => custom.may_stop,
+            FaultAction::Disk(fault) => fault.ailment.is_detectable(),
+            FaultAction::Memory(_) | FaultAction::Damage(_) => true,
+            _ => false,
+        }
+    }
+}
+
 /// Returns true if a fault of this kind can cause this kind of exit.
 fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
     match &fault.action {
-        FaultAction::Custom(custom) => custom.may_stop,
+        _ if !fault.may_stop_nodes() => false,
+        FaultAction::Custom(_) => true,
         FaultAction::Memory(limit) => {
             // Some runtimes, including Go's, do not check every allocation.
             (limit.room_mb <= TIGHT_HEADROOM_MB && exit.is_segmentation_fault())
                 || (exit.is_self_terminated() && exit.mentions_out_of_memory())
         }
-        FaultAction::Disk(fault) => fault.ailment.is_detectable() && exit.is_self_terminated(),
-        FaultAction::Damage(_) => exit.is_self_terminated(),
-        _ => false,
+        _ => exit.is_self_terminated(),
     }
 }
 

@@ -1,13 +1,14 @@
 //! The operating-system process of a client program, and its pipes.
 
 use super::super::installation::search_path;
-use super::StderrLog;
+use super::ClientOutput;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::process::internal::last_panic;
 use ordeal_nemesis::process::most_relevant_line;
 use parking_lot::Mutex;
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -36,10 +37,14 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn start(command: &[String], log: &StderrLog) -> io::Result<Self> {
-        let mut child = Command::new(&command[0])
-            .args(&command[1..])
-            .env("PATH", search_path())
+    pub(super) fn start(
+        command: &[String],
+        node: SocketAddr,
+        log: &ClientOutput,
+    ) -> io::Result<Self> {
+        let mut program = Command::new(&command[0]);
+        log.connect(program.args(&command[1..]).env("PATH", search_path()), node)?;
+        let mut child = program
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

@@ -1,0 +1,41 @@
+//! Hides Antithesis's library from the SDKs in a container.
+//!
+//! An SDK that finds the library at its fixed path reports to it instead of to a file. Instrumented
+//! programs are linked with it, so it moves to a directory in `LD_LIBRARY_PATH`.
+
+use super::root;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+use std::time::SystemTime;
+
+/// The path at which the SDKs look for the library.
+pub(crate) const VOIDSTAR: &str = "/usr/lib/libvoidstar.so";
+/// The directory to which it moves.
+const VOIDSTAR_DIR: &str = "/usr/lib/ordeal";
+
+/// Moves the library of the file system at `root`, if it has one, and marks it as `modified`.
+pub(super) fn hide(root: &Path, modified: SystemTime) -> io::Result<()> {
+    let resolve = |path: &str| root::resolve(root, path.as_ref());
+    let Some(library) = resolve(VOIDSTAR).ok().filter(|it| it.is_file()) else {
+        return Ok(());
+    };
+    let (directory, name) = (resolve(VOIDSTAR_DIR)?, "libvoidstar.so");
+    fs::create_dir_all(&directory)?;
+    fs::set_permissions(&directory, Permissions::from_mode(0o755))?;
+    root::remove(&directory.join(name))?;
+    fs::copy(library, directory.join(name))?;
+    File::open(directory.join(name))?.set_modified(modified)?;
+    root::remove(&resolve("/usr/lib")?.join(name))
+}
+
+/// Lets `command`, which runs in this process's container, load the library if it was moved.
+pub(crate) fn link_voidstar(command: &mut Command) {
+    if Path::new(VOIDSTAR_DIR).is_dir() {
+        let own = command.get_envs().find(|it| it.0 == "LD_LIBRARY_PATH");
+        let own = own.and_then(|it| Some(format!("{}:", it.1?.display())));
+        command.env("LD_LIBRARY_PATH", own.unwrap_or_default() + VOIDSTAR_DIR);
+    }
+}

@@ -1,0 +1,175 @@
+//! Turns the Antithesis SDK records of one node into events.
+
+use super::sdk_output::SdkOutput;
+use super::tail::{LINE_BYTES_MAX, Lines, Tail};
+use crate::facts::{Assertion, AssertionType, NodeEventKind};
+use crate::target::system::SDK_OUTPUT;
+use ordeal_nemesis::internal::Writer;
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The state of reading one node's records.
+#[derive(Default)]
+pub(super) struct AssertionReader {
+    directory: PathBuf,
+    output: Option<SdkOutput>,
+    /// The unfinished line of each writer of `output`.
+    unfinished: BTreeMap<Writer, Lines>,
+    files: BTreeMap<PathBuf, Tail>,
+    records: Records,
+}
+
+/// The records that have been read.
+#[derive(Default)]
+struct Records {
+    /// The source of each distinct record, its property, and `hit` and `condition`.
+    seen: BTreeSet<(String, AssertionType, String, bool, bool)>,
+    new: Vec<Result<NodeEventKind, String>>,
+}
+
+/// One line of an SDK's output. Lines of other kinds are ignored.
+#[derive(Deserialize)]
+#[serde(expecting = "a JSON object")]
+struct SdkRecord {
+    antithesis_assert: Option<Assertion>,
+    #[serde(default)]
+    antithesis_setup: serde_json::Value,
+    /// The reason why `ordeal launch` cannot connect a program's assertions.
+    ordeal_error: Option<String>,
+}
+
+impl AssertionReader {
+    /// Creates a reader of the files in `directory`, which need not exist yet.
+    pub(super) fn new(directory: PathBuf) -> Self {
+        AssertionReader {
+            directory,
+            ..AssertionReader::default()
+        }
+    }
+
+    /// Creates the directory with an [`SdkOutput`] in it.
+    pub(super) fn mount_output(&mut self) -> io::Result<()> {
+        std::fs::create_dir_all(&self.directory)?;
+        self.output = Some(SdkOutput::mount(self.directory.join(SDK_OUTPUT))?);
+        Ok(())
+    }
+
+    /// Returns the events of the new records, and a message for each that is unusable. A file that
+    /// cannot be read is an error only if this call `is_last`.
+    pub(super) fn read(&mut self, is_last: bool) -> Vec<Result<NodeEventKind, String>> {
+        let records = &mut self.records;
+        for (writer, bytes) in self.output.iter().flat_map(|it| it.writes.try_iter()) {
+            let source = format!("the output of thread {}", writer.1);
+            let lines = self.unfinished.entry(writer).or_default();
+            lines.push(&bytes, |line| records.add(&source, line));
+        }
+        self.unfinished.retain(|(_, thread), lines| {
+            let last = lines.take_json();
+            last.inspect(|it| records.add(&format!("the output of thread {thread}"), it));
+            !lines.is_empty()
+        });
+        for path in files(&self.directory) {
+            let (name, source) = (
+                path.file_name().unwrap_or_default(),
+                path.display().to_string(),
+            );
+            let is_pid = name.as_encoded_bytes().iter().all(u8::is_ascii_digit);
+            let has_only_records = is_pid || source.ends_with(".jsonl");
+            let mut visit = |line: &str| {
+                if has_only_records || line.starts_with('{') && line.contains("\"antithesis_") {
+                    records.add(&source, line);
+                }
+            };
+            let tail = self.files.entry(path.clone()).or_default();
+            let result = tail.read(&path, &mut visit);
+            tail.lines.take_json().inspect(|last| visit(last));
+            if let Some(error) = result.err().filter(|_| is_last) {
+                records
+                    .new
+                    .push(Err(format!("cannot read {source}: {error}")));
+            }
+        }
+        std::mem::take(&mut records.new)
+    }
+}
+
+/// Lists the regular files under `directory`, except for the [`SdkOutput`].
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let (mut found, mut pending) = (Vec::new(), vec![directory.to_owned()]);
+    while let Some(directory) = pending.pop() {
+        let entries = directory.read_dir().into_iter().flatten().flatten();
+        for entry in entries.filter(|entry| entry.file_name() != SDK_OUTPUT) {
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => pending.push(entry.path()),
+                Ok(kind) if kind.is_file() => found.push(entry.path()),
+                _ => {}
+            }
+        }
+    }
+    found
+}
+
+impl Records {
+    fn add(&mut self, source: &str, line: &str) {
+        // A file that was truncated under a writer has a hole before that writer's next record.
+        let record = match line.trim_start_matches('\0').trim() {
+            "" => return,
+            _ if line.len() >= LINE_BYTES_MAX => Err("the record exceeds 1 MiB".to_owned()),
+            record => serde_json::from_str::<SdkRecord>(record).map_err(|it| it.to_string()),
+        };
+        let record = match record {
+            Ok(record) => record,
+            Err(problem) => {
+                return self.new.push(Err(format!(
+                    "malformed assertion in {source}: {problem}; the line is {:?}. Each line must \
+                     be a complete Antithesis SDK record",
+                    format!("{line:.500}")
+                )));
+            }
+        };
+        self.new.extend(record.ordeal_error.map(Err));
+        if record.antithesis_setup["status"] == "complete" {
+            self.new.push(Ok(NodeEventKind::SetupComplete));
+        }
+        if let Some(one) = record.antithesis_assert {
+            // Every start of a process repeats the declarations.
+            let source = if one.hit { source } else { "" }.to_owned();
+            let key = (
+                source,
+                one.assert_type,
+                one.message.clone(),
+                one.hit,
+                one.condition,
+            );
+            let is_new = self.seen.insert(key);
+            self.new
+                .extend(is_new.then_some(Ok(NodeEventKind::Assertion(one))));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn records_are_found_in_any_file_and_without_a_newline() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut reader = AssertionReader::new(directory.path().to_owned());
+        fs::create_dir(directory.path().join("deep")).unwrap();
+        let record = r#"{"antithesis_setup":{"status":"complete"}}"#;
+        for (name, text, expected) in [
+            ("sdk.jsonl", record.to_owned(), &[true][..]),
+            ("deep/sdk.json", format!("started\n{record}\n"), &[true]),
+            ("killed.jsonl", record[..41].to_owned(), &[]),
+            ("wrong.jsonl", "started\n".to_owned(), &[false]),
+        ] {
+            fs::write(directory.path().join(name), text).unwrap();
+            let found = Vec::from_iter(reader.read(true).iter().map(Result::is_ok));
+            assert_eq!(found, expected, "{name}");
+        }
+    }
+}

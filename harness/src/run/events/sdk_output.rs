@@ -1,0 +1,68 @@
+//! The file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names for all processes of a node.
+//!
+//! Most SDKs truncate it when they start, and then write at their own offset, so programs that
+//! shared an ordinary file would destroy each other's records. A pipe does not help, because Go's
+//! SDK discards everything if it cannot truncate.
+
+use nix::libc::{O_NOFOLLOW, O_PATH};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use ordeal_nemesis::internal::{Sink, Writer};
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{OpenOptionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, channel};
+
+/// A mounted output file. Dropping it removes it.
+pub(super) struct SdkOutput {
+    path: PathBuf,
+    sink: Option<Sink>,
+    /// The writes to the sink, if there is one.
+    pub(super) writes: Receiver<(Writer, Vec<u8>)>,
+}
+
+impl SdkOutput {
+    /// Creates the file `path`. It is a [`Sink`] or, without FUSE, a link that leads each process
+    /// to a file of its own in the same directory, whose name is its pid.
+    pub(super) fn mount(path: PathBuf) -> io::Result<Self> {
+        File::create(&path)?;
+        let (sender, writes) = channel();
+        let receive = move |writer, bytes: &[u8]| drop(sender.send((writer, bytes.to_vec())));
+        let sink = Sink::mount(&path, receive).ok();
+        let output = SdkOutput { path, sink, writes };
+        if output.sink.is_none() {
+            link_to_pid(&output.path)?;
+        }
+        Ok(output)
+    }
+}
+
+/// Replaces `path` with `/proc/self`, which is a relative link whose text is the reader's pid.
+fn link_to_pid(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)?;
+    symlink("pid", path)?;
+    // Only a descriptor can refer to a link itself.
+    let mut options = File::options();
+    options.read(true).custom_flags(O_PATH | O_NOFOLLOW);
+    let links = [options.open("/proc/self")?, options.open(path)?];
+    let name = |link: &File| format!("/proc/self/fd/{}", link.as_raw_fd());
+    let ([source, target], none) = (links.each_ref().map(name), None::<&str>);
+    Ok(mount(
+        Some(&*source),
+        &*target,
+        none,
+        MsFlags::MS_BIND,
+        none,
+    )?)
+}
+
+impl Drop for SdkOutput {
+    fn drop(&mut self) {
+        // The mount ends with the sandbox in any case.
+        if self.sink.take().is_none() {
+            let _ = umount2(&self.path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
+        }
+        let _ = fs::remove_file(&self.path);
+    }
+}

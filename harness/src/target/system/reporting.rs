@@ -1,0 +1,220 @@
+//! Connects the SDK assertions and sanitizer reports of a program to the run.
+//!
+//! A description or an image may name other files for them, which the run would never read. Such
+//! variables are overridden. A command line or a script cannot be, so it is reported instead.
+
+use regex_lite::Regex;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The subdirectory of a node's directory to which its processes write SDK assertions.
+pub(crate) const ASSERTIONS_DIR: &str = "assertions";
+/// The entry of that directory that all SDK programs can share, if the run could mount it.
+pub(crate) const SDK_OUTPUT: &str = ".sdk";
+
+const SDK_VARIABLES: [&str; 2] = ["ANTITHESIS_SDK_LOCAL_OUTPUT", "ANTITHESIS_OUTPUT_DIR"];
+/// The variables whose option `log_path` moves reports from stderr to a file.
+const SANITIZER_VARIABLES: [&str; 7] = [
+    "ASAN_OPTIONS",
+    "HWASAN_OPTIONS",
+    "LSAN_OPTIONS",
+    "MSAN_OPTIONS",
+    "TSAN_OPTIONS",
+    "UBSAN_OPTIONS",
+    "GORACE",
+];
+/// The number of bytes of a script that are searched.
+const SCRIPT_BYTES_MAX: u64 = 256 << 10;
+
+/// The place to which the programs of one node report.
+pub(super) struct Reporting {
+    /// The node's [`ASSERTIONS_DIR`].
+    pub(super) directory: PathBuf,
+    /// A number that no other process that starts the node's programs has.
+    pub(super) starter: u32,
+}
+
+impl Reporting {
+    /// Returns the file for the records of the next program.
+    fn output(&self) -> PathBuf {
+        static PROGRAMS: AtomicU32 = AtomicU32::new(0);
+        // The harness must not look the entry up, because it may be the server of that file.
+        let mut entries = self.directory.read_dir().into_iter().flatten().flatten();
+        if entries.any(|entry| entry.file_name() == SDK_OUTPUT) {
+            return self.directory.join(SDK_OUTPUT);
+        }
+        // An SDK truncates an ordinary file, so each program needs a new one.
+        let number = PROGRAMS.fetch_add(1, Ordering::Relaxed);
+        self.directory
+            .join(format!("{}-{number}.jsonl", self.starter))
+    }
+
+    /// Overrides the variables of `command`, so call this after all others are set. `inherits` is
+    /// false if its environment was cleared.
+    pub(super) fn connect(&self, command: &mut Command, inherits: bool) {
+        let paths = [self.output(), self.directory.clone()];
+        command.envs(SDK_VARIABLES.into_iter().zip(paths));
+        for name in SANITIZER_VARIABLES {
+            let own = command.get_envs().find(|(it, _)| *it == name);
+            let inherited = || std::env::var_os(name).filter(|_| inherits);
+            let value = own.map_or_else(inherited, |(_, value)| value.map(OsString::from));
+            if let Some(mut value) = value.filter(|it| it.to_string_lossy().contains("log_path")) {
+                value.push(" log_path=stderr");
+                command.env(name, value);
+            }
+        }
+    }
+
+    /// Records an error for the run if the command line of `command`, or a shell script that it
+    /// names, diverts assertions. `needs_sdk` is true if assertions are the run's main evidence.
+    pub(super) fn inspect(&self, command: &Command, needs_sdk: bool) -> io::Result<()> {
+        let words = [command.get_program()]
+            .into_iter()
+            .chain(command.get_args());
+        let line = Vec::from_iter(words.map(|it| it.to_string_lossy())).join(" ");
+        let scripts = scripts(command, &line).into_iter().map(|(path, text)| {
+            let is_test = needs_sdk && path.starts_with(crate::image::TEST_COMMANDS);
+            (path.display().to_string(), text, is_test)
+        });
+        let own = ("the command line".to_owned(), line, needs_sdk);
+        let directory = self.directory.display().to_string();
+        for (source, text, needs_sdk) in [own].into_iter().chain(scripts) {
+            if let Some(statement) = diversion(&text, &directory, needs_sdk) {
+                return self.report(&format!(
+                    "{source} has `{statement:.200}`, so its assertions would be lost; keep the \
+                     values that ordeal gives {}",
+                    SDK_VARIABLES.join(" and ")
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the run end with the error `message`.
+    pub(super) fn report(&self, message: &str) -> io::Result<()> {
+        let path = self.directory.join(format!("{}-error.jsonl", self.starter));
+        let record = serde_json::json!({ "ordeal_error": message });
+        let mut file = File::options().append(true).create(true).open(path)?;
+        file.write_all(format!("{record}\n").as_bytes())
+    }
+}
+
+/// Returns the path and the text of each shell script that `line`, the command line, names.
+fn scripts(command: &Command, line: &str) -> Vec<(PathBuf, String)> {
+    let search = command.get_envs().find(|(name, _)| *name == "PATH");
+    let search = std::env::split_paths(search.and_then(|it| it.1).unwrap_or_default());
+    let mut candidates = search.map(|it| it.join(command.get_program()));
+    let program = candidates.find(|it| it.is_file());
+    let start = command.get_current_dir().unwrap_or(Path::new(""));
+    let words = line.split(|c: char| c.is_whitespace() || ";&|'\"".contains(c));
+    let read = |path: PathBuf| {
+        let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
+        let is_named = path.extension().is_some_and(|it| it == "sh");
+        // Reading a data file could make the launcher hit a disk fault.
+        let may_be_script = is_named || metadata.permissions().mode() & 0o111 != 0;
+        let mut file = may_be_script.then(|| File::open(&path))?.ok()?.take(100);
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).ok()?;
+        let first = bytes.split(|byte| *byte == b'\n').next()?;
+        let is_shell = first.starts_with(b"#!") && first.windows(2).any(|it| it == b"sh");
+        file.set_limit(SCRIPT_BYTES_MAX);
+        (is_named || is_shell)
+            .then(|| file.read_to_end(&mut bytes))?
+            .ok()?;
+        Some((path, String::from_utf8_lossy(&bytes).into_owned()))
+    };
+    let paths = program
+        .into_iter()
+        .chain(words.map(|word| start.join(word)));
+    paths.filter_map(read).collect()
+}
+
+/// Returns the statement of the shell script `text` that removes one of [`SDK_VARIABLES`], or sets
+/// it to a path outside `directory`. Clearing the whole environment counts only if `needs_sdk`.
+fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a str> {
+    let is_mentioned = text.contains("ANTITHESIS_");
+    if !is_mentioned && !needs_sdk {
+        return None;
+    }
+    let pattern = |text: &str| Regex::new(text).expect("the pattern is valid");
+    let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
+    let statements = lines
+        .flat_map(|it| it.split([';', '&', '|']))
+        .map(str::trim);
+    let mut statements = statements.filter(|it| !it.starts_with("echo "));
+    if !is_mentioned {
+        let clears = pattern(r"\b(env +(-i|-|--ignore-environment)|exec +-c) ");
+        return statements.find(|it| clears.is_match(it));
+    }
+    SDK_VARIABLES.into_iter().find_map(|name| {
+        let removes = pattern(&format!(r"(\bunset .*| -u ?| --unset[ =]){name}\b"));
+        let assigns = pattern(&format!(r#"(?:^|[\s'"(]){name}=['"]?([^\s'"]*)"#));
+        // A script that tests the variable provides only a default.
+        let is_tested = pattern(&format!(r#"-[nz] +"?\$\{{?{name}"#)).is_match(text);
+        let is_foreign = |value: &str| {
+            let is_variable = value.starts_with('$') && !value.starts_with("$(");
+            !is_tested && !is_variable && !value.starts_with(directory)
+        };
+        statements.clone().find(|statement| {
+            let value = assigns.captures(statement);
+            let is_derived =
+                statement.matches("ANTITHESIS_").count() > 1 && statement.contains('$');
+            removes.is_match(statement) || !is_derived && value.is_some_and(|it| is_foreign(&it[1]))
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn declared_outputs_are_overridden() {
+        let reporting = Reporting {
+            directory: "/n1".into(),
+            starter: 7,
+        };
+        let mut command = Command::new("kv");
+        command.envs(SDK_VARIABLES.map(|name| (name, "/elsewhere")));
+        command.envs([("GORACE", "log_path=/a"), ("TSAN_OPTIONS", "verbosity=1")]);
+        reporting.connect(&mut command, false);
+        let values = Vec::from_iter(command.get_envs().filter_map(|it| it.1?.to_str()));
+        assert!(values[0] == "/n1" && values[1].starts_with("/n1/7-"));
+        assert_eq!(values[2..], ["log_path=/a log_path=stderr", "verbosity=1"]);
+    }
+
+    #[test]
+    fn only_statements_that_lose_assertions_are_diversions() {
+        for (text, is_diversion) in [
+            ("env OUT=/tmp/a kv", true),
+            ("sh -c cd /; export OUT='/tmp/$$' && kv", true),
+            ("OUT=$(mktemp) kv", true),
+            ("OUT= kv", true),
+            ("DIR=/tmp kv", true),
+            ("unset A OUT", true),
+            ("env -u OUT kv", true),
+            ("env -i kv", true),
+            ("env -i OUT=\"$OUT\" kv", false),
+            ("OUT=$DIR/$$.jsonl kv", false),
+            ("OUT=$(mktemp -p $DIR) kv", false),
+            ("OUT=/n1/own.jsonl kv", false),
+            ("DIR=${DIR:-/tmp}; : ${OUT:=/tmp/a}", false),
+            ("[ -n \"$DIR\" ] || DIR=/tmp", false),
+            ("# OUT=/tmp/a\necho try OUT=/tmp/a", false),
+        ] {
+            let text = text.replace("DIR", "%").replace("OUT", SDK_VARIABLES[0]);
+            let text = text.replace('%', SDK_VARIABLES[1]);
+            assert_eq!(
+                diversion(&text, "/n1", true).is_some(),
+                is_diversion,
+                "{text}"
+            );
+        }
+        assert_eq!(diversion("env -i kv", "/n1", false), None);
+    }
+}
