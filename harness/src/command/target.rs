@@ -201,7 +201,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let results = temporary_path.or(args.results.as_deref());
     let results = results.expect("the results directory is either temporary or given");
     // This runs after all processes have exited, for any reason, so none can still write there.
-    let remove = || drop(temporary_path.map(fs::remove_dir_all));
+    let remove = || temporary.iter().for_each(TemporaryDirectory::remove);
     let enter = || sandbox::enter_with_cleanup(remove);
     let (plan, setting) = set_up(
         plan,

@@ -2,6 +2,7 @@
 //! it.
 
 use super::{StoreError, create_unique, error_context, lock_directory};
+use nix::mount::{MntFlags, umount2};
 use nix::unistd::getuid;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -34,12 +35,27 @@ impl TemporaryDirectory {
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
+
+    /// Removes the directory, including the mounts that a killed run has left in it.
+    pub(crate) fn remove(&self) {
+        let mut pending = vec![self.path.clone()];
+        while let Some(directory) = pending.pop() {
+            for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+                let flags = MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW;
+                while umount2(&entry.path(), flags).is_ok() {}
+                if entry.file_type().is_ok_and(|it| it.is_dir()) {
+                    pending.push(entry.path());
+                }
+            }
+        }
+        // The directory may already be gone. If removal fails, `ordeal clean` finds it later.
+        let _ = fs::remove_dir_all(&self.path);
+    }
 }
 
 impl Drop for TemporaryDirectory {
     fn drop(&mut self) {
-        // The directory may already be gone. If removal fails, `ordeal clean` finds it later.
-        let _ = fs::remove_dir_all(&self.path);
+        self.remove();
     }
 }
 
