@@ -2,6 +2,7 @@
 
 use super::groups::Group;
 use super::ports::{Candidate, Ports};
+use super::relations::reachable;
 use super::service::{Exposure, Kind, Service};
 use super::settings::{addresses, has_word};
 use super::{Import, Request};
@@ -130,23 +131,39 @@ fn front<'a, 'b>(
     };
     let (first, others) = (front.services[0], servers.iter());
     let mut others = others.filter(|it| !std::ptr::eq(**it, front));
-    let is_clear = if has_word(&first.name, FOLLOWERS) || has_word(&first.image, FOLLOWERS) {
+    let is_clear = if is_follower(first) {
         false
     } else if front.size() > 1 {
         let is_lesser =
             |it: &Group<'_>| it.size() <= front.size() && it.services[0].origin != first.origin;
         others.all(|it| !is_open(it) || is_lesser(it) && uses(front, it))
     } else {
-        // It may also be a web page or an application in front of a cluster that serves clients.
-        let is_web = first.ports.iter().any(|it| WEB_PORTS.contains(&it.number));
-        let connects = |group: &Group<'_>| {
-            let mut named = first.settings.values.values().flat_map(|it| addresses(it));
-            named.any(|it| group.services.iter().any(|other| other.has_host(it.host)))
-        };
-        let may_be_used = |it: &Group<'_>| it.size() > 1 && (is_web || connects(it));
-        best == Some(Exposure::Fixed) && !others.any(|it| is_open(it) || may_be_used(it))
+        best == Some(Exposure::Fixed) && !others.any(|it| is_open(it) || is_rival(it, first, all))
     };
     is_clear.then_some(front)
+}
+
+fn is_follower(service: &Service) -> bool {
+    has_word(&service.name, FOLLOWERS) || has_word(&service.image, FOLLOWERS)
+}
+
+/// Returns true if clients may use `group` instead of `front`, the only service with a fixed port.
+/// That may be a web page, an application or a tool next to a cluster.
+fn is_rival(group: &Group<'_>, front: &Service, all: &[Service]) -> bool {
+    let members = || group.services.iter();
+    let is_web = front.ports.iter().any(|it| WEB_PORTS.contains(&it.number));
+    let mut named = front.settings.values.values().flat_map(|it| addresses(it));
+    let connects = named.any(|it| members().any(|other| other.has_host(it.host)));
+    if group.size() > 1 && (is_web || connects) {
+        return true;
+    }
+    if members().any(|it| it.uses(front)) {
+        return members().any(|it| it.origin == front.origin && !is_follower(it));
+    }
+    let behind = reachable(front, all, Service::uses);
+    let is_behind = members().any(|it| behind.contains(&it.name));
+    let is_used_at_port = members().any(|it| front.uses(it) && !it.ports.is_empty());
+    group.size() > 1 && (!is_behind || is_used_at_port)
 }
 
 /// Lists the port of each service of `group` that corresponds to `number`.

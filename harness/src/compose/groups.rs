@@ -160,7 +160,9 @@ fn defines_role(name: &str, pair: [&Service; 2], is_numbered: bool, all: &[Servi
         let holders = similar.filter(|it| it.settings.values.get(name) == value);
         holders.map(|it| it.count).sum::<u32>() > 1
     });
-    if names_set(name) && has_both && !has_peer && is_repeated.contains(&true) {
+    // A value that no two services share may identify a node instead, but never a shard's.
+    let is_set = is_repeated.contains(&true) || has_word(name, "shard");
+    if names_set(name) && has_both && !has_peer && is_set {
         return true;
     }
     let is_identity = has_word(name, IDENTITIES);

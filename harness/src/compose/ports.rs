@@ -194,10 +194,8 @@ impl Ports {
     /// port of the client's protocol, if that is known.
     pub(super) fn for_clients(&self, usual: Option<u16>) -> Option<u16> {
         let usable = Vec::from_iter(self.candidates().iter().filter(|it| it.is_usable()));
-        let is_moved = |it: &&Candidate| {
-            let differs = |port: &u16| *port != it.port.number;
-            it.is_favored() || self.corresponding(it.port.number).iter().any(differs)
-        };
+        let is_numbered = |number| self.corresponding(number).iter().any(|it| *it != number);
+        let is_moved = |it: &&Candidate| it.is_favored() || is_numbered(it.port.number);
         let is_usual = |it: &&Candidate| Some(it.port.number) == usual && it.is_favored();
         let is_declared = |it: &&Candidate| Some(it.port.number) == usual && it.port.is_declared();
         let confirms = usable.iter().any(|it| is_usual(it) || is_declared(it));
@@ -215,9 +213,11 @@ impl Ports {
             (_, [only]) if best.exposure == Exposure::Setting => only.is_used,
             // One member may publish only its status page.
             (_, [only]) => self.is_common(only, usable.len()),
-            // By convention, the port for clients comes first, and its companion is higher.
+            // An author who numbers each member's ports gives the one for clients first, and the
+            // lower number. The defaults of a program follow no such convention.
             (_, [_, other]) => {
-                best.is_declared() && best.number < other.port.number && !other.is_used
+                let is_first = best.is_declared() && best.number < other.port.number;
+                is_first && is_numbered(best.number) && !other.is_used
             }
             _ => false,
         };

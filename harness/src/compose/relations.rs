@@ -180,7 +180,14 @@ fn seems_to_end(service: &Service, all: &[Service]) -> bool {
     if is_marked || last.any(|it| is_among(it, JOBS)) {
         return true;
     }
-    let is_daemon = has_word(&title, ROLES)
+    // Another service runs the same program with another subcommand.
+    let own = service.settings.main_program().split_last().map(|it| it.1);
+    let is_role = others(service, all).any(|it| {
+        let other = it.settings.main_program().split_last().map(|it| it.1);
+        it.origin == service.origin && it.has_command() && own.is_some() && other == own
+    });
+    let is_daemon = is_role
+        || has_word(&title, ROLES)
         || has_word(&title, DAEMONS)
         || is_viewer(service)
         || service.settings.programs.iter().any(is_loop)

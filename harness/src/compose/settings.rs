@@ -100,12 +100,22 @@ impl Settings {
     /// Adds the lines of a configuration file. The first word of each is its name.
     pub(super) fn add_file(&mut self, text: &str) {
         let is_part = |c: char| c.is_alphanumeric() || "-_.".contains(c);
-        for line in text.lines().map(str::trim) {
-            if !line.starts_with(['#', ';', '/']) {
+        // The indentation and the name of each section that encloses the line.
+        let mut sections: Vec<(usize, &str)> = Vec::new();
+        for line in text.lines() {
+            let (indent, line) = (line.len() - line.trim_start().len(), line.trim());
+            if !line.is_empty() && !line.starts_with(['#', ';', '/']) {
                 let line = line.trim_start_matches(|c: char| !c.is_alphabetic());
                 let (name, value) = line.split_once(|c| !is_part(c)).unwrap_or((line, ""));
                 let value = value.split("</").next().unwrap_or(value);
-                self.add(name, value.trim_matches(|c| " \t=:\"',;".contains(c)));
+                let value = value.trim_matches(|c| " \t=:\"',;".contains(c));
+                sections.retain(|it| it.0 < indent);
+                // The `port` of a section need not be the service's own.
+                match sections.last().filter(|_| name == "port") {
+                    Some((_, section)) => self.add(&format!("{section}.port"), value),
+                    None => self.add(name, value),
+                }
+                sections.extend((!name.is_empty()).then_some((indent, name)));
             }
         }
     }

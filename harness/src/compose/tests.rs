@@ -79,6 +79,7 @@ fn only_services_with_one_role_form_a_group() {
         ("environment: [X_ROLE=a]", "environment: [X_ROLE=b]", false),
         ("environment: [PART=ab]", "environment: [PART=cd]", false),
         ("environment: [ALL=a1]", "environment: [ALL=a3]", false),
+        ("environment: [SHARD=1]", "environment: [SHARD=2]", false),
         ("configs: [one.yml]", "configs: [two.yml]", true),
         ("configs: [one.yml]", "configs: [aux.yml]", false),
         ("user: u", "depends_on: [z]", false),
@@ -137,6 +138,19 @@ const CLUSTERS: &[(&str, &str)] = &[
     ("ann,bob {command: 'db --id=#'}", "ann:0+bob:0"),
     ("a {image: a}\nb {image: b}", "a:PORT or b:PORT?"),
     ("db {ports: [90, 80]}", "db:90 or db:80?"),
+    ("db1,db2 {ports: ['#70:70', '#80:80']}", "db1:70 or db1:80?"),
+    (
+        "db1,db2 {ports: [70], command: db --shard=#}",
+        "db1:70 or db2:70?",
+    ),
+    (
+        "db1,db2 {expose: [70]}\ncharts {image: charts, ports: ['56:56'], depends_on: [db1]}",
+        "charts:56 or db1:70?",
+    ),
+    (
+        "db1,db2 {}\ntraces {image: traces, ports: ['56:56']}",
+        "db1:PORT or traces:56?",
+    ),
     ("db {ports: [70, 80, 90]}", "db:70 or db:80 or db:90?"),
     ("db {ports: [70, 80], command: '--peer-port 70'}", "db:80"),
     ("db {ports: [70, 80], command: '--sql=:80'}", "db:80"),
@@ -210,6 +224,9 @@ fn jobs_are_recognized_without_a_restart_policy() {
         let roles = roles(&convert_with(&services, "db", None).unwrap());
         assert_eq!(roles[name]["one_shot"] == true, is_job, "{services}");
     }
+    let services = "db {command: db serve}\nledger {command: db ledger, depends_on: [db]}";
+    let roles = roles(&convert_with(services, "db:70", None).unwrap());
+    assert_eq!(roles["ledger"]["one_shot"], Value::Null);
 }
 
 #[test]
