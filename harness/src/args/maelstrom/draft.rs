@@ -84,7 +84,7 @@ fn op_timeout(settings: &Settings) -> Duration {
 /// clients, and one node cannot be partitioned.
 fn nemesis(names: &[String], nodes: u32) -> String {
     let expand = |name| match (name, nodes) {
-        ("partition", 1) => None,
+        ("", _) | ("partition", 1) => None,
         ("partition", 2 | 3) => Some("isolate"),
         ("partition", _) => Some("halves,isolate,ring"),
         _ => Some(name),

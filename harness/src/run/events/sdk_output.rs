@@ -14,6 +14,9 @@ use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, channel};
 
+/// The name that Antithesis gives the file in its output directory. Scripts use it directly.
+const USUAL_NAME: &str = "sdk.jsonl";
+
 /// A mounted output file. Dropping it removes it.
 pub(super) struct SdkOutput {
     path: PathBuf,
@@ -34,6 +37,8 @@ impl SdkOutput {
         if output.sink.is_none() {
             link_to_pid(&output.path)?;
         }
+        let name = output.path.file_name().unwrap_or_default();
+        symlink(name, output.path.with_file_name(USUAL_NAME))?;
         Ok(output)
     }
 }
@@ -59,6 +64,7 @@ fn link_to_pid(path: &Path) -> io::Result<()> {
 
 impl Drop for SdkOutput {
     fn drop(&mut self) {
+        drop(fs::remove_file(self.path.with_file_name(USUAL_NAME)));
         // The mount ends with the sandbox in any case.
         if self.sink.take().is_none() {
             let _ = umount2(&self.path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);

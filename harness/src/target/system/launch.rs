@@ -331,7 +331,11 @@ impl Launch {
                     } else {
                         ""
                     };
-                    println!("ordeal launch: {name} exited unexpectedly: {status:?}{hint}");
+                    // Otherwise the exit code says it all, and this would hide the last output.
+                    if is_job || self.programs.len() > 1 {
+                        let code = exit_code(status);
+                        println!("ordeal launch: {name} exited unexpectedly with {code}{hint}");
+                    }
                     is_stopping = true;
                     code = Some(exit_code(status));
                     signal_all(&running, Signal::SIGTERM);

@@ -4,6 +4,7 @@
 //! variables are overridden. A command line or a script cannot be, so it is reported instead.
 
 use regex_lite::Regex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -30,6 +31,8 @@ const SANITIZER_VARIABLES: [&str; 7] = [
 ];
 /// The number of bytes of a script that are searched.
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
+/// The number of scripts of one command that are searched.
+const SCRIPTS_MAX: usize = 32;
 
 /// The place to which the programs of one node report.
 pub(super) struct Reporting {
@@ -104,62 +107,84 @@ impl Reporting {
     }
 }
 
-/// Returns the path and the text of each shell script that `line`, the command line, names.
-fn scripts(command: &Command, line: &str) -> Vec<(PathBuf, String)> {
+/// Returns the path and the text of each shell script that `line`, the command line, names, and of
+/// those that these name in turn.
+fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
     let search = command.get_envs().find(|(name, _)| *name == "PATH");
     let search = std::env::split_paths(search.and_then(|it| it.1).unwrap_or_default());
     let mut candidates = search.map(|it| it.join(command.get_program()));
     let program = candidates.find(|it| it.is_file());
     let start = command.get_current_dir().unwrap_or(Path::new(""));
-    let words = line.split(|c: char| c.is_whitespace() || ";&|'\"".contains(c));
-    let read = |path: PathBuf| {
-        let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
-        let is_named = path.extension().is_some_and(|it| it == "sh");
-        // Reading a data file could make the launcher hit a disk fault.
-        let may_be_script = is_named || metadata.permissions().mode() & 0o111 != 0;
-        let mut file = may_be_script.then(|| File::open(&path))?.ok()?.take(100);
-        let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes).ok()?;
-        let first = bytes.split(|byte| *byte == b'\n').next()?;
-        let is_shell = first.starts_with(b"#!") && first.windows(2).any(|it| it == b"sh");
-        file.set_limit(SCRIPT_BYTES_MAX);
-        (is_named || is_shell)
-            .then(|| file.read_to_end(&mut bytes))?
-            .ok()?;
-        Some((path, String::from_utf8_lossy(&bytes).into_owned()))
-    };
-    let paths = program
-        .into_iter()
-        .chain(words.map(|word| start.join(word)));
-    paths.filter_map(read).collect()
+    let mut pending = Vec::from_iter(words(line).map(|word| start.join(word)).chain(program));
+    let mut found = BTreeMap::new();
+    while let Some(path) = pending.pop().filter(|_| found.len() < SCRIPTS_MAX) {
+        let Some(text) = read_script(&path).filter(|_| !found.contains_key(&path)) else {
+            continue;
+        };
+        // The directory is usually a variable, so look for each name next to this script.
+        let named = words(&text).filter(|it| it.contains('/') || is_sh(Path::new(it)));
+        for named in BTreeSet::from_iter(named.map(Path::new)) {
+            pending.extend(named.file_name().map(|name| path.with_file_name(name)));
+            pending.extend((named.is_absolute() && is_sh(named)).then(|| named.to_owned()));
+        }
+        found.insert(path, text);
+    }
+    found
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| c.is_whitespace() || ";&|'\"".contains(c))
+}
+
+fn is_sh(path: &Path) -> bool {
+    path.extension().is_some_and(|it| it == "sh")
+}
+
+/// Returns the text of the file `path` if it is a shell script.
+fn read_script(path: &Path) -> Option<String> {
+    let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+    // Reading a data file could make the launcher hit a disk fault.
+    let may_be_script = is_sh(path) || metadata.permissions().mode() & 0o111 != 0;
+    let mut file = may_be_script.then(|| File::open(path))?.ok()?.take(100);
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).ok()?;
+    let first = bytes.split(|byte| *byte == b'\n').next()?;
+    let is_shell = first.starts_with(b"#!") && first.windows(2).any(|it| it == b"sh");
+    file.set_limit(SCRIPT_BYTES_MAX);
+    (is_sh(path) || is_shell)
+        .then(|| file.read_to_end(&mut bytes))?
+        .ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Returns the statement of the shell script `text` that removes one of [`SDK_VARIABLES`], or sets
 /// it to a path outside `directory`. Clearing the whole environment counts only if `needs_sdk`.
 fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a str> {
-    let is_mentioned = text.contains("ANTITHESIS_");
-    if !is_mentioned && !needs_sdk {
-        return None;
-    }
     let pattern = |text: &str| Regex::new(text).expect("the pattern is valid");
     let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
     let statements = lines
         .flat_map(|it| it.split([';', '&', '|']))
         .map(str::trim);
-    let mut statements = statements.filter(|it| !it.starts_with("echo "));
-    if !is_mentioned {
-        let clears = pattern(r"\b(env +(-i|-|--ignore-environment)|exec +-c) ");
-        return statements.find(|it| clears.is_match(it));
+    let statements = statements.filter(|it| !it.starts_with("echo "));
+    let clears = pattern(r"\b(env +(-i|-|--ignore-environment)|exec +-c) ");
+    let is_cleared = |it: &&str| needs_sdk && clears.is_match(it) && !it.contains("ANTITHESIS_");
+    let cleared = statements.clone().find(is_cleared);
+    if cleared.is_some() || !text.contains("ANTITHESIS_") {
+        return cleared;
     }
+    // A variable may stand for the directory only if the script derives it from ordeal's.
+    let variable = pattern(r"^\$\{?(\w+)");
+    let is_alias = |value: &str| {
+        let assigned = |name: &str| pattern(&format!(r"\b{name}=\S*ANTITHESIS_")).is_match(text);
+        variable.captures(value).is_some_and(|it| assigned(&it[1]))
+    };
     SDK_VARIABLES.into_iter().find_map(|name| {
         let removes = pattern(&format!(r"(\bunset .*| -u ?| --unset[ =]){name}\b"));
         let assigns = pattern(&format!(r#"(?:^|[\s'"(]){name}=['"]?([^\s'"]*)"#));
         // A script that tests the variable provides only a default.
         let is_tested = pattern(&format!(r#"-[nz] +"?\$\{{?{name}"#)).is_match(text);
-        let is_foreign = |value: &str| {
-            let is_variable = value.starts_with('$') && !value.starts_with("$(");
-            !is_tested && !is_variable && !value.starts_with(directory)
-        };
+        let is_foreign =
+            |value: &str| !is_tested && !is_alias(value) && !value.starts_with(directory);
         statements.clone().find(|statement| {
             let value = assigns.captures(statement);
             let is_derived =
@@ -189,6 +214,16 @@ mod tests {
     }
 
     #[test]
+    fn scripts_that_name_each_other_are_all_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let [first, second] = ["a.sh", "b.sh"].map(|name| directory.path().join(name));
+        fs::write(&first, ". $HERE/b.sh").unwrap();
+        fs::write(&second, "sh a.sh").unwrap();
+        let found = scripts(&Command::new("sh"), &format!("sh {}", first.display()));
+        assert_eq!(Vec::from_iter(found.into_keys()), [first, second]);
+    }
+
+    #[test]
     fn only_statements_that_lose_assertions_are_diversions() {
         for (text, is_diversion) in [
             ("env OUT=/tmp/a kv", true),
@@ -199,6 +234,9 @@ mod tests {
             ("unset A OUT", true),
             ("env -u OUT kv", true),
             ("env -i kv", true),
+            ("# kv writes to OUT\nenv -i kv", true),
+            ("LOGS=/tmp; export OUT=\"$LOGS/a\"", true),
+            ("LOGS=$DIR; export OUT=\"$LOGS/a\"", false),
             ("env -i OUT=\"$OUT\" kv", false),
             ("OUT=$DIR/$$.jsonl kv", false),
             ("OUT=$(mktemp -p $DIR) kv", false),
