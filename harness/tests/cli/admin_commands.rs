@@ -4,7 +4,6 @@
 use crate::Results;
 use crate::script::{LIGHT, script};
 use serde_json::Value;
-use std::fs;
 
 tests! {
     admin_commands_take_effect_on_the_nodes: Cluster(9),
@@ -35,7 +34,7 @@ fn admin_commands_take_effect_on_the_nodes() {
     let results = Results::new();
     let settings = format!("{LIGHT}\nnodes = 3\nworkload = 'register'");
     results.assert_survived(&results.run(&[&results.plan(&script(&settings, STEPS))]));
-    let log = |id| fs::read_to_string(results.latest(&format!("nodes/n{id}/log.txt"))).unwrap();
+    let log = |id| results.read(&format!("nodes/n{id}/log.txt"));
     let logs = [1, 2, 3].map(log);
     assert_membership_changes(&logs[0]);
     assert_leadership_transfer(&logs);

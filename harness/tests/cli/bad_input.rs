@@ -2,13 +2,12 @@
 //! code.
 
 use crate::leaks::Machine;
-use crate::script::DEADLINE;
-use crate::{Results, ordeal, prerequisite, stderr, stdout};
+use crate::script::{DEADLINE, assert_contains, assert_error};
+use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, words};
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 tests! {
@@ -36,12 +35,7 @@ fn assert_rejected(flags: &[&str], values: &[&str]) {
     let output = results.run(flags);
     let message = stderr(&output);
     assert_eq!(output.status.code(), Some(64), "{flags:?}: {message}");
-    for value in values {
-        assert!(
-            message.contains(value),
-            "{flags:?}: {value:?} is missing from: {message}"
-        );
-    }
+    assert_contains(&message, values);
     assert!(!message.contains("panicked"), "{flags:?}: {message}");
     assert!(
         !results.path().join("runs").exists(),
@@ -60,12 +54,8 @@ fn unknown_names_are_rejected_with_the_known_ones() {
 }
 
 fn invalid_workload_mix_is_rejected() {
-    let directory = tempfile::tempdir().unwrap();
-    let mix = |text: &str| {
-        let path = directory.path().join("mix.toml");
-        fs::write(&path, text).unwrap();
-        path.to_str().unwrap().to_owned()
-    };
+    let directory = Results::new();
+    let mix = |text: &str| directory.write("mix.toml", text);
     let shares = mix("shares = { casino = 1 }");
     assert_rejected(&["--workload", &shares], &["mix.toml", "casino", "line 1"]);
     assert_rejected(&["--workload", &mix("")], &["mix.toml", "shares"]);
@@ -102,7 +92,7 @@ fn cluster_too_small_for_its_nemesis_is_rejected() {
 }
 
 fn malformed_plan_is_rejected_with_its_location() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = Results::new();
     let plan = directory.path().join("plan.toml");
     let path = plan.display().to_string();
     assert_rejected(&[&path], &[&path, "No such file"]);
@@ -110,8 +100,7 @@ fn malformed_plan_is_rejected_with_its_location() {
         fs::write(&plan, blank).unwrap();
         assert_rejected(&[&path, "--dry-run"], &[&path, "is empty"]);
         assert_rejected(&[&path, "--runs", "2"], &[&path, "is empty"]);
-        let campaign = ordeal(&["campaign", &path]).output().unwrap();
-        assert_eq!(campaign.status.code(), Some(64));
+        ordeal(&["campaign", &path]).exits(64);
     }
     assert_rejected(&["/dev/stdin"], &["/dev/stdin", "is empty"]);
     fs::write(&plan, "seed = 1\nnodez = 5\n").unwrap();
@@ -120,45 +109,30 @@ fn malformed_plan_is_rejected_with_its_location() {
     assert_rejected(&[&path], &[&path, "line 1"]);
     fs::write(&plan, b"\xff\xfe\x00").unwrap();
     assert_rejected(&[&path], &[&path, "UTF-8"]);
-    fs::write(
-        &plan,
-        "[[fault]]\nid = 1\nat_ms = 1\nfor_ms = 9\nfault = 'kill n9'\n",
-    )
-    .unwrap();
+    directory.plan("[[fault]]\nid = 1\nat_ms = 1\nfor_ms = 9\nfault = 'kill n9'\n");
     assert_rejected(&[&path], &["n9"]);
 }
 
 fn flag_that_conflicts_with_planned_faults_is_rejected() {
-    let directory = tempfile::tempdir().unwrap();
-    let plan = directory.path().join("plan.toml");
+    let directory = Results::new();
     let fault = "[[fault]]\nid = 1\nat_ms = 6000\nfor_ms = 1000\nfault = 'kill n5'\n";
-    fs::write(&plan, format!("time = '9s'\nnemesis = 'kill'\n{fault}")).unwrap();
-    let path = plan.display().to_string();
+    let path = directory.plan(&format!("time = '9s'\nnemesis = 'kill'\n{fault}"));
     assert_rejected(&[&path, "--nemesis", "pause"], &["--nemesis pause"]);
     assert_rejected(&[&path, "--nodes", "3"], &["--nodes 3", "n5"]);
     assert_rejected(&[&path, "--time", "5s"], &["--time 5s"]);
     let longer = ["run", "--dry-run", &path, "--time", "20s", "--seed", "9"];
-    let output = ordeal(&longer).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    let output = ordeal(&longer).exits(0);
     // A note names the plan whose faults were kept.
-    assert!(stderr(&output).contains(&path), "{}", stderr(&output));
+    assert_contains(&stderr(&output), &[&path]);
     let (planned, fault) = (stdout(&output), "fault = \"kill n5\"");
-    assert!(
-        planned.contains(fault) && planned.contains("time = \"20s\""),
-        "{planned}"
-    );
+    assert_contains(&planned, &[fault, "time = \"20s\""]);
     assert_eq!(planned.matches("[[fault]]").count(), 1, "{planned}");
 }
 
 fn unwritable_results_directory_is_rejected() {
     for directory in ["/dev/null/results", "/proc/results"] {
-        let output = ordeal(&["run", "--results", directory]).output().unwrap();
-        let message = stderr(&output);
-        assert_eq!(output.status.code(), Some(64), "{message}");
-        assert!(
-            message.contains(directory) && message.contains("--results"),
-            "{message}"
-        );
+        let output = ordeal(&["run", "--results", directory]).finish();
+        assert_error(&output, 64, &[directory, "--results"]);
     }
 }
 
@@ -172,22 +146,12 @@ fn unusable_node_binary_is_rejected() {
 
 fn node_startup_failure_quotes_its_output() {
     let (results, before) = (Results::new(), Machine::snapshot());
-    let directory = tempfile::tempdir().unwrap();
-    let program = directory.path().join("node");
-    fs::write(
-        &program,
-        "#!/bin/sh\n\
-         printf \"no config, no service\\n\\nFor more, try '--help'.\\n\" >&2\n\
-         exit 7\n",
-    )
-    .unwrap();
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    let output = results.run(&["--node-binary", program.to_str().unwrap()]);
-    let message = stderr(&output);
-    assert_eq!(output.status.code(), Some(70), "{message}");
-    for value in ["7", "no config, no service", "log.txt"] {
-        assert!(message.contains(value), "{value:?}: {message}");
-    }
+    let directory = Results::new();
+    let script = "#!/bin/sh\n\
+                  printf \"no config, no service\\n\\nFor more, try '--help'.\\n\" >&2\n\
+                  exit 7\n";
+    let output = results.run(&["--node-binary", &directory.program("node", script)]);
+    assert_error(&output, 70, &["7", "no config, no service", "log.txt"]);
     before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
 }
 
@@ -195,22 +159,16 @@ fn address_in_use_is_named_in_the_error() {
     let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = holder.local_addr().unwrap();
     let data = tempfile::tempdir().unwrap();
-    let output = ordeal(&[
-        "node",
-        "--id=1",
-        "--cluster=c",
-        "--peer=1=127.0.0.1:0",
-        "--seed=1",
-    ])
-    .arg(format!("--listen-client={taken}"))
-    .arg(format!("--data-dir={}", data.path().join("data").display()))
-    .stdin(Stdio::null())
-    .output()
-    .unwrap();
-    let message = stderr(&output);
+    let line = "node --id=1 --cluster=c --peer=1=127.0.0.1:0 --seed=1";
+    let mut node = ordeal(&words(line));
+    node.arg(format!("--listen-client={taken}"));
+    node.arg(format!("--data-dir={}", data.path().join("data").display()));
     // `ordeal node` has its own exit codes; 69 means that a resource is already in use.
-    assert_eq!(output.status.code(), Some(69), "{message}");
-    assert!(message.contains(&taken.to_string()), "{message}");
+    assert_error(
+        &node.stdin(Stdio::null()).finish(),
+        69,
+        &[&taken.to_string()],
+    );
 }
 
 fn missing_namespace_permission_is_a_harness_error() {
@@ -224,36 +182,19 @@ fn missing_namespace_permission_is_a_harness_error() {
         .arg(env!("CARGO_BIN_EXE_ordeal"))
         .args(["run", "--results"])
         .arg(results.path())
-        .output()
-        .unwrap();
+        .exits(70);
     let message = stderr(&output);
-    assert_eq!(output.status.code(), Some(70), "{message}");
     assert!(message.contains("namespace"), "{message}");
     assert!(!message.contains("panicked"), "{message}");
 }
 
 fn help_and_list_succeed() {
-    for args in [
-        &["--help"][..],
-        &["run", "--help"],
-        &["--version"],
-        &["list"],
-    ] {
-        let output = ordeal(args).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{args:?}");
-        assert!(!stdout(&output).is_empty());
+    for line in ["--help", "run --help", "--version", "list"] {
+        assert!(!stdout(&ordeal(&words(line)).exits(0)).is_empty());
     }
-    let listed = stdout(&ordeal(&["list"]).output().unwrap());
-    for name in [
-        "raft",
-        "register",
-        "set",
-        "mixed",
-        "isolate-leader",
-        "no_log_check_in_vote",
-    ] {
-        assert!(listed.contains(name), "{name} is not listed: {listed}");
-    }
+    let listed = stdout(&ordeal(&["list"]).finish());
+    let names = "raft register set mixed isolate-leader no_log_check_in_vote";
+    assert_contains(&listed, &words(names));
     let models = ModelName::ALL
         .iter()
         .map(|(name, model)| (*name, model.summary()));
@@ -269,21 +210,9 @@ fn plan_with_an_unavailable_fault_is_rejected() {
     prerequisite::namespaces();
     let results = Results::new();
     let path = results.path().to_str().unwrap();
-    let wanted = [
-        "run",
-        "--network",
-        "iptables",
-        "--nemesis",
-        "corrupt-deliver",
-    ];
-    let run = ordeal(&wanted).args(["--results", path]).output().unwrap();
-    assert_eq!(run.status.code(), Some(64), "{}", stderr(&run));
-    let message = stderr(&run);
-    assert!(
-        message.contains("iptables") && message.contains("corrupt-deliver"),
-        "{message}"
-    );
-    assert!(message.contains("ordeal doctor"), "{message}");
+    let wanted = words("run --network iptables --nemesis corrupt-deliver");
+    let run = ordeal(&wanted).args(["--results", path]).finish();
+    assert_error(&run, 64, &["iptables", "corrupt-deliver", "ordeal doctor"]);
     assert!(!results.path().exists() || results.path().read_dir().unwrap().next().is_none());
 }
 
@@ -292,19 +221,11 @@ fn doctor_finds_a_network_without_tun() {
     prerequisite::namespaces();
     let hide = "mount -t tmpfs none /dev/net && exec \"$@\"";
     let mut command = Command::new("unshare");
-    command.args([
-        "--user",
-        "--map-root-user",
-        "--mount",
-        "sh",
-        "-c",
-        hide,
-        "sh",
-    ]);
+    command.args(["--user", "--map-root-user", "--mount"]);
+    command.args(["sh", "-c", hide, "sh"]);
     command.arg(env!("CARGO_BIN_EXE_ordeal")).arg("doctor");
     let place = Results::new();
-    let doctor = command.current_dir(place.path()).output().unwrap();
-    assert_eq!(doctor.status.code(), Some(0), "{}", stderr(&doctor));
+    let doctor = command.current_dir(place.path()).exits(0);
     let table = stdout(&doctor);
     assert!(row(&table, "partition").contains("switch"), "{table}");
 }
@@ -320,17 +241,7 @@ fn doctor_confirms_the_basic_fault_classes() {
     prerequisite::namespaces();
     // The doctor also tests that it can write results to its working directory.
     let place = Results::new();
-    let doctor = ordeal(&["doctor"])
-        .current_dir(place.path())
-        .output()
-        .unwrap();
-    assert_eq!(
-        doctor.status.code(),
-        Some(0),
-        "{}{}",
-        stdout(&doctor),
-        stderr(&doctor)
-    );
+    let doctor = ordeal(&["doctor"]).current_dir(place.path()).exits(0);
     let table = stdout(&doctor);
     for class in ["sandbox", "kill", "pause", "partition", "packet"] {
         let status = row(&table, class).split_whitespace().nth(1);

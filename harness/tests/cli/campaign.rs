@@ -1,8 +1,8 @@
 //! Campaigns: resuming, sharding, merging and rejecting bad input.
 
-use crate::script::{assert_exit, wait_until};
+use crate::script::{assert_contains, assert_error, assert_exit, wait_until};
 use crate::simulation::simulated_ordeal;
-use crate::{Results, ordeal, stderr, stdout};
+use crate::{Finish, Results, ordeal, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -33,13 +33,7 @@ nodes = 3
 time = \"6s\"
 ";
 
-fn file(results: &Results, text: &str) -> PathBuf {
-    let path = results.path().join("nightly.toml");
-    fs::write(&path, text).unwrap();
-    path
-}
-
-fn campaign(results: &Results, file: &Path, flags: &[&str]) -> Command {
+fn campaign(results: &Results, file: &str, flags: &[&str]) -> Command {
     let mut command = simulated_ordeal(&["campaign", "--jobs", "1", "--results"]);
     command.arg(results.path()).arg(file).args(flags);
     command
@@ -68,13 +62,12 @@ fn run(results: &Results, flags: &str) -> Command {
 
 fn killed_campaign_resumes_and_shards_merge() {
     let results = Results::new();
-    let file = file(&results, CAMPAIGN);
+    let file = results.write("nightly.toml", CAMPAIGN);
     let directory = results.path().join("campaigns/nightly");
     let first = campaign(&results, &file, &[]).stderr(Stdio::null()).spawn();
     signal_after(1, &directory, first.unwrap(), Signal::SIGKILL);
     let before = journal(&directory);
-    let whole = campaign(&results, &file, &[]).output().unwrap();
-    assert_eq!(whole.status.code(), Some(1), "{}", stderr(&whole));
+    campaign(&results, &file, &[]).exits(1);
     let after = journal(&directory);
     assert_eq!((after.len(), &after[..before.len()]), (4, &before[..]));
     for run in &after {
@@ -107,14 +100,9 @@ fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
     }
     let merge = |parts: &[PathBuf]| -> Output {
         let into = results.path().join("campaigns/nightly-merged");
-        ordeal(&["merge", "--into"])
-            .arg(into)
-            .args(parts)
-            .output()
-            .unwrap()
+        ordeal(&["merge", "--into"]).arg(into).args(parts).finish()
     };
-    let merged = merge(&parts);
-    assert_eq!(merged.status.code(), Some(1), "{}", stderr(&merged));
+    assert_exit(&merge(&parts), 1);
     let counts = |directory: &str| {
         let text = fs::read_to_string(results.path().join("campaigns").join(directory)).unwrap();
         let table = text.lines().filter(|line| line.starts_with('|'));
@@ -132,7 +120,7 @@ fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
 fn shard_executes_only_its_own_seeds() {
     let results = Results::new();
     let flags = "--runs 3 --seed 7 --time 3s --nodes 1 --nemesis none --shard 1/2 --jobs 2";
-    let output = run(&results, flags).output().unwrap();
+    let output = run(&results, flags).finish();
     let directory = results.path().join("campaigns/seeds-7");
     let runs = journal(&directory);
     assert_eq!(runs.len(), 1, "{}", stderr(&output));
@@ -142,30 +130,29 @@ fn shard_executes_only_its_own_seeds() {
         runs[0]["exit"].as_i64()
     );
     let resume = "campaigns/seeds-7 --shard 1/2 --jobs 2\n";
-    assert!(stderr(&output).contains(resume), "{}", stderr(&output));
+    assert_contains(&stderr(&output), &[resume]);
     // A finished campaign only prints its summary again.
     let again = simulated_ordeal(&["campaign", "--shard", "1/2"])
         .arg(&directory)
-        .output()
-        .unwrap();
+        .finish();
     assert_eq!(stdout(&again), stdout(&output), "{}", stderr(&again));
 }
 
 fn shards_that_exhaust_their_budget_merge() {
     let results = Results::new();
     let run = "[run]\nnodes = 1\ntime = '3s'\nrate = 100\nnemesis = 'none'\ntarget = 'simulated'";
-    let file = file(&results, &format!("seeds = 2\n{run}"));
+    let file = results.write("nightly.toml", &format!("seeds = 2\n{run}"));
     let flags = ["--shard", "1/1", "--budget", "1ms"];
-    let shard = campaign(&results, &file, &flags).output().unwrap();
+    let shard = campaign(&results, &file, &flags).finish();
     let directory = results.path().join("campaigns/nightly");
     let skipped = fs::read_to_string(directory.join("skipped.jsonl")).unwrap();
     assert_eq!(skipped.lines().count() + journal(&directory).len(), 2);
     let mut merge = ordeal(&["merge", "--into"]);
     merge.arg(results.path().join("merged")).arg(&directory);
-    assert_eq!(merge.output().unwrap().status, shard.status);
+    assert_eq!(merge.finish().status, shard.status);
     // A killed shard does not write this file.
     fs::remove_file(directory.join("skipped.jsonl")).unwrap();
-    assert_eq!(merge.output().unwrap().status.code(), Some(2));
+    merge.exits(2);
 }
 
 fn budget_takes_new_seeds_until_it_ends() {
@@ -186,16 +173,13 @@ fn budget_takes_new_seeds_until_it_ends() {
         assert_eq!(run["case"], format!("simulated-mixed-none-{seed}"));
     }
     // Without any time, it only summarizes the seeds that are finished.
-    assert_exit(&search("0s").output().unwrap(), 0);
+    search("0s").exits(0);
     assert_eq!(journal(&directory), runs);
 }
 
 fn summary_lists_the_pairs_of_theme_and_setting() {
     let results = Results::new();
-    let output = run(&results, "--runs 2 --seed 1 --time 3s --concurrency 5")
-        .output()
-        .unwrap();
-    assert_exit(&output, 0);
+    let output = run(&results, "--runs 2 --seed 1 --time 3s --concurrency 5").exits(0);
     assert!(stdout(&output).contains("pairs"), "{}", stdout(&output));
     let summary = fs::read_to_string(results.path().join("campaigns/seeds-1/summary.md")).unwrap();
     // These seeds select 3 and 5 nodes, and their time is too short for most themes.
@@ -213,25 +197,14 @@ fn summary_lists_the_pairs_of_theme_and_setting() {
 
 fn invalid_input_is_rejected_before_any_run() {
     let results = Results::new();
-    let refused = |output: &Output, culprit: &str| {
-        assert_eq!(output.status.code(), Some(64), "{}", stderr(output));
-        assert!(stderr(output).contains(culprit), "{}", stderr(output));
-    };
-    let file = file(&results, "seeds = 2\nnemeses = [\"bad-luck\"]\n");
-    refused(
-        &campaign(&results, &file, &[]).output().unwrap(),
-        "bad-luck",
-    );
-    refused(
-        &campaign(&results, &file, &["--shard", "3/2"])
-            .output()
-            .unwrap(),
-        "3/2",
-    );
-    refused(&results.run(&["--shard", "1/2"]), "--runs");
+    let file = results.write("nightly.toml", "seeds = 2\nnemeses = [\"bad-luck\"]\n");
+    for (flags, culprit) in [(&[][..], "bad-luck"), (&["--shard", "3/2"], "3/2")] {
+        assert_error(&campaign(&results, &file, flags).finish(), 64, &[culprit]);
+    }
+    assert_error(&results.run(&["--shard", "1/2"]), 64, &["--runs"]);
     let none = results.path().display().to_string();
-    refused(&ordeal(&["merge", &none]).output().unwrap(), &none);
-    refused(&ordeal(&["replay", &none]).output().unwrap(), &none);
-    refused(&ordeal(&["shrink", &none]).output().unwrap(), &none);
+    for command in ["merge", "replay", "shrink"] {
+        assert_error(&ordeal(&[command, &none]).finish(), 64, &[&none]);
+    }
     assert!(!results.path().join("campaigns").exists());
 }

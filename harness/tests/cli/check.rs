@@ -1,6 +1,7 @@
 //! `ordeal check` on valid, invalid and malformed history files.
 
-use crate::{ordeal, stderr, stdout};
+use crate::script::{assert_contains, assert_error, assert_exit};
+use crate::{Finish, ordeal, stderr, stdout};
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::fs;
@@ -73,9 +74,8 @@ impl Files {
 
     /// Runs ordeal with `args`, asserts its exit code, and adds its output to the transcript.
     pub(crate) fn run(&self, args: &[&str], code: i32) -> Output {
-        let output = self.command(args).output().unwrap();
+        let output = self.command(args).exits(code);
         let text = stdout(&output) + &stderr(&output);
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");
         *self.transcript.borrow_mut() += &format!("$ ordeal {}\n{text}\n", args.join(" "));
         output
     }
@@ -87,12 +87,7 @@ impl Files {
 
     /// Runs `ordeal check --json`, asserts its exit code, and returns one result per file.
     pub(crate) fn json(&self, args: &[&str], code: i32) -> Value {
-        let output = self
-            .command(&["check", "--json"])
-            .args(args)
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {output:?}");
+        let output = self.command(&["check", "--json"]).args(args).exits(code);
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
@@ -113,17 +108,12 @@ pub(crate) fn anomaly_kinds(file: &Value) -> Vec<&str> {
 
 /// Returns one line of a run's history. Without a `phase`, the event is in the main phase.
 fn line(index: u64, id: u64, kind: &str, f: &str, value: &Value, phase: Option<&str>) -> String {
-    let key = if f == "add" || f == "read-set" {
-        Value::Null
-    } else {
-        json!(1)
-    };
     let mut event = json!({
         "index": index, "process": id, "type": kind, "f": f, "value": value,
         "time": index * 1_000_000, "node": "n1",
     });
-    if !key.is_null() {
-        event["key"] = key;
+    if f != "add" && f != "read-set" {
+        event["key"] = json!(1);
     }
     if let Some(phase) = phase {
         event["phase"] = json!(phase);
@@ -133,28 +123,23 @@ fn line(index: u64, id: u64, kind: &str, f: &str, value: &Value, phase: Option<&
 
 /// Returns a run's history with two acknowledged writes and a final read that returns `seen`.
 pub(crate) fn run_of_registers(seen: i64) -> String {
-    let nil = Value::Null;
-    [
-        line(0, 1, "invoke", "write", &json!(1001), Some("warm-up")),
-        line(1, 1, "ok", "write", &nil, Some("warm-up")),
-        line(2, 1, "invoke", "write", &json!(2001), None),
-        line(3, 1, "ok", "write", &nil, None),
-        line(4, 2, "invoke", "read", &nil, Some("final")),
-        line(5, 2, "ok", "read", &json!(seen), Some("final")),
-    ]
-    .concat()
+    two_writes_and_a_read("write", "read", &json!(seen))
 }
 
 /// Returns a run's history with two acknowledged adds and a final read that returns `seen`.
 pub(crate) fn run_of_a_set(seen: &Value) -> String {
+    two_writes_and_a_read("add", "read-set", seen)
+}
+
+fn two_writes_and_a_read(write: &str, read: &str, seen: &Value) -> String {
     let nil = Value::Null;
     [
-        line(0, 1, "invoke", "add", &json!(1001), Some("warm-up")),
-        line(1, 1, "ok", "add", &nil, Some("warm-up")),
-        line(2, 1, "invoke", "add", &json!(2001), None),
-        line(3, 1, "ok", "add", &nil, None),
-        line(4, 2, "invoke", "read-set", &nil, Some("final")),
-        line(5, 2, "ok", "read-set", seen, Some("final")),
+        line(0, 1, "invoke", write, &json!(1001), Some("warm-up")),
+        line(1, 1, "ok", write, &nil, Some("warm-up")),
+        line(2, 1, "invoke", write, &json!(2001), None),
+        line(3, 1, "ok", write, &nil, None),
+        line(4, 2, "invoke", read, &nil, Some("final")),
+        line(5, 2, "ok", read, seen, Some("final")),
     ]
     .concat()
 }
@@ -318,7 +303,7 @@ fn long_set_history_is_recognized_without_early_reads() {
     let foreign = files.put("foreign.jsonl", foreign);
     assert_eq!(files.json(&[foreign], 1)[0]["judged_as"], "set");
     let output = files.check(&["--workload", "register", path], 64);
-    assert!(stderr(&output).contains("add"), "{output:?}");
+    assert_contains(&stderr(&output), &["add"]);
 }
 
 fn piped_history_is_read_completely() {
@@ -338,12 +323,9 @@ fn piped_history_is_read_completely() {
         .spawn()
         .unwrap();
     let piped = cat.stdout.take().unwrap();
-    let output = ordeal(&["check", "--json", "-"])
-        .stdin(piped)
-        .output()
-        .unwrap();
+    let output = ordeal(&["check", "--json", "-"]).stdin(piped).finish();
     assert!(cat.wait().unwrap().success());
-    assert_eq!(output.status.code(), Some(1));
+    assert_exit(&output, 1);
     let all: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(all[0]["events"], 402);
 }
@@ -443,18 +425,12 @@ fn stdout_errors_fail_except_for_closed_pipes() {
         (&["check", bad], 1),
     ] {
         let full = fs::OpenOptions::new().write(true).open("/dev/full");
-        let output = files.command(args).stdout(full.unwrap()).output().unwrap();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {output:?}");
-        assert!(stderr(&output).contains("os error 28"), "{output:?}");
+        let output = files.command(args).stdout(full.unwrap()).finish();
+        assert_error(&output, code, &["os error 28"]);
     }
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    let output = files
-        .command(&["check", good])
-        .stdout(writer)
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    let output = files.command(&["check", good]).stdout(writer).exits(0);
     assert_eq!(stderr(&output), "");
 }
 
@@ -470,7 +446,7 @@ fn malformed_files_are_rejected_with_their_location() {
         ("twice.edn", twice.as_bytes()),
     ] {
         let output = files.check(&[files.put(name, text)], 64);
-        assert!(stderr(&output).contains(name), "{output:?}");
+        assert_contains(&stderr(&output), &[name]);
     }
     insta::assert_snapshot!(files.transcript());
 }

@@ -3,9 +3,9 @@
 
 use crate::leaks::processes_of;
 use crate::own_target::StarterTarget;
-use crate::script::wait_until;
+use crate::script::{assert_contains, assert_exit, wait_until};
 use crate::systems::is_not_installed;
-use crate::{ordeal, prerequisite, stderr, stdout};
+use crate::{Finish, ordeal, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
 use std::fs::{self, Permissions};
@@ -50,8 +50,7 @@ fn faulty_clients_that_use_peers_are_detected() {
     let client = starter.path().join("client.py");
     let source = fs::read_to_string(&client).unwrap();
     let honest = "{\"info\": repr(error)}";
-    let (code, text) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
-    assert_eq!(code, Some(0), "{text}");
+    let text = starter.checked(&["--nodes", "2", "--option", "reads=primary"], 0);
     assert!(line(&text, UNREACHABLE).starts_with("ok"), "{text}");
     for lost in [REQUEST_LOST, RESPONSE_LOST] {
         assert!(line(&text, lost).starts_with("ok"), "{text}");
@@ -62,16 +61,14 @@ fn faulty_clients_that_use_peers_are_detected() {
         ("{\"fail\": repr(error)}", format!("{RESPONSE_LOST}cas")),
     ] {
         fs::write(&client, source.replace(honest, lie)).unwrap();
-        let (code, text) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
-        assert_eq!(code, Some(1), "{lie}: {text}");
+        let text = starter.checked(&["--nodes", "2", "--option", "reads=primary"], 1);
         assert!(line(&text, &lost).starts_with("WRONG"), "{lie}: {text}");
     }
     // The log of a client that exits is quoted before the check removes it.
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
-    let (code, text) = starter.checked(&[]);
-    assert_eq!(code, Some(70), "{text}");
+    let text = starter.checked(&[], 70);
     assert!(text.contains("clients.log"), "{text}");
     assert!(text.contains("\n  early words\n  late words\n"), "{text}");
     assert!(starter.left().is_empty(), "{text}");
@@ -82,9 +79,8 @@ fn faulty_clients_that_use_peers_are_detected() {
 pub(crate) fn assert_client_passes(system: &str, served: &[toml::Value]) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = ordeal(&["target", "check", system]);
-    let output = command.env("TMPDIR", dir.path()).output().unwrap();
+    let output = command.env("TMPDIR", dir.path()).exits(0);
     let text = stdout(&output) + &stderr(&output);
-    assert_eq!(output.status.code(), Some(0), "{text}");
     let writes = [
         ("register", "write"),
         ("set", "add"),
@@ -104,8 +100,7 @@ pub(crate) fn assert_client_passes(system: &str, served: &[toml::Value]) {
 fn false_failure_is_detected_for_every_operation() {
     let dir = tempfile::tempdir().unwrap();
     let mut new = ordeal(&["target", "new", "--like", "etcd"]);
-    let made = new.arg(dir.path()).output().unwrap();
-    assert!(made.status.success(), "{}", stderr(&made));
+    new.arg(dir.path()).exits(0);
     let client = dir.path().join("client.py");
     let text = fs::read_to_string(&client).unwrap();
     let honest = "answer = {\"info\" if sent else \"fail\"";
@@ -122,12 +117,12 @@ fn false_failure_is_detected_for_every_operation() {
     let text = text.replace(honest, &lie).replace(more.0, more.1);
     fs::write(&client, text).unwrap();
     let mut check = ordeal(&["target", "check"]);
-    let output = check.arg(dir.path()).output().unwrap();
+    let output = check.arg(dir.path()).finish();
     let text = stdout(&output) + &stderr(&output);
     if is_not_installed("etcd", &output) {
         prerequisite::missing("etcd", &text);
     }
-    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert_exit(&output, 1);
     let lines = text.lines().filter(|line| line.contains(RESPONSE_LOST));
     for line in lines {
         let operation = line.split(RESPONSE_LOST).nth(1).unwrap();
@@ -145,21 +140,18 @@ fn check_honors_versions_node_counts_and_noexec() {
     );
     let version = "port = 8080\nversion = [\"echo\", \"kv-server: v2.9.1\"]";
     starter.change("target.toml", "port = 8080", version);
-    let (code, text) = starter.checked(&["--option", "reads=primary"]);
-    assert_eq!(code, Some(64), "{text}");
-    for value in ["reads=primary", "kv-server 2.10", "kv-server: v2.9.1"] {
-        assert!(text.contains(value), "{text}");
-    }
+    let text = starter.checked(&["--option", "reads=primary"], 64);
+    let expected = ["reads=primary", "kv-server 2.10", "kv-server: v2.9.1"];
+    assert_contains(&text, &expected);
 
     // This server fails unless the check starts the declared minimum of two nodes.
-    starter.change("target.toml", "port = 8080", "port = 8080\nnodes = 2");
+    starter.declare("nodes = 2");
     starter.change(
         "server.py",
         "is_primary = me == 1",
         "is_primary = me == 1; nodes[1]",
     );
-    let (code, text) = starter.checked(&["--nodes", "1"]);
-    assert_eq!(code, Some(64), "{text}");
+    let text = starter.checked(&["--nodes", "1"], 64);
     assert!(text.contains("nodes") && text.contains("50"), "{text}");
 
     let program = starter.path().join("client");
@@ -169,11 +161,7 @@ fn check_honors_versions_node_counts_and_noexec() {
     fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
     let (from, to) = ("\"python3\", \"{dir}/client.py\"", "\"{dir}/client\"");
     starter.change("target.toml", from, to);
-    starter.change(
-        "target.toml",
-        "port = 8080",
-        "port = 8080\nfiles = [\"client.py\"]",
-    );
+    starter.declare("files = [\"client.py\"]");
     let user = ["--user", "--map-root-user"];
     let mount = "mount -t tmpfs -o noexec none \"$TMPDIR\" && exec \"$@\"";
     let mut command = Command::new("unshare");
@@ -185,17 +173,15 @@ fn check_honors_versions_node_counts_and_noexec() {
     command
         .env("TMPDIR", temporary.path())
         .env("PATH", prerequisite::path());
-    let output = command.arg(starter.path()).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    command.arg(starter.path()).exits(0);
 }
 
 fn suggested_commands_quote_unusual_directory_names() {
     let dir = tempfile::tempdir().unwrap();
     for (language, name) in [("python", "my sys"), ("rust", "it's"), ("python", "-dash")] {
         let mut command = ordeal(&["target", "new", "--client", language, "--", name]);
-        let output = command.current_dir(dir.path()).output().unwrap();
+        let output = command.current_dir(dir.path()).exits(0);
         let text = stdout(&output);
-        assert!(output.status.success(), "{name}: {}", stderr(&output));
         let commands = text.lines().filter_map(|line| line.strip_prefix("  "));
         for line in commands {
             // Let a shell split the command, and check that every path in it exists.
@@ -250,9 +236,7 @@ fn interrupted_check_leaks_nothing_after_clean() {
             let mut command = ordeal(&["clean", "--results"]);
             command.arg(&dir).args(flags);
             let temporary = dir.parent().unwrap();
-            let output = command.env("TMPDIR", temporary).output().unwrap();
-            assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-            stderr(&output)
+            stderr(&command.env("TMPDIR", temporary).exits(0))
         };
         clean(&[]);
         assert_eq!(starter.left().len(), 1, "the check is still running");

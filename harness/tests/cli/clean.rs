@@ -2,7 +2,7 @@
 //! else.
 
 use crate::script::wait_until;
-use crate::{Results, ordeal, prerequisite, stderr};
+use crate::{Finish, Results, ordeal, prerequisite, stderr, words};
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -17,14 +17,7 @@ tests! {
 fn left_behind() -> Child {
     prerequisite::namespaces();
     let mut command = Command::new("unshare");
-    command.args([
-        "--user",
-        "--map-root-user",
-        "--pid",
-        "--fork",
-        "sleep",
-        "1000",
-    ]);
+    command.args(words("--user --map-root-user --pid --fork sleep 1000"));
     command.stdin(Stdio::null()).spawn().unwrap()
 }
 
@@ -59,8 +52,7 @@ fn removes_leftovers_but_not_reused_pids() {
         );
         fs::write(run.join("sandbox.json"), mark).unwrap();
         let path = results.path().to_str().unwrap();
-        let cleaned = ordeal(&["clean", "--results", path]).output().unwrap();
-        assert_eq!(cleaned.status.code(), Some(0), "{}", stderr(&cleaned));
+        let cleaned = ordeal(&["clean", "--results", path]).exits(0);
         stderr(&cleaned)
     };
     let me = std::process::id();
@@ -118,12 +110,8 @@ fn keeps_recent_violated_and_running_runs() {
     symlink(last.file_name().unwrap(), runs.join("latest")).unwrap();
     fs::create_dir(runs.join("notes")).unwrap();
     let path = results.path().to_str().unwrap();
-    let clean = |flags: &[&str]| {
-        let output = ordeal(&["clean", "--results", path]).args(flags).output();
-        let output = output.unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-        stderr(&output)
-    };
+    let clean =
+        |flags: &[&str]| stderr(&ordeal(&["clean", "--results", path]).args(flags).exits(0));
     let log = clean(&["--runs", "--keep", "1", "--dry-run"]);
     assert!(log.contains(killed.to_str().unwrap()), "{log}");
     assert!(log.contains("3.0 MiB"), "{log}");

@@ -1,7 +1,8 @@
 //! Faults at crash points, on a server that rewrites a file in place whenever it starts.
 
-use crate::script::{assert_exit, scenario};
-use crate::{Results, finding, ordeal, prerequisite, transcript};
+use crate::own_target::StarterTarget;
+use crate::script::{assert_contains, assert_exit, scenario};
+use crate::{Finish, Results, finding, ordeal, prerequisite, transcript};
 use std::fs;
 use std::process::Output;
 
@@ -22,45 +23,23 @@ with open(meta, "w") as new:
     os.fsync(new.fileno())
 "#;
 
-/// Runs one node of that server with the plan `text`.
+/// Runs one node of that server with the plan `text`. The target declares the event `wrote`.
 fn run(results: &Results, text: &str) -> Output {
-    let start = format!("{REWRITE}is_primary =");
-    run_patched(results, ("\nis_primary =", &start), text)
-}
-
-/// Runs one node of the starter's server, with `old` replaced by `new` in its source. The target
-/// declares the log event `wrote`.
-pub(crate) fn run_patched(results: &Results, (old, new): (&str, &str), text: &str) -> Output {
-    prerequisite::python();
+    let starter = StarterTarget::new();
     prerequisite::fuse();
-    let directory = results.path().join("kv");
-    let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
-    assert!(created.status.success(), "{}", transcript(&created));
-    let (server, plan) = (
-        directory.join("server.py"),
-        results.path().join("plan.toml"),
-    );
-    let source = fs::read_to_string(&server).unwrap();
-    assert!(source.contains(old));
-    fs::write(server, source.replacen(old, new, 1)).unwrap();
-    let description = directory.join("target.toml");
+    let start = format!("{REWRITE}is_primary =");
+    starter.change("server.py", "\nis_primary =", &start);
+    let description = starter.path().join("target.toml");
     let events = "\n[logs]\nevents = { wrote = '^wrote entry' }\n";
-    fs::write(
-        &description,
-        fs::read_to_string(&description).unwrap() + events,
-    )
-    .unwrap();
+    let declared = fs::read_to_string(&description).unwrap() + events;
+    fs::write(description, declared).unwrap();
     let settings = "nodes = 1\nconcurrency = 2\nlong_timeout_clients = 0\nrate = 40\nseed = 1\n\
                     recovery_bound = '5s'";
-    fs::write(&plan, format!("{settings}\n{text}")).unwrap();
-    results.run(&[
-        plan.to_str().unwrap(),
-        "--target",
-        directory.to_str().unwrap(),
-    ])
+    let plan = results.plan(&format!("{settings}\n{text}"));
+    results.run(&[&plan, "--target", starter.path().to_str().unwrap()])
 }
 
-pub(crate) fn plan(fault: &str) -> String {
+fn plan(fault: &str) -> String {
     format!("time = '3s'\nfault = [{{ id = 1, at_ms = 200, for_ms = 500, fault = '{fault}' }}]")
 }
 
@@ -85,7 +64,7 @@ fn crash_is_exact_to_one_operation() {
     let results = Results::new();
     let output = run(&results, &plan("kill n1 after create meta in first-start"));
     assert_exit(&output, 3);
-    let report = fs::read_to_string(results.latest("report.html")).unwrap();
+    let report = results.read("report.html");
     assert!(
         report.contains("before create meta"),
         "the report lists untested points"
@@ -107,21 +86,18 @@ fn only_points_that_are_reached_count() {
     assert_exit(&output, 2);
     let printed = transcript(&output);
     assert!(results.has_proof("crash-point"), "{printed}");
-    for expected in ["node exited", "after rename *.tmp was not reached"] {
-        assert!(printed.contains(expected), "{printed}");
-    }
+    let expected = ["node exited", "after rename *.tmp was not reached"];
+    assert_contains(&printed, &expected);
     assert_eq!(results.verdict()["progress"]["validity"], "valid");
 }
 
 fn sweep_finds_the_point_and_replay_repeats_it() {
     let results = Results::new();
     let output = run(&results, "time = '30s'\nnemesis = 'crash-points'");
-    assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
+    assert_exit(&output, 3);
     let verdict = results.verdict();
     let points = finding(&verdict, "crash_points")["details"]["points"].to_string();
     assert!(points.contains("after truncate meta"), "{points}");
     let mut replay = ordeal(&["replay", "--times", "1", "--results"]);
-    let again = replay.arg(results.path()).arg(results.latest("")).output();
-    let again = again.unwrap();
-    assert_eq!(again.status.code(), Some(1), "{}", transcript(&again));
+    replay.arg(results.path()).arg(results.latest("")).exits(1);
 }

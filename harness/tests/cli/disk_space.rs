@@ -1,14 +1,14 @@
 //! Tests disk usage: a full disk aborts a run promptly, and retained data takes little space.
 
 use crate::leaks::{Machine, processes_of};
-use crate::script::{DEADLINE, wait_until};
-use crate::{Results, ordeal, stderr, stdout};
+use crate::script::{DEADLINE, assert_error, wait_until};
+use crate::{Finish, Results, ordeal, stderr, stdout};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -93,19 +93,11 @@ fn unprivileged<'a>(flags: &'a [&'a str]) -> &'a [&'a str] {
 
 /// Asserts that the run failed because the disk was full, and returns its stderr.
 fn assert_ended_by_a_full_disk(output: &Output, disk: &SmallDisk) -> String {
-    let printed = stderr(output);
-    assert_eq!(
-        output.status.code(),
-        Some(70),
-        "{printed}{}",
-        stdout(output)
-    );
-    for text in ["No space left on device", "/runs/2", "--results"] {
-        assert!(printed.contains(text), "{text:?}: {printed}");
-    }
+    let expected = ["No space left on device", "/runs/2", "--results"];
+    assert_error(output, 70, &expected);
     assert!(!disk.outside_path("runs/latest/verdict.json").exists());
     assert!(!disk.outside_path("runs/latest/report.html").exists());
-    printed
+    stderr(output)
 }
 
 fn full_disk_aborts_the_run_and_keeps_evidence() {
@@ -145,8 +137,7 @@ fn assert_full_disk_aborts_the_run(within: Duration) {
     let mount_point = disk.mount_point.path().join("runs/latest");
     let check = disk
         .ordeal(&["check", "--json", mount_point.to_str().unwrap()])
-        .output();
-    let check = check.unwrap();
+        .finish();
     let report = stdout(&check);
     assert!(
         matches!(check.status.code(), Some(0 | 2)),
@@ -160,35 +151,31 @@ fn assert_full_disk_aborts_the_run(within: Duration) {
 
 /// Creates a node executable that redirects the output of the shell `command` to its log, and then
 /// runs the bundled node.
-fn noisy_node(mount_point: &Path, command: &str) -> PathBuf {
-    let program = mount_point.join("talker");
+fn noisy_node(directory: &Results, command: &str) -> String {
     let node = env!("CARGO_BIN_EXE_ordeal");
     let script = format!("#!/bin/sh\n{command} >&2\nexec {node} \"$@\"\n");
-    fs::write(&program, script).unwrap();
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    program
+    directory.program("talker", &script)
 }
 
 fn full_disk_error_names_the_largest_file() {
     let disk = SmallDisk::new("100m");
-    let directory = tempfile::tempdir().unwrap();
-    let program = noisy_node(directory.path(), "yes more | head -c 200000000");
+    let directory = Results::new();
+    let program = noisy_node(&directory, "yes more | head -c 200000000");
     let flags = ["--nodes", "1", "--nemesis", "none", "--node-binary"];
     let mut command = disk.run(&flags);
-    let output = command.arg(&program).output().unwrap();
+    let output = command.arg(&program).finish();
     let printed = assert_ended_by_a_full_disk(&output, &disk);
     assert!(printed.contains("nodes/n1/log.txt"), "{printed}");
 }
 
 fn huge_log_line_is_truncated_in_the_report() {
-    let (results, directory) = (Results::new(), tempfile::tempdir().unwrap());
+    let (results, directory) = (Results::new(), Results::new());
     let long = "head -c 100000000 /dev/zero | tr '\\0' x; printf '\\033[31m\\n'";
-    let program = noisy_node(directory.path(), long);
+    let program = noisy_node(&directory, long);
     let flags = ["--nodes", "1", "--nemesis", "none", "--time", "2s"];
     let mut command = results.command(&flags);
-    let output = command.arg("--node-binary").arg(program).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    command.arg("--node-binary").arg(program).exits(0);
+    let page = results.read("report.html");
     assert!(page.len() < 1_000_000, "{} bytes", page.len());
     assert!(page.contains("…xxxx"), "the truncated line is missing");
     assert!(page.contains("\\u001b[31m") && !page.contains('\u{1b}'));
@@ -206,7 +193,7 @@ pub(crate) fn assert_data_is_sparse_and_readable(results: &Results) {
         assert!(sum(MetadataExt::size) >= 16 << 20, "{logs:?}");
         assert!(sum(|log| log.blocks() * 512) < 1 << 20, "{logs:?}");
         let data = data.to_str().unwrap();
-        let report = ordeal(&["node", "inspect", data]).output().unwrap();
+        let report = ordeal(&["node", "inspect", data]).finish();
         let report: Value = serde_json::from_str(&stdout(&report)).unwrap();
         assert_eq!(report["condition"], "sound", "{report:#}");
         assert!(report["entry_count"].as_u64().unwrap() > 10, "{report:#}");

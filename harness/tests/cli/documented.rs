@@ -2,7 +2,7 @@
 //! cluster. It builds the command's plans, or at least parses its flags.
 
 use crate::pasted::toml;
-use crate::{Results, ordeal, prerequisite, stderr};
+use crate::{Finish, Results, ordeal, prerequisite, stderr};
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -110,8 +110,7 @@ fn working_directory() -> Results {
         fs::write(at(file), toml(&page).replace("seeds = 50", "seeds = 2")).unwrap();
     }
     let mut starter = ordeal(&["target", "new"]);
-    let made = starter.arg(at("my-system")).output().unwrap();
-    assert!(made.status.success(), "{}", stderr(&made));
+    starter.arg(at("my-system")).exits(0);
     let workload = repository.join("harness/examples/inventory");
     for name in ["workload.toml", "generator.py", "model.py", "checker.py"] {
         fs::copy(workload.join(name), at("my-system").join(name)).unwrap();
@@ -147,11 +146,7 @@ fn every_documented_command_is_accepted() {
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         let (flags, code) = without_cluster(&arguments);
         let mut command = ordeal(&arguments);
-        let output = command
-            .args(flags)
-            .current_dir(sandbox.path())
-            .output()
-            .unwrap();
+        let output = command.args(flags).current_dir(sandbox.path()).finish();
         if output.status.code() != Some(code) {
             let (page, arguments) = (page.display(), arguments.join(" "));
             rejected += &format!("{page}: ordeal {arguments}\n{}\n", stderr(&output));

@@ -1,8 +1,8 @@
 //! Tests that a run's verdict and reports can be reproduced from its directory alone.
 
 use crate::disk_space::{KEEP_DATA, assert_data_is_sparse_and_readable};
-use crate::script::assert_exit;
-use crate::{Results, ordeal, stderr, stdout};
+use crate::script::{assert_contains, assert_exit};
+use crate::{Finish, Results, copy_files, ordeal, stderr, stdout};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,9 +15,7 @@ tests! {
 }
 
 fn run_command(command: &str, run: &Path) -> Output {
-    ordeal(&[command, &run.display().to_string()])
-        .output()
-        .unwrap()
+    ordeal(&[command]).arg(run).finish()
 }
 
 fn verdict(run: &Path) -> Value {
@@ -38,15 +36,14 @@ fn assert_reproducible(results: &Results, run: &Output) {
         .iter()
         .for_each(|path| fs::remove_file(path).unwrap());
     let report = run_command("report", &directory);
-    assert_eq!(report.status.code(), Some(0), "{}", stderr(&report));
+    assert_exit(&report, 0);
     assert_eq!(stdout(&report), stdout(run));
     assert!(reports.clone().map(|path| fs::read(path).unwrap()) == written);
     fs::remove_file(directory.join("verdict.json")).unwrap();
     let check = run_command("check", &directory);
     assert_eq!(stdout(&check), stdout(run), "{}", stderr(&check));
     assert_eq!(check.status.code(), run.status.code());
-    let report = run_command("report", &directory);
-    assert_eq!(report.status.code(), Some(0), "{}", stderr(&report));
+    assert_exit(&run_command("report", &directory), 0);
     assert_eq!(verdict(&directory), original);
 }
 
@@ -72,12 +69,8 @@ fn directory_has_all_the_evidence_of_its_run() {
 }
 
 fn directory_of_an_earlier_version_opens() {
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
     let copy = tempfile::tempdir().unwrap();
-    for entry in fs::read_dir(&fixture).unwrap() {
-        let entry = entry.unwrap();
-        fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();
-    }
+    copy_files("tests/runs/earlier", copy.path());
     // The first release did not write this key.
     let plan = fs::read_to_string(copy.path().join("plan.toml")).unwrap();
     let kept = plan
@@ -86,23 +79,18 @@ fn directory_of_an_earlier_version_opens() {
     let plan: Vec<&str> = kept.collect();
     fs::write(copy.path().join("plan.toml"), plan.join("\n")).unwrap();
     let before = verdict(copy.path());
-    let check = ordeal(&["check", "--json"])
-        .arg(copy.path())
-        .output()
-        .unwrap();
+    let check = ordeal(&["check", "--json"]).arg(copy.path()).finish();
     let checked: Value = serde_json::from_str(&stdout(&check)).unwrap();
     for axis in ["consistency", "durability", "progress", "coverage"] {
         let (now, then) = (&checked[0]["verdict"][axis], &before[axis]);
         assert_eq!(now["validity"], then["validity"], "{axis}");
     }
-    assert_eq!(check.status.code(), Some(1));
+    assert_exit(&check, 1);
     assert!(checked[0]["note"].is_string(), "{checked:#}");
     let report = run_command("report", copy.path());
-    assert_eq!(report.status.code(), Some(0), "{}", stderr(&report));
+    assert_exit(&report, 0);
     let page = fs::read_to_string(copy.path().join("report.html")).unwrap();
-    for part in ["isolate", "n3"] {
-        assert!(page.contains(part), "{part}");
-    }
+    assert_contains(&page, &["isolate", "n3"]);
 }
 
 fn report_rejects_incomplete_directories() {
@@ -110,13 +98,11 @@ fn report_rejects_incomplete_directories() {
     let mut messages = String::new();
     let mut report = || {
         let output = run_command("report", directory.path());
-        assert_eq!(output.status.code(), Some(64), "{}", stderr(&output));
+        assert_exit(&output, 64);
         messages += &stderr(&output).replace(directory.path().to_str().unwrap(), "RUN");
     };
     report();
-    let plan = ordeal(&["run", "--dry-run", "--seed", "1"])
-        .output()
-        .unwrap();
+    let plan = ordeal(&["run", "--dry-run", "--seed", "1"]).finish();
     fs::write(directory.path().join("plan.toml"), &plan.stdout).unwrap();
     report();
     fs::write(directory.path().join("course.json"), "{\"format\": 1").unwrap();

@@ -1,7 +1,8 @@
 //! `ordeal export`: conversion of histories to Jepsen's EDN.
 
 use crate::check::{BAD, Files, GOOD, run_of_a_set, run_of_registers};
-use crate::{stderr, stdout};
+use crate::script::assert_error;
+use crate::{Finish, stderr, stdout};
 use serde_json::json;
 use std::fs;
 
@@ -67,7 +68,6 @@ fn export_to_a_full_disk_exits_70() {
     let files = Files::new();
     let full = fs::OpenOptions::new().write(true).open("/dev/full");
     let mut command = files.command(&["export", files.put("good.edn", GOOD)]);
-    let output = command.stdout(full.unwrap()).output().unwrap();
-    assert_eq!(output.status.code(), Some(70));
-    assert!(stderr(&output).contains("os error 28"), "{output:?}");
+    let output = command.stdout(full.unwrap()).finish();
+    assert_error(&output, 70, &["os error 28"]);
 }

@@ -3,10 +3,10 @@
 pub(crate) mod engines;
 
 use crate::script::{scenario, wait_until};
-use crate::{Results, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::{Finish, Results, copy_files, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 tests! {
@@ -61,10 +61,7 @@ impl Files {
     fn new(port: u16) -> Self {
         prerequisite::python();
         let files = Files(Results::new());
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/external");
-        for name in ["target.toml", "client.py"] {
-            fs::copy(source.join(name), files.at(name)).unwrap();
-        }
+        copy_files("tests/external", files.0.path());
         fs::create_dir(files.at("state")).unwrap();
         files.edit("STATE", files.at("state").to_str().unwrap());
         files.edit("PORT", &port.to_string());
@@ -94,7 +91,13 @@ impl Files {
     }
 
     fn output(&self, args: &str) -> Output {
-        self.ordeal(args).output().unwrap()
+        self.ordeal(args).finish()
+    }
+
+    /// Runs ordeal with `args`, and asserts its exit code and a part of its output.
+    #[track_caller]
+    fn expect(&self, args: &str, code: i32, message: &str) {
+        assert_exit(&self.output(args), code, message);
     }
 
     fn run(&self, plan: &str) -> Command {
@@ -120,10 +123,7 @@ fn commands_inject_confirm_renew_and_heal_faults() {
         "inject = 'mark n2'",
         "wait = 'ok 30'",
     ];
-    let output = files
-        .run(&(KEYS.to_owned() + &scenario(&steps)))
-        .output()
-        .unwrap();
+    let output = files.run(&(KEYS.to_owned() + &scenario(&steps))).finish();
     assert_exit(&output, 0, "kill, custom: never");
     let mut all = proofs(&files.0).into_iter();
     let partition = all.find(|it| it["kind"] == "cut").unwrap();
@@ -133,7 +133,7 @@ fn commands_inject_confirm_renew_and_heal_faults() {
     assert_eq!(files.read("state/injected"), injected);
     assert!(files.read("state/renewed").starts_with("c\nc\n"));
     assert!(!files.at("state/c.down").exists() && !files.at("state/b.marked").exists());
-    assert_exit(&files.output("heal ."), 0, "nothing to heal");
+    files.expect("heal .", 0, "nothing to heal");
 }
 
 fn faults_need_the_flag_in_every_command() {
@@ -146,7 +146,7 @@ fn faults_need_the_flag_in_every_command() {
         "run --target ./target.toml --runs 2",
         "campaign campaign.toml",
     ] {
-        assert_exit(&files.output(command), 64, "a, b, c; pass --allow-faults");
+        files.expect(command, 64, "a, b, c; pass --allow-faults");
     }
     assert_eq!(fs::read_dir(files.at("state")).unwrap().count(), 0);
 }
@@ -155,15 +155,11 @@ fn each_run_needs_empty_keys_of_its_own() {
     let files = Files::new(3);
     fs::write(files.at("input.toml"), plan("2s", &[])).unwrap();
     let command = "run input.toml --target ./target.toml --results .";
-    assert_exit(
-        &files.output(&format!("{command} --runs 2 --jobs 2")),
-        0,
-        "",
-    );
-    assert_exit(&files.output("target check ./target.toml"), 0, "external");
+    files.expect(&format!("{command} --runs 2 --jobs 2"), 0, "");
+    files.expect("target check ./target.toml", 0, "external");
     files.edit("\"{prefix}\"", "\"shared\", \"{prefix}\"");
-    assert_exit(&files.output(command), 0, "all start with ordeal_");
-    assert_exit(&files.output(command), 70, "keys are not empty");
+    files.expect(command, 0, "all start with ordeal_");
+    files.expect(command, 70, "keys are not empty");
 }
 
 fn heal_replays_the_undo_log_of_a_killed_run() {
@@ -173,41 +169,33 @@ fn heal_replays_the_undo_log_of_a_killed_run() {
     let mut run = run.stderr(Stdio::null()).spawn().unwrap();
     let (down, marked) = (files.at("state/a.down"), files.at("state/b.marked"));
     wait_until("the faults", || down.exists() && marked.exists());
-    assert_exit(&files.output("heal ."), 64, "still in progress");
+    files.expect("heal .", 64, "still in progress");
     run.kill().unwrap();
     run.wait().unwrap();
 
     let mut stranger = files.ordeal("heal .");
     stranger.env("ORDEAL_STATE_DIR", files.at("other"));
-    assert_exit(&stranger.output().unwrap(), 64, "not approved");
+    assert_exit(&stranger.finish(), 64, "not approved");
     let mut stranger = files.ordeal("run runs/latest --allow-faults");
     stranger.env("ORDEAL_STATE_DIR", files.at("other"));
-    assert_exit(&stranger.output().unwrap(), 64, "not approved");
-    assert_exit(
-        &files.output("clean --results . --runs --keep 0"),
-        0,
-        "1 kept",
-    );
+    assert_exit(&stranger.finish(), 64, "not approved");
+    files.expect("clean --results . --runs --keep 0", 0, "1 kept");
     let log = files.read("runs/latest/undo.jsonl");
     for (from, to) in [("\"n1\"", "\"n4\""), ("\"ordeal_", "\"ordeal_;")] {
         fs::write(files.0.latest("undo.jsonl"), log.replace(from, to)).unwrap();
-        assert_exit(&files.output("heal ."), 70, "of undo.jsonl is invalid");
-        assert_exit(
-            &files.output("clean --results . --runs --keep 0"),
-            0,
-            "1 kept",
-        );
+        files.expect("heal .", 70, "of undo.jsonl is invalid");
+        files.expect("clean --results . --runs --keep 0", 0, "1 kept");
         // The valid lines are still replayed.
         assert!(down.exists() && !marked.exists());
     }
     fs::write(files.0.latest("undo.jsonl"), log + "{\"undo\":{\"na\0\0").unwrap();
     fs::write(files.at("state/a.stuck"), "").unwrap();
-    assert_exit(&files.output("heal ."), 70, "cannot heal the kill of n1");
+    files.expect("heal .", 70, "cannot heal the kill of n1");
     assert!(down.exists() && !marked.exists());
     fs::remove_file(files.at("state/a.stuck")).unwrap();
     assert_eq!(stdout(&files.output("heal .")), "healed the kill of n1\n");
     assert!(!down.exists());
-    assert_exit(&files.output("heal ."), 0, "nothing to heal");
+    files.expect("heal .", 0, "nothing to heal");
 }
 
 fn heal_waits_for_an_injection_that_outlives_the_run() {
@@ -219,7 +207,7 @@ fn heal_waits_for_an_injection_that_outlives_the_run() {
     wait_until("the injection", || files.at("state/a.down.begun").exists());
     run.kill().unwrap();
     run.wait().unwrap();
-    assert_exit(&files.output("heal ."), 0, "healed the kill of n1");
+    files.expect("heal .", 0, "healed the kill of n1");
     assert!(files.at("state/a.down.ended").exists() && !files.at("state/a.down").exists());
 }
 
@@ -318,7 +306,7 @@ fn invalid_descriptions_and_plans_are_rejected() {
         "stop n1",
     ] {
         let mut run = files.run(&plan("1s", &[(0, 100, fault)]));
-        reject(fault, run.output().unwrap());
+        reject(fault, run.finish());
     }
     insta::assert_snapshot!(messages);
 }

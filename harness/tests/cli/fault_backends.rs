@@ -1,13 +1,12 @@
 //! Tests runs on each network backend, and runs whose backends are unavailable or fail.
 
 use crate::leaks::Machine;
-use crate::script::{DEADLINE, LIGHT, script};
+use crate::script::{DEADLINE, LIGHT, assert_contains, assert_exit, assert_valid, script};
 use crate::simulation::Behavior;
-use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
+use crate::{Finish, Results, finding, prerequisite, stderr, stdout, transcript, words};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
@@ -43,7 +42,7 @@ fn run_on(network: &str, text: &str, check: &str) -> Vec<Value> {
     let output = results.run(&[&results.plan(text)]);
     require_backend(network, &output);
     results.assert_passed(&output, check);
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    let plan = results.read("plan.toml");
     assert!(
         plan.contains(&format!("network_used = \"{network}")),
         "{plan}"
@@ -81,9 +80,8 @@ fn partition_that_iptables_cannot_heal_leaks_nothing() {
     let (results, before) = (Results::new(), Machine::snapshot());
     let directory = results.path().to_str().unwrap();
     let text = FAILING_RESTORE.replace("RESULTS", directory);
-    let wrapper = results.path().join("iptables-restore");
-    fs::write(&wrapper, text.replace("PROGRAM", program.to_str().unwrap())).unwrap();
-    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
+    let text = text.replace("PROGRAM", program.to_str().unwrap());
+    results.program("iptables-restore", &text);
     let settings = "nodes = 3\nworkload = 'set'\nrate = 60\nconcurrency = 3\nnetwork = 'iptables'\n\
                     warm_up = '0s'\nrecovery_bound = '2s'";
     let steps = "let = 'old', is = '$leader'\ninject = 'isolate $old'\n\
@@ -91,11 +89,10 @@ fn partition_that_iptables_cannot_heal_leaks_nothing() {
     let mut run = results.command(&[&results.plan(&script(settings, steps))]);
     let output = run
         .env("PATH", format!("{directory}:{}", prerequisite::path()))
-        .output()
-        .unwrap();
+        .finish();
     require_backend("iptables", &output);
     let (verdict, printed) = (results.verdict(), transcript(&output));
-    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert_exit(&output, 2);
     let anomaly = &finding(&verdict, "faults")["anomalies"][0];
     assert_eq!(anomaly["kind"], "fault_not_healed", "{printed}");
     before.assert_clean(results.path(), &BTreeSet::new(), DEADLINE);
@@ -136,7 +133,7 @@ fn without_devices(results: &Results, flags: &[&str]) -> Output {
     command.args(["--mount", "sh", "-c", WITHOUT_DEVICES, "sh"]);
     command.arg(empty.path()).arg(env!("CARGO_BIN_EXE_ordeal"));
     command.args(["run", "--results"]).arg(results.path());
-    command.args(flags).env("NO_COLOR", "1").output().unwrap()
+    command.args(flags).env("NO_COLOR", "1").finish()
 }
 
 fn plan_needing_an_unavailable_backend_is_rejected() {
@@ -148,10 +145,8 @@ fn plan_needing_an_unavailable_backend_is_rejected() {
         (&["--nemesis", "mixed", "--disk", "fuse"], "power-loss"),
     ] {
         let output = without_devices(&results, flags);
-        let printed = transcript(&output);
-        assert_eq!(output.status.code(), Some(64), "{printed}");
-        assert!(printed.contains(class), "{printed}");
-        assert!(printed.contains("/dev/fuse"), "{printed}");
+        assert_exit(&output, 64);
+        assert_contains(&transcript(&output), &[class, "/dev/fuse"]);
         assert!(
             !results.path().join("runs").exists(),
             "no run must be started"
@@ -163,10 +158,9 @@ fn mixed_nemesis_excludes_unavailable_classes() {
     prerequisite::root();
     let results = Results::new();
     let output = without_devices(&results, &["--seed", "1"]);
-    let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}");
-    assert!(stderr(&output).contains("power-loss"), "{printed}");
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    assert_exit(&output, 0);
+    assert_contains(&stderr(&output), &["power-loss"]);
+    let plan = results.read("plan.toml");
     assert!(plan.contains("[left_out]\npower-loss = "), "{plan}");
     assert!(!plan.contains("inject power-loss"), "{plan}");
     assert!(plan.contains("disk_used = \"seccomp: "), "{plan}");
@@ -190,11 +184,9 @@ fn failed_injection_is_indeterminate() {
     };
     let output = results.simulate_plan(behavior, &format!("{SEVEN_SECONDS}{faults}"));
     let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert_exit(&output, 2);
     let verdict = results.verdict();
-    for axis in ["consistency", "durability", "progress"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
-    }
+    assert_valid(&verdict, &["consistency", "durability", "progress"]);
     let coverage = &verdict["coverage"];
     assert_eq!(coverage["validity"], "invalid", "{printed}");
     let faults = finding(&verdict, "faults");
@@ -221,12 +213,10 @@ fn failed_heal_makes_recovery_unknown() {
     };
     let output = results.simulate_plan(behavior, &format!("{SEVEN_SECONDS}{faults}"));
     let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert_exit(&output, 2);
     let verdict = results.verdict();
     // The other two nodes stayed available and served the final reads.
-    for axis in ["consistency", "durability"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
-    }
+    assert_valid(&verdict, &["consistency", "durability"]);
     assert_eq!(verdict["progress"]["validity"], "unknown", "{printed}");
     assert_eq!(verdict["coverage"]["validity"], "invalid", "{printed}");
     for check in ["recovery", "faults", "final_reads"] {
@@ -238,7 +228,7 @@ fn failed_heal_makes_recovery_unknown() {
     let faults = finding(&verdict, "faults");
     assert_eq!(faults["anomalies"][0]["kind"], "fault_not_healed");
     let summary = faults["summary"].as_str().unwrap();
-    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    let page = results.read("report.html");
     assert!(page.contains(summary), "{page}");
     // The heal is attempted twice: on schedule, and again at the end of the main phase.
     let events = results.json_lines("faults.jsonl");
@@ -248,7 +238,7 @@ fn failed_heal_makes_recovery_unknown() {
         2,
         "{events:#?}"
     );
-    let history = fs::read_to_string(results.latest("history.jsonl")).unwrap();
+    let history = results.read("history.jsonl");
     assert!(
         !history.contains("\"phase\":\"recovery\""),
         "recovery must not be probed"
@@ -260,20 +250,13 @@ fn same_seed_generates_the_same_plan() {
         let results = Results::new();
         let flags = ["--dry-run", "--nemesis", nemesis, "--seed", seed];
         let output = results.run(&flags);
-        assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+        assert_exit(&output, 0);
         // A nemesis that chooses among fault classes comes with a note.
         let is_combined = ["mixed", "swarm", "flip-flop"].contains(&nemesis);
         assert_eq!(stderr(&output).contains(nemesis), is_combined, "{nemesis}");
         output.stdout
     };
-    for nemesis in [
-        "mixed",
-        "swarm",
-        "flip-flop",
-        "packet",
-        "damage",
-        "membership",
-    ] {
+    for nemesis in words("mixed swarm flip-flop packet damage membership") {
         let first = plan(nemesis, "42");
         assert_eq!(first, plan(nemesis, "42"), "{nemesis}");
         assert_ne!(first, plan(nemesis, "43"), "{nemesis}");
@@ -291,10 +274,8 @@ fn concurrent_runs_do_not_interfere() {
     let start = |fault: &&str| {
         let results = Results::new();
         let steps = format!("inject = '{fault}'\nheal = 'all'\nwait = 'ok 30'");
-        let mut run = results.command(&[&results.plan(&script(
-            &format!("{LIGHT}\nnodes = 1\nworkload = 'register'"),
-            &steps,
-        ))]);
+        let settings = format!("{LIGHT}\nnodes = 1\nworkload = 'register'");
+        let mut run = results.command(&[&results.plan(&script(&settings, &steps))]);
         let run = run.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         (results, run.unwrap())
     };
@@ -316,22 +297,12 @@ fn long_partition_raises_the_tcp_backoff_bound() {
         prerequisite::missing("linux-6.15", "this kernel cannot bound TCP's backoff");
     }
     let results = Results::new();
-    let (plan, node) = (
-        results.path().join("plan.toml"),
-        results.path().join("node"),
-    );
     let script = format!("#!/bin/sh\necho \"waits $(cat {setting}) ms\"\n");
-    fs::write(&node, script).unwrap();
-    fs::set_permissions(&node, fs::Permissions::from_mode(0o755)).unwrap();
+    let node = results.program("node", &script);
     for (for_ms, waits) in [(200_000, "waits 1000 ms"), (600_000, "waits 3000 ms")] {
         let fault = format!("id = 1\nat_ms = 1000\nfor_ms = {for_ms}\nfault = 'isolate n2'\n");
-        fs::write(
-            &plan,
-            format!("nodes = 3\ntime = '11m'\n[[fault]]\n{fault}"),
-        )
-        .unwrap();
-        let flags = [&plan, Path::new("--node-binary"), &node].map(|flag| flag.to_str().unwrap());
-        let output = results.run(&flags);
-        assert!(stderr(&output).contains(waits), "{}", transcript(&output));
+        let plan = results.plan(&format!("nodes = 3\ntime = '11m'\n[[fault]]\n{fault}"));
+        let output = results.run(&[&plan, "--node-binary", &node]);
+        assert_contains(&stderr(&output), &[waits]);
     }
 }

@@ -1,6 +1,7 @@
 //! Control characters in files, plans and arguments never reach the terminal.
 
-use crate::{Results, ordeal, stderr, stdout};
+use crate::script::assert_exit;
+use crate::{Finish, Results, ordeal, stderr, stdout};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -51,9 +52,8 @@ fn check_escapes_control_characters() {
     let dir = tempfile::tempdir().unwrap();
     let path = history(dir.path(), CONTROLS);
     for flags in [&[][..], &["--explain"], &["--json"]] {
-        let output = ordeal(&["check", &path]).args(flags).output().unwrap();
+        let output = ordeal(&["check", &path]).args(flags).exits(1);
         let text = escaped_output(&output);
-        assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(text.contains("\\u001b]0;owned\\u0007"), "{text}");
         if flags == ["--json"] {
             let json: Value = serde_json::from_str(&stdout(&output)).unwrap();
@@ -69,7 +69,7 @@ fn check_escapes_control_characters() {
 fn escaped_export_round_trips() {
     let dir = tempfile::tempdir().unwrap();
     let path = history(dir.path(), CONTROLS);
-    let first = ordeal(&["export", &path]).output().unwrap();
+    let first = ordeal(&["export", &path]).finish();
     assert!(escaped_output(&first).contains("\\u001b[31m"));
     let again = dir.path().join("again.edn");
     fs::write(&again, &first.stdout).unwrap();
@@ -96,12 +96,8 @@ fn plans_paths_and_flags_are_escaped() {
         &["--\u{1b}[31m"],
     ] {
         let output = results.run(flags);
-        assert_eq!(
-            output.status.code(),
-            Some(64),
-            "{}",
-            escaped_output(&output)
-        );
+        assert_exit(&output, 64);
+        escaped_output(&output);
     }
     let path = format!("{}/{CONTROLS}", results.path().display());
     for command in [
@@ -109,6 +105,6 @@ fn plans_paths_and_flags_are_escaped() {
         &["check", &path],
         &["export", &path],
     ] {
-        escaped_output(&ordeal(command).output().unwrap());
+        escaped_output(&ordeal(command).finish());
     }
 }

@@ -4,8 +4,8 @@ pub(crate) mod builder;
 pub(crate) mod sources;
 
 use crate::rootless::Rootless;
-use crate::script::assert_exit;
-use crate::{Results, finding, ordeal, prerequisite, transcript};
+use crate::script::assert_contains;
+use crate::{Finish, Results, finding, ordeal, prerequisite, transcript, words};
 use builder::{Image, Layer};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -55,12 +55,11 @@ impl User {
 
     pub(crate) fn write(&self, name: &str, text: &str) {
         fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
-        fs::write(self.path(name), text).unwrap();
-        fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o755)).unwrap();
+        self.results().program(name, text);
     }
 
     pub(crate) fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.results().latest(file)).expect(file)
+        self.results().read(file)
     }
 
     /// Returns an `ordeal` command that runs in the user's directory.
@@ -78,10 +77,7 @@ impl User {
     /// Runs `ordeal`, asserts that it exits with `code`, and returns its output.
     #[track_caller]
     pub(crate) fn expect(&self, code: i32, line: &str) -> String {
-        let output = self.command(line).output().unwrap();
-        let printed = transcript(&output);
-        assert_exit(&output, code);
-        printed
+        transcript(&self.command(line).exits(code))
     }
 
     /// Writes `plan.toml` with the top-level `keys`, and `faults` with their start and duration.
@@ -116,19 +112,9 @@ impl User {
             confirmed.extend(self.confirmed());
         }
         println!("confirmed: {confirmed:?}");
-        let expected = [
-            "kill",
-            "pause",
-            "partition",
-            "packet",
-            "clock",
-            "disk",
-            "power-loss",
-        ];
-        assert!(
-            expected.iter().all(|it| confirmed.contains(*it)),
-            "{confirmed:?}"
-        );
+        for class in words("kill pause partition packet clock disk power-loss") {
+            assert!(confirmed.contains(class), "{confirmed:?}");
+        }
     }
 }
 
@@ -255,10 +241,7 @@ fn mounts_and_seccomp_faults_reach_the_container() {
     user.write_plan(keys, &[(0, 2000, "disk n1: write-error")]);
     user.expect(0, "run plan.toml --results . --target .");
     let log = user.read("nodes/n1/log.txt");
-    assert!(
-        log.contains("seed secret") && log.contains("failed"),
-        "{log}"
-    );
+    assert_contains(&log, &["seed secret", "failed"]);
 }
 
 fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {

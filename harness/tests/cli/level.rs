@@ -1,10 +1,10 @@
 //! Levels and loss windows, in `ordeal check` and in runs.
 
 use crate::check::{Files, anomaly_kinds};
+use crate::script::{assert_exit, assert_valid};
 use crate::simulation::{Behavior, LOCAL_READS, NO_FSYNC};
-use crate::{Results, finding, ordeal, transcript};
+use crate::{Finish, Results, finding, ordeal, transcript};
 use serde_json::Value;
-use std::fs;
 
 tests! {
     long_fork_satisfies_only_causal_consistency,
@@ -110,11 +110,7 @@ fn unsupported_level_is_rejected_with_alternatives() {
 /// Checks the latest run again with `flags`, and returns its verdict.
 fn recheck(results: &Results, flags: &[&str]) -> Value {
     let mut command = ordeal(&["check", "--json"]);
-    let output = command
-        .args(flags)
-        .arg(results.latest(""))
-        .output()
-        .unwrap();
+    let output = command.args(flags).arg(results.latest("")).finish();
     let files = serde_json::from_slice::<Value>(&output.stdout);
     let files = files.unwrap_or_else(|_| panic!("{}", transcript(&output)));
     files[0]["verdict"].clone()
@@ -133,9 +129,7 @@ fn lagging_replicas_pass_at_the_declared_level_and_fail_at_a_stronger_one() {
         &[&flags[..], &NO_FAULTS].concat(),
     );
     let (verdict, printed) = (results.verdict(), transcript(&output));
-    for axis in ["consistency", "durability", "progress"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
-    }
+    assert_valid(&verdict, &["consistency", "durability", "progress"]);
     assert_eq!(verdict["guarantees"]["register"], "monotonic-reads");
     assert_eq!(verdict["convergence"]["differing_reads"], 0, "{printed}");
     assert!(verdict["interrupted"].is_null(), "{printed}");
@@ -157,7 +151,7 @@ fn run_stops_at_a_violation_of_a_session_level() {
         &[&flags[..], &level, &NO_FAULTS].concat(),
     );
     let (verdict, printed) = (results.verdict(), transcript(&output));
-    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert_exit(&output, 1);
     assert!(verdict["interrupted"].is_string(), "{printed}");
     assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
 }
@@ -167,16 +161,12 @@ fn only_losses_older_than_the_window_are_violations() {
     // The node never syncs, so the power loss takes every write since the warm-up.
     let table = "\n[guarantees]\nloss_window = '1m'\nloss_faults = ['power-loss']\n";
     let target = results.described(table);
-    let plan = results.path().join("plan.toml");
     // Fixed lifetimes retire keys before the fault. A key that stays in use is overwritten after
     // it, which hides its loss from the final reads.
     let text = "nodes = 1\ntime = '4s'\nconcurrency = 3\nrate = 120\nkey_lifetimes = 'fixed'\n\
                 fault = [{ id = 1, at_ms = 2000, for_ms = 100, fault = 'power-loss n1' }]";
-    fs::write(&plan, text).unwrap();
-    let output = results.simulate_with(
-        Behavior::with(NO_FSYNC),
-        &[plan.to_str().unwrap(), "--target", &target],
-    );
+    let flags = [&results.plan(text), "--target", &target];
+    let output = results.simulate_with(Behavior::with(NO_FSYNC), &flags);
     let (verdict, printed) = (results.verdict(), transcript(&output));
     assert_ne!(output.status.code(), Some(1), "{printed}");
     let permitted = finding(&verdict, "loss_window")["details"]["lost"].as_u64();

@@ -1,9 +1,9 @@
 //! The commands, roles and log patterns of a description, on the simulated cluster.
 
 use crate::phases::{crashes, only};
-use crate::script::assert_exit;
+use crate::script::{assert_error, assert_exit};
 use crate::simulation::Behavior;
-use crate::{Results, finding, stderr};
+use crate::{Results, finding};
 use serde_json::json;
 use std::process::Output;
 
@@ -30,10 +30,8 @@ const LAYERED: &str = "
 fn run_layered(behavior: Behavior, text: &str) -> (Results, Output) {
     let results = Results::new();
     let settings = "rate = 20\nconcurrency = 2\nwarm_up = '0s'\nrecovery_bound = '2s'";
-    let (plan, target) = (
-        results.plan(&format!("{settings}\n{text}")),
-        results.description(LAYERED),
-    );
+    let plan = results.plan(&format!("{settings}\n{text}"));
+    let target = results.description(LAYERED);
     let output = results.simulate_with(behavior, &[&plan, "--target", &target]);
     (results, output)
 }
@@ -60,12 +58,7 @@ fn roles_start_in_order_after_their_bootstrap() {
 
 fn failing_bootstrap_gets_no_verdict() {
     let (results, output) = run_layered(failing("roles.store.bootstrap", usize::MAX), IDLE);
-    assert_exit(&output, 70);
-    assert!(
-        stderr(&output).contains("roles.store.bootstrap"),
-        "{}",
-        stderr(&output)
-    );
+    assert_error(&output, 70, &["roles.store.bootstrap"]);
     assert_eq!(results.journal(&["started"]).len(), 2);
 }
 
@@ -87,12 +80,7 @@ fn failing_custom_fault_is_an_error_of_the_description() {
     let steps = ["inject", "confirm", "heal"].map(|step| format!("n2 ran faults.freeze.{step}"));
     assert_eq!(results.journal(&["freeze"])[..3], steps);
     let (_, output) = run_layered(failing("faults.freeze.heal", usize::MAX), &plan);
-    assert_exit(&output, 70);
-    assert!(
-        stderr(&output).contains("faults.freeze.heal"),
-        "{}",
-        stderr(&output)
-    );
+    assert_error(&output, 70, &["faults.freeze.heal"]);
 }
 
 fn log_pattern_stops_the_run() {

@@ -66,6 +66,8 @@ mod untrusted;
 mod whole_run;
 
 use serde_json::Value;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Output};
 use tempfile::TempDir;
@@ -159,6 +161,25 @@ impl Results {
         self.path().join("runs/latest").join(file)
     }
 
+    /// Returns the contents of the latest run's `file`.
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.latest(file)).expect(file)
+    }
+
+    /// Writes the file `name` in this directory, and returns its path.
+    fn write(&self, name: &str, text: &str) -> String {
+        let path = self.path().join(name);
+        fs::write(&path, text).unwrap();
+        path.to_str().unwrap().to_owned()
+    }
+
+    /// Like [`Results::write`], for an executable.
+    fn program(&self, name: &str, text: &str) -> String {
+        let path = self.write(name, text);
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+        path
+    }
+
     /// Returns the contents of the latest run's `verdict.json`.
     fn verdict(&self) -> Value {
         self.json("verdict.json")
@@ -166,13 +187,12 @@ impl Results {
 
     /// Parses the JSON file `file` of the latest run.
     fn json(&self, file: &str) -> Value {
-        let text = std::fs::read_to_string(self.latest(file)).expect(file);
-        serde_json::from_str(&text).unwrap()
+        serde_json::from_str(&self.read(file)).unwrap()
     }
 
     /// Parses the JSON Lines file `file` of the latest run.
     fn json_lines(&self, file: &str) -> Vec<Value> {
-        let text = std::fs::read_to_string(self.latest(file)).expect(file);
+        let text = self.read(file);
         let lines = text.lines().map(|line| serde_json::from_str(line).unwrap());
         lines.collect()
     }
@@ -200,14 +220,14 @@ impl Results {
     }
 
     fn run(&self, flags: &[&str]) -> Output {
-        self.command(flags).output().unwrap()
+        self.command(flags).finish()
     }
 }
 
 /// Returns true if `plan` is a file without a seed.
 fn lacks_seed(plan: &Path) -> bool {
     let has_seed = |text: String| text.lines().any(|line| line.trim().starts_with("seed"));
-    plan.is_file() && !std::fs::read_to_string(plan).is_ok_and(has_seed)
+    plan.is_file() && !fs::read_to_string(plan).is_ok_and(has_seed)
 }
 
 fn ordeal(args: &[&str]) -> Command {
@@ -217,6 +237,43 @@ fn ordeal(args: &[&str]) -> Command {
         .env("NO_COLOR", "1")
         .env("PATH", prerequisite::path());
     command
+}
+
+/// Splits a command line that has no quoting.
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+/// Runs a command to completion.
+trait Finish {
+    fn finish(&mut self) -> Output;
+
+    /// Also asserts the exit code.
+    fn exits(&mut self, code: i32) -> Output;
+}
+
+impl Finish for Command {
+    #[track_caller]
+    fn finish(&mut self) -> Output {
+        self.output().unwrap()
+    }
+
+    #[track_caller]
+    fn exits(&mut self, code: i32) -> Output {
+        let output = self.finish();
+        let (actual, printed) = (output.status.code(), transcript(&output));
+        assert_eq!(actual, Some(code), "{self:?}: {printed}");
+        output
+    }
+}
+
+/// Copies the files of this package's directory `from` into the directory `to`.
+fn copy_files(from: &str, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(from)).unwrap();
+    for file in files.flatten().filter(|file| file.path().is_file()) {
+        fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
 }
 
 /// Returns the command's stderr and stdout, for assertion messages.

@@ -1,6 +1,7 @@
 //! Shell completions and man pages cover every subcommand.
 
-use crate::{ordeal, stderr, stdout};
+use crate::script::assert_error;
+use crate::{Finish, ordeal, stdout};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -14,7 +15,7 @@ tests! {
 
 /// Returns the subcommands of `above` that `--help` lists, as full names such as `target new`.
 fn commands(above: &[&str]) -> Vec<String> {
-    let help = ordeal(above).arg("--help").output().unwrap();
+    let help = ordeal(above).arg("--help").finish();
     let help = stdout(&help);
     let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     let lines = lines.take_while(|line| !line.is_empty());
@@ -35,8 +36,7 @@ fn all_commands() -> Vec<String> {
 }
 
 fn completions(shell: &str) -> String {
-    let output = ordeal(&["completions", shell]).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    let output = ordeal(&["completions", shell]).exits(0);
     stdout(&output)
 }
 
@@ -65,8 +65,7 @@ fn offered(words: &[&str]) -> BTreeSet<String> {
            printf '%s\\n' \"${COMPREPLY[@]}\"\n";
     let mut bash = Command::new("bash");
     bash.args(["--norc", "-c", &script, "bash"]).args(words);
-    let output = bash.output().unwrap();
-    assert!(output.status.success(), "{}", stderr(&output));
+    let output = bash.exits(0);
     stdout(&output).lines().map(str::to_owned).collect()
 }
 
@@ -90,8 +89,7 @@ fn bash_completes_flags_and_names() {
 fn every_command_has_a_man_page() {
     let dir = tempfile::tempdir().unwrap();
     let man = dir.path().join("share/man1");
-    let output = ordeal(&["man"]).arg(&man).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    ordeal(&["man"]).arg(&man).exits(0);
     let entries = fs::read_dir(&man).unwrap();
     let found: BTreeSet<String> = entries
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
@@ -108,8 +106,6 @@ fn every_command_has_a_man_page() {
 }
 
 fn unwritable_man_directory_is_reported() {
-    let output = ordeal(&["man", "/dev/null/man1"]).output().unwrap();
-    let log = stderr(&output);
-    assert_eq!(output.status.code(), Some(70), "{log}");
-    assert!(log.contains("/dev/null/man1"), "{log}");
+    let output = ordeal(&["man", "/dev/null/man1"]).finish();
+    assert_error(&output, 70, &["/dev/null/man1"]);
 }

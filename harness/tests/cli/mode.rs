@@ -1,5 +1,6 @@
 //! Tests that ordeal detects the anomalies that the bundled node's weaker replication modes allow.
 
+use crate::script::assert_exit;
 use crate::simulation::{Behavior, EARLY_ACK};
 use crate::{Results, stderr, transcript};
 use ordeal::target::Targets;
@@ -22,9 +23,9 @@ fn async_replication_loses_writes_on_failover() {
                 promote_after = '300ms'";
     let output = results.simulate_plan(behavior, plan);
     let (verdict, printed) = (results.verdict(), transcript(&output));
-    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert_exit(&output, 1);
     assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
-    let observations = fs::read_to_string(results.latest("cluster.jsonl")).unwrap();
+    let observations = results.read("cluster.jsonl");
     assert!(observations.contains("promoted to epoch"), "{observations}");
 }
 

@@ -1,6 +1,7 @@
 //! Command-line names: prefixes, typos, and a run directory in place of a file.
 
-use crate::{Results, ordeal, stderr, stdout};
+use crate::script::{assert_contains, assert_error};
+use crate::{Finish, Results, ordeal, stderr, stdout, words};
 use std::fs;
 
 tests! {
@@ -11,33 +12,21 @@ tests! {
 
 fn unique_prefix_selects_a_name() {
     let results = Results::new();
-    let plan = results.run(&[
-        "--nemesis",
-        "client",
-        "--workload",
-        "reg",
-        "--target",
-        "ra",
-        "--defect",
-        "ack_on",
-        "--dry-run",
-    ]);
-    let text = stdout(&plan);
-    assert_eq!(plan.status.code(), Some(0), "{}", stderr(&plan));
-    for line in [
+    let flags = "--nemesis client --workload reg --target ra --defect ack_on --dry-run";
+    let plan = results.command(&words(flags)).exits(0);
+    let lines = [
         "nemesis = \"client-cut\"",
         "workload = \"register\"",
         "target = \"raft\"",
         "defects = [\"ack_on_append\"]",
-    ] {
-        assert!(text.contains(line), "{line}: {text}");
-    }
+    ];
+    assert_contains(&stdout(&plan), &lines);
     for (typed, name) in [
         ("s02", "s02-leader-crash"),
         ("s11", "s11-minority-leader"),
         ("s11-stale-read", "stale-read"),
     ] {
-        let scenario = ordeal(&["scenario", typed, "--dry-run"]).output().unwrap();
+        let scenario = ordeal(&["scenario", typed, "--dry-run"]).finish();
         let line = format!("name = \"{name}\"");
         assert!(stdout(&scenario).contains(&line), "{typed}");
     }
@@ -45,13 +34,8 @@ fn unique_prefix_selects_a_name() {
 
 fn misspelled_names_get_suggestions() {
     let results = Results::new();
-    let written = |name: &str, text: &str| {
-        let plan = results.path().join(name);
-        fs::write(&plan, text).unwrap();
-        plan.to_str().unwrap().to_owned()
-    };
-    let plan = &*written("nemesis.toml", "nemesis = \"isolate-laeder\"\n");
-    let target = &*written("target.toml", "target = \"rafft\"\n");
+    let plan = &*results.write("nemesis.toml", "nemesis = \"isolate-laeder\"\n");
+    let target = &*results.write("target.toml", "target = \"rafft\"\n");
     let commands = [
         &["run", plan][..],
         &["run", target],
@@ -65,13 +49,7 @@ fn misspelled_names_get_suggestions() {
         &["check", "--workload", "sett", "x"],
     ];
     let errors = commands.map(|command| {
-        let output = ordeal(command).output().unwrap();
-        assert_eq!(
-            output.status.code(),
-            Some(64),
-            "{command:?}: {}",
-            stderr(&output)
-        );
+        let output = ordeal(command).exits(64);
         format!("{command:?} => {}", stderr(&output))
     });
     let directory = results.path().to_str().unwrap();
@@ -91,11 +69,9 @@ fn run_directory_is_accepted_as_plan_or_history() {
     let run = run.to_str().unwrap();
     let again = results.run(&[run, "--dry-run"]);
     assert_eq!(stdout(&again), stdout(&generated), "{}", stderr(&again));
-    let check = ordeal(&["check", run]).output().unwrap();
-    assert_eq!(check.status.code(), Some(0), "{}", stderr(&check));
-    let export = ordeal(&["export", run]).output().unwrap();
+    ordeal(&["check", run]).exits(0);
+    let export = ordeal(&["export", run]).finish();
     assert_eq!(stdout(&export).lines().count(), 2, "{}", stderr(&export));
     let none = results.run(&[results.path().to_str().unwrap(), "--dry-run"]);
-    assert_eq!(none.status.code(), Some(64));
-    assert!(stderr(&none).contains("plan.toml"), "{}", stderr(&none));
+    assert_error(&none, 64, &["plan.toml"]);
 }

@@ -1,8 +1,8 @@
 //! Client programs in real runs: protocol violations in mid-run, and compiled clients.
 
 use crate::leaks::processes_of;
-use crate::script::DEADLINE;
-use crate::{Results, ordeal, prerequisite};
+use crate::script::{DEADLINE, assert_contains, assert_error, assert_exit};
+use crate::{Finish, Results, ordeal, prerequisite, words};
 use crate::{stderr, stdout};
 use std::fs;
 use std::process::Command;
@@ -42,8 +42,7 @@ fn protocol_violation_ends_the_run_without_a_verdict() {
 fn assert_run_aborts(violation: &str, values: &[&str]) {
     let results = Results::new();
     let directory = results.path().join("kv");
-    let created = ordeal(&["target", "new"]).arg(&directory).output().unwrap();
-    assert!(created.status.success(), "{}", stderr(&created));
+    ordeal(&["target", "new"]).arg(&directory).exits(0);
     let path = directory.join("client.py");
     let text = crate::own_target::plain_client();
     let (from, to) = (
@@ -55,41 +54,16 @@ fn assert_run_aborts(violation: &str, values: &[&str]) {
     );
     assert!(text.contains(from));
     fs::write(&path, text.replace(from, &to)).unwrap();
-    let directory = directory.display().to_string();
-    let flags = ["--target", &directory, "--nodes", "1", "--nemesis", "none"];
+    let flags = "--nodes 1 --nemesis none --time 5m --concurrency 1 --long-timeout-clients 0 \
+                 --readers 0";
+    let mut run = results.command(&words(flags));
     let start = Instant::now();
-    let output = results.run(
-        &[
-            &flags[..],
-            &[
-                "--time",
-                "5m",
-                "--concurrency",
-                "1",
-                "--long-timeout-clients",
-                "0",
-                "--readers",
-                "0",
-            ],
-        ]
-        .concat(),
-    );
+    let output = run.arg("--target").arg(directory).finish();
     let message = stderr(&output);
     assert_eq!(output.status.code(), Some(70), "{violation}: {message}");
-    for values in values {
-        assert!(
-            message.contains(values),
-            "{violation}: no {values:?} in {message}"
-        );
-    }
-    assert!(
-        message.contains("10.77.0."),
-        "{violation}: no node in {message}"
-    );
-    assert!(
-        message.contains("clients.log"),
-        "{violation}: no log in {message}"
-    );
+    assert_contains(&message, values);
+    // The error also names the node and the log.
+    assert_contains(&message, &["10.77.0.", "clients.log"]);
     assert!(
         start.elapsed() < DEADLINE,
         "{violation}: the run did not stop early: {message}"
@@ -124,30 +98,20 @@ fn run_directory_with_compiled_client_is_self_contained() {
     let results = Results::new();
     let directory = results.path().join("kv");
     let mut new = ordeal(&["target", "new", "--client", "rust"]);
-    let created = new.arg(&directory).output().unwrap();
-    assert!(created.status.success(), "{}", stderr(&created));
+    new.arg(&directory).exits(0);
     let target = directory.display().to_string();
     let unbuilt = results.run(&["--target", &target]);
-    assert_eq!(unbuilt.status.code(), Some(64), "{}", stderr(&unbuilt));
-    for expected in ["kv/client", "rustc -O client.rs"] {
-        assert!(stderr(&unbuilt).contains(expected), "{}", stderr(&unbuilt));
-    }
+    assert_error(&unbuilt, 64, &["kv/client", "rustc -O client.rs"]);
     let mut compiler = Command::new(prerequisite::program("rustc"));
-    let built = compiler
-        .arg("client.rs")
-        .current_dir(&directory)
-        .output()
-        .unwrap();
-    assert!(built.status.success(), "{}", stderr(&built));
+    compiler.arg("client.rs").current_dir(&directory).exits(0);
 
-    let written = results.path().join("stale-read.toml");
-    fs::write(&written, STALE_READ).unwrap();
-    let first = results.run(&[written.to_str().unwrap(), "--target", &target]);
-    assert_eq!(first.status.code(), Some(1), "{}", stderr(&first));
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    let written = results.write("stale-read.toml", STALE_READ);
+    let first = results.run(&[&written, "--target", &target]);
+    assert_exit(&first, 1);
+    let plan = results.read("plan.toml");
     assert!(plan.contains("client = \"target/client\""), "{plan}");
     // The faults target the leader, which this client does not report, so n1 substitutes for it.
-    let report = fs::read_to_string(results.latest("report.html")).unwrap();
+    let report = results.read("report.html");
     let (_, row) = report.split_once("<th>leader</th><td>").unwrap();
     assert!(row.split_once("</td>").unwrap().0.contains("n1"), "{row}");
 
@@ -160,15 +124,9 @@ fn run_directory_with_compiled_client_is_self_contained() {
     let program = format!("client = \"{copied}/target/client\"");
     assert!(stdout(&dry).contains(&program), "{}", stdout(&dry));
     let mut replay = ordeal(&["replay", &copied, "--times", "1", "--results"]);
-    let again = replay.arg(results.path()).output().unwrap();
-    assert_eq!(again.status.code(), Some(1), "{}", stderr(&again));
+    replay.arg(results.path()).exits(1);
     let alone = results.path().join("plan.toml");
     fs::copy(elsewhere.join("plan.toml"), &alone).unwrap();
     let alone = results.run(&[alone.to_str().unwrap()]);
-    assert_eq!(alone.status.code(), Some(64), "{}", stderr(&alone));
-    assert!(
-        stderr(&alone).contains("target/client"),
-        "{}",
-        stderr(&alone)
-    );
+    assert_error(&alone, 64, &["target/client"]);
 }

@@ -1,7 +1,7 @@
 //! Starter targets with invalid descriptions and with faulty clients, under `ordeal target check`.
 
 use crate::leaks::processes_of;
-use crate::{ordeal, prerequisite, stderr, stdout};
+use crate::{Finish, ordeal, prerequisite, stderr, stdout};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -26,11 +26,7 @@ impl StarterTarget {
         prerequisite::python();
         let directory = TempDir::with_prefix("ordeal-test-").unwrap();
         let starter = StarterTarget(directory);
-        let created = ordeal(&["target", "new"])
-            .arg(starter.path())
-            .output()
-            .unwrap();
-        assert!(created.status.success(), "{}", stderr(&created));
+        ordeal(&["target", "new"]).arg(starter.path()).exits(0);
         starter
     }
 
@@ -53,6 +49,12 @@ impl StarterTarget {
         fs::write(path, text.replacen(from, to, 1)).unwrap();
     }
 
+    /// Adds `keys` to the top-level table of `target.toml`.
+    pub(crate) fn declare(&self, keys: &str) {
+        let port = "port = 8080";
+        self.change("target.toml", port, &format!("{port}\n{keys}"));
+    }
+
     /// Returns an `ordeal target check` command whose temporary files are created next to the
     /// target.
     pub(crate) fn check(&self) -> Command {
@@ -61,10 +63,11 @@ impl StarterTarget {
         command
     }
 
-    /// Runs `ordeal target check` and returns its exit code and its combined output.
-    pub(crate) fn checked(&self, flags: &[&str]) -> (Option<i32>, String) {
-        let output = self.check().args(flags).output().unwrap();
-        (output.status.code(), stdout(&output) + &stderr(&output))
+    /// Runs `ordeal target check`, asserts its exit code, and returns its combined output.
+    #[track_caller]
+    pub(crate) fn checked(&self, flags: &[&str], code: i32) -> String {
+        let output = self.check().args(flags).exits(code);
+        stdout(&output) + &stderr(&output)
     }
 
     /// Returns the temporary files that checks have left behind.
@@ -94,19 +97,14 @@ const INVALID_DESCRIPTIONS: [(&str, &str); 13] = [
 
 fn invalid_description_is_rejected_before_anything_starts() {
     let starter = StarterTarget::new();
-    starter.change(
-        "target.toml",
-        "port = 8080",
-        "port = 8080\ninstall = \"try it\"",
-    );
+    starter.declare("install = \"try it\"");
     let path = starter.path().join("target.toml");
     let text = fs::read_to_string(&path).unwrap();
     let mut errors = String::new();
     for (from, to) in INVALID_DESCRIPTIONS {
         assert!(text.contains(from), "{from}");
         fs::write(&path, text.replacen(from, to, 1)).unwrap();
-        let (code, message) = starter.checked(&[]);
-        assert_eq!(code, Some(64), "{to}: {message}");
+        let message = starter.checked(&[], 64);
         errors += &format!("{to:?} => {}\n", message.trim_end());
     }
     let number = "[options.lag]\nnumber = true\ndefault = \"0\"\n[options.reads]";
@@ -114,8 +112,7 @@ fn invalid_description_is_rejected_before_anything_starts() {
     let target = starter.path().display().to_string();
     for option in ["raeds=local", "reads=prim", "reads", "lag=abc"] {
         let args = ["run", "--dry-run", "--target", &target, "--option", option];
-        let output = ordeal(&args).output().unwrap();
-        assert_eq!(output.status.code(), Some(64), "{option}");
+        let output = ordeal(&args).exits(64);
         errors += &format!("--option {option} => {}\n", stderr(&output).trim_end());
     }
     let absolute = starter.path().canonicalize().unwrap().display().to_string();
@@ -235,8 +232,7 @@ fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option
         "[timeouts]\nstartup = \"8s\"\n[client]",
     );
     starter.change("client.py", from, to);
-    let (code, message) = starter.checked(&[]);
-    assert_eq!(code, Some(exit_code), "{to}: {message}");
+    let message = starter.checked(&[], exit_code);
     assert!(message.contains(value), "{to}: {message}");
     // Clients run from the check's temporary directory, which is next to the target.
     let left = processes_of(starter.0.path());

@@ -3,7 +3,7 @@
 use crate::leaks::processes_with;
 use crate::pasted::{commands, expect};
 use crate::script::wait_until;
-use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::{Finish, Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -66,10 +66,7 @@ fn command(place: &Results, line: &str) -> Command {
 
 /// Runs the command `line` in `place`, and asserts its exit code.
 fn exits(place: &Results, line: &str, code: i32) -> Output {
-    let output = command(place, line).output().unwrap();
-    let text = transcript(&output);
-    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
-    output
+    command(place, line).exits(code)
 }
 
 fn assert_no_process(place: &Results) {
@@ -139,7 +136,7 @@ fn checker_finding_is_reported_replayed_and_needs_approval() {
     assert_eq!(anomaly["details"], json!({"n": 1}));
     assert_eq!(anomaly["nodes"], json!(["n1"]));
     let reports = ["report.html", "summary.md", "junit.xml"];
-    let reports = reports.map(|file| fs::read_to_string(place.latest(file)).unwrap());
+    let reports = reports.map(|file| place.read(file));
     for report in reports.into_iter().chain([stdout(&output)]) {
         assert!(report.contains("it is last"), "{report}");
     }
@@ -148,12 +145,12 @@ fn checker_finding_is_reported_replayed_and_needs_approval() {
     exits(&place, "replay runs/latest --times 1", 1);
 
     // Coverage cannot be judged without the generator.
-    fs::write(place.path().join("exhausted"), "").unwrap();
+    place.write("exhausted", "");
     exits(&place, "check runs/latest", 70);
     fs::remove_file(place.path().join("exhausted")).unwrap();
 
     // Exit code 70 shows that the checker was executed.
-    fs::write(place.path().join("broken"), "").unwrap();
+    place.write("broken", "");
     fs::remove_dir_all(place.path().join("state")).unwrap();
     exits(&place, "check runs/latest", 64);
     exits(&place, "check runs/latest/history.jsonl", 64);
@@ -186,7 +183,7 @@ fn failing_generator_ends_a_run_without_a_verdict() {
         let text = stderr(&exits(&place, &RUN.replace("1s", time), 70));
         assert!(text.contains("exit status: 9"), "{text}");
         assert!(!place.latest("verdict.json").exists());
-        let history = fs::read_to_string(place.latest("history.jsonl")).unwrap();
+        let history = place.read("history.jsonl");
         assert!(!history.contains(r#""f":"error""#));
         assert_no_process(&place);
     }
@@ -439,7 +436,7 @@ fn built_in_names_imply_nothing_in_a_custom_workload() {
                   protocol = 2\ncommand = ['python3', '{dir}/client.py']\nlarge_values = true\n\
                   unsupported = ['cas']";
     fs::write(place.path().join("target.toml"), target).unwrap();
-    fs::write(place.path().join("client.py"), CLIENT).unwrap();
+    place.write("client.py", CLIENT);
     let generator = r#"echo ready; set -- cas txn read peek add
         while read -r line; do case $line in
             *probe*) echo '[{"f":"add","value":"v"},{"f":"txn","value":"v"}]';;

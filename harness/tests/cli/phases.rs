@@ -1,12 +1,13 @@
 //! The phases of a run on the simulated cluster: startup, recovery, the closing steps and the final
 //! reads.
 
-use crate::script::{assert_exit, script};
+use crate::script::{assert_contains, assert_error, assert_exit, script};
 use crate::simulation::{Behavior, Incident, LOCAL_READS, NO_FSYNC, NO_RESTART, NO_STORAGE, PANIC};
 use crate::{Results, finding, stderr, transcript};
 use ordeal_nemesis::Node;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::process::Output;
 use std::time::Duration;
 
@@ -115,20 +116,8 @@ fn every_node_is_probed_before_and_after_the_faults() {
 }
 
 fn cluster_that_never_serves_gets_no_verdict() {
-    let stall = seconds(0)..Duration::MAX;
-    let (results, output) = run(
-        Behavior {
-            stall,
-            ..Behavior::default()
-        },
-        "",
-    );
-    assert_exit(&output, 70);
-    assert!(
-        stderr(&output).contains("acknowledged no write"),
-        "{}",
-        stderr(&output)
-    );
+    let (results, output) = run(stalled(seconds(0)..Duration::MAX), "");
+    assert_error(&output, 70, &["acknowledged no write"]);
     assert!(!results.latest("verdict.json").exists());
 }
 
@@ -143,10 +132,7 @@ fn exit_during_startup_gets_no_verdict() {
         let (results, output) = run(behavior, "op_timeout = '2s'");
         assert_exit(&output, 70);
         let printed = stderr(&output);
-        assert!(
-            printed.contains("n2 exited during startup") && printed.contains(PANIC),
-            "{printed}"
-        );
+        assert_contains(&printed, &["n2 exited during startup", PANIC]);
         let has_served = results
             .json_lines("history.jsonl")
             .iter()
@@ -163,19 +149,12 @@ fn exit_during_the_warm_up_ends_the_run() {
 }
 
 fn unplanned_defect_gets_no_verdict() {
-    let (_, output) = run(
-        Behavior {
-            reports_defect: true,
-            ..Behavior::default()
-        },
-        "",
-    );
-    assert_exit(&output, 70);
-    assert!(
-        stderr(&output).contains("reports the seeded defects"),
-        "{}",
-        stderr(&output)
-    );
+    let behavior = Behavior {
+        reports_defect: true,
+        ..Behavior::default()
+    };
+    let (_, output) = run(behavior, "");
+    assert_error(&output, 70, &["reports the seeded defects"]);
 }
 
 fn data_of_the_warm_up_is_durable() {
@@ -190,9 +169,8 @@ fn data_of_the_warm_up_is_durable() {
     assert_eq!(results.verdict()["lost_files"].as_array().unwrap().len(), 3);
 }
 
-/// Returns a cluster that stalls from the middle of the main phase until `second`.
-fn stalled_until(second: u64) -> Behavior {
-    let stall = seconds(2)..seconds(second);
+/// Returns a cluster that stalls during `stall`. The middle of the main phase is at two seconds.
+fn stalled(stall: Range<Duration>) -> Behavior {
     Behavior {
         stall,
         ..Behavior::default()
@@ -201,14 +179,9 @@ fn stalled_until(second: u64) -> Behavior {
 
 fn outage_beyond_the_bound_violates_progress() {
     for (until, progress) in [(5, "valid"), (9, "invalid")] {
-        let (results, output) = run(stalled_until(until), "");
+        let (results, output) = run(stalled(seconds(2)..seconds(until)), "");
         let verdict = results.verdict();
-        assert_eq!(
-            verdict["progress"]["validity"],
-            progress,
-            "{}",
-            transcript(&output)
-        );
+        assert_eq!(verdict["progress"]["validity"], progress, "{verdict:#}");
         assert_eq!(output.status.code() == Some(3), progress == "invalid");
     }
 }
@@ -216,19 +189,10 @@ fn outage_beyond_the_bound_violates_progress() {
 fn overload_extends_the_recovery_probe() {
     // The nodes get a fifth of the time, so an outage is judged after five times the bound.
     for (until, code) in [(12, 2), (60, 3)] {
-        let (_, output) = run(
-            Behavior {
-                is_overloaded: true,
-                ..stalled_until(until)
-            },
-            "",
-        );
-        assert_exit(&output, code);
-        assert!(
-            stderr(&output).contains("probing for longer"),
-            "{}",
-            stderr(&output)
-        );
+        let mut behavior = stalled(seconds(2)..seconds(until));
+        behavior.is_overloaded = true;
+        let (_, output) = run(behavior, "");
+        assert_error(&output, code, &["probing for longer"]);
     }
 }
 
@@ -308,17 +272,10 @@ fn every_replica_leads_before_the_final_reads() {
 
 fn final_restart_shows_that_nothing_was_stored() {
     for (restarts, durability) in [(false, "valid"), (true, "invalid")] {
-        let (results, output) = run(
-            Behavior::with(NO_STORAGE),
-            &format!("final_restart = {restarts}"),
-        );
+        let key = format!("final_restart = {restarts}");
+        let (results, _) = run(Behavior::with(NO_STORAGE), &key);
         let verdict = results.verdict();
-        assert_eq!(
-            verdict["durability"]["validity"],
-            durability,
-            "{}",
-            transcript(&output)
-        );
+        assert_eq!(verdict["durability"]["validity"], durability, "{verdict:#}");
     }
     let (results, output) = run(Behavior::with(NO_RESTART), "final_restart = true");
     assert_exit(&output, 3);
@@ -332,14 +289,7 @@ fn failed_final_reads_are_repeated() {
     let (calm, _) = run(Behavior::default(), "");
     let recovered = calm.json("course.json")["phases"]["recovered"].as_u64();
     let recovered = Duration::from_nanos(recovered.unwrap());
-    let stall = recovered..recovered + seconds(2);
-    let (results, output) = run(
-        Behavior {
-            stall,
-            ..Behavior::default()
-        },
-        "",
-    );
+    let (results, output) = run(stalled(recovered..recovered + seconds(2)), "");
     assert_exit(&output, 0);
     let failures = |it: &Results| it.verdict()["operations"]["fail"].as_u64();
     assert!(failures(&results) > failures(&calm));

@@ -1,7 +1,7 @@
 //! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::script::{LIGHT, script};
-use crate::{Results, ordeal, prerequisite, stderr, transcript};
+use crate::script::{LIGHT, assert_error, assert_exit, script};
+use crate::{Finish, Results, ordeal, prerequisite, transcript, words};
 use std::fs;
 
 tests! {
@@ -17,11 +17,11 @@ fn acknowledged_writes_survive_power_losses() {
     let nemesis = ["--nemesis", "power-loss", "--workload", "set"];
     let output = results.simulate(&[&nemesis[..], &["--time", "8s", "--seed", "7"]].concat());
     let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}");
+    assert_exit(&output, 0);
     let verdict = results.verdict();
     assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
     assert!(results.has_proof("power-lost"), "{printed}");
-    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    let page = results.read("report.html");
     assert!(
         page.contains("tint power-loss"),
         "the timeline must have a color for power losses"
@@ -34,7 +34,7 @@ fn lying_fsync_loses_acknowledged_writes() {
     let flags = ["--unsurvivable", "--time", "15s", "--seed", "1"];
     let output = results.simulate(&[&nemesis[..], &flags].concat());
     let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert_exit(&output, 1);
     let verdict = results.verdict();
     assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
     let durability = &verdict["durability"]["findings"][0];
@@ -54,57 +54,41 @@ fn missing_fsync_names_its_files_and_recurs_on_ext4() {
                     node_flags = ['--trace=/dev/null']";
     let steps = "wait = 'ok 10'\nwait = 'caught-up $all'\ninject = 'power-loss all'\nheal = 'all'";
     let output = results.run(&[&results.plan(&script(&format!("{LIGHT}\n{settings}"), steps))]);
-    assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
+    assert_exit(&output, 1);
     let lost = &results.verdict()["lost_files"];
     assert_eq!(lost.as_array().unwrap().len(), 3, "{lost}");
     let file = lost[0]["files"][0].as_str().unwrap();
     assert!(transcript(&output).contains(file), "{file}");
 
     let real = results.run(&["--disk", "ext4", "--dry-run", "--nemesis", "wipe"]);
-    assert_eq!(real.status.code(), Some(64));
+    assert_exit(&real, 64);
     let has_mkfs = ["/usr/sbin", "/sbin"].map(|dir| fs::exists(format!("{dir}/mkfs.ext4")));
     if fs::File::open("/dev/loop-control").is_err() || !has_mkfs.into_iter().flatten().any(|it| it)
     {
         prerequisite::missing("ext4", "loop devices need root, and mkfs.ext4");
     }
     let mut replay = ordeal(&["replay", "--disk", "ext4", "--times", "1", "--results"]);
-    let replay = replay.arg(results.path()).arg(results.latest(""));
-    let again = replay.output().unwrap();
-    assert_eq!(again.status.code(), Some(1), "{}", transcript(&again));
+    replay.arg(results.path()).arg(results.latest("")).exits(1);
 }
 
 fn unsurvivable_faults_require_a_flag() {
     let results = Results::new();
     let output = results.run(&["--nemesis", "lying-fsync", "--seed", "1"]);
-    assert_eq!(output.status.code(), Some(64));
-    let error = stderr(&output);
-    assert!(error.contains("--unsurvivable"), "{error}");
+    assert_error(&output, 64, &["--unsurvivable"]);
 }
 
 fn seccomp_supports_disk_faults_but_not_power_loss() {
     let results = Results::new();
-    let nemesis = [
-        "--nemesis",
-        "disk",
-        "--disk",
-        "seccomp",
-        "--workload",
-        "set",
-    ];
-    let output = results.run(&[&nemesis[..], &["--time", "15s", "--seed", "3"]].concat());
+    let flags = "--nemesis disk --disk seccomp --workload set --time 15s --seed 3";
+    let output = results.run(&words(flags));
     let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}");
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    assert_exit(&output, 0);
+    let plan = results.read("plan.toml");
     assert!(plan.contains("disk_used = \"seccomp"), "{plan}");
     assert!(results.has_proof("disk-met"), "{printed}");
     let verdict = results.verdict();
     assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
 
     let output = results.run(&["--nemesis", "power-loss", "--disk", "seccomp"]);
-    assert_eq!(output.status.code(), Some(64));
-    let printed = stderr(&output);
-    assert!(
-        printed.contains("power-loss") && printed.contains("--disk fuse"),
-        "{printed}"
-    );
+    assert_error(&output, 64, &["power-loss", "--disk fuse"]);
 }

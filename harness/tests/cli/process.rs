@@ -1,13 +1,10 @@
 //! Tests process faults, recovery from them, and node crashes.
 
-use crate::script::{LIGHT, assert_exit, script};
-use crate::simulation::{Behavior, Incident, PANIC};
-use crate::{Results, finding, stderr, stdout, transcript};
-use ordeal_nemesis::Node;
+use crate::phases::crashes;
+use crate::script::{LIGHT, assert_contains, assert_exit, assert_valid, script};
+use crate::simulation::{Behavior, PANIC};
+use crate::{Results, finding, stderr, stdout, transcript, words};
 use serde_json::json;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::time::Duration;
 
 tests! {
     process_faults_are_confirmed_and_survived,
@@ -63,17 +60,11 @@ fn process_faults_are_confirmed_and_survived() {
     let results = Results::new();
     let output = results.simulate_plan(Behavior::default(), FAULTS);
     let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}");
-    for kind in [
-        "stopped",
-        "crash-looped",
-        "start-killed",
-        "slowed",
-        "starved",
-    ] {
+    assert_exit(&output, 0);
+    for kind in words("stopped crash-looped start-killed slowed starved") {
         assert!(results.has_proof(kind), "no {kind} proof:\n{printed}");
     }
-    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    let page = results.read("report.html");
     for class in ["stop", "crash-loop", "kill-starting", "slow-cpu", "memory"] {
         assert!(page.contains(&format!("tint {class}")), "{class}");
     }
@@ -96,8 +87,7 @@ fault = "packets n1: delay 1ms"
 fn worker_operations_show_recovery_after_an_early_heal() {
     let results = Results::new();
     let output = results.simulate_plan(Behavior::default(), EARLY);
-    let printed = transcript(&output);
-    assert_eq!(output.status.code(), Some(0), "{printed}");
+    assert_exit(&output, 0);
     let verdict = results.verdict();
     let recovery = &finding(&verdict, "recovery")["statistics"];
     let served = recovery["served_after_ms"].as_array().unwrap();
@@ -109,15 +99,8 @@ fn worker_operations_show_recovery_after_an_early_heal() {
 
 fn crash_explains_the_failure_to_recover() {
     let results = Results::new();
-    let incidents = vec![(Duration::from_secs(2), Incident::Crash(Node(2)))];
     let plan = "nodes = 3\nnemesis = 'none'\ntime = '2s'\nrate = 40";
-    let output = results.simulate_plan(
-        Behavior {
-            incidents,
-            ..Behavior::default()
-        },
-        plan,
-    );
+    let output = results.simulate_plan(crashes(2, &[2]), plan);
     assert_exit(&output, 3);
     let verdict = results.verdict();
     for check in ["unplanned_deaths", "recovery"] {
@@ -160,31 +143,19 @@ const SIGNALS: &str = "
 
 fn wrapped_node_gets_its_signals_and_its_panic_is_reported() {
     let results = Results::new();
-    let node = results.path().join("node");
-    fs::write(
-        &node,
-        WRAPPER.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal")),
-    )
-    .unwrap();
-    fs::set_permissions(&node, fs::Permissions::from_mode(0o755)).unwrap();
-    let plan = results.plan(&script(
-        &format!("{LIGHT}\nnodes = 3\nworkload = 'set'"),
-        SIGNALS,
-    ));
-    let output = results.run(&[&plan, "--node-binary", node.to_str().unwrap()]);
+    let wrapper = WRAPPER.replace("ORDEAL", env!("CARGO_BIN_EXE_ordeal"));
+    let node = results.program("node", &wrapper);
+    let settings = format!("{LIGHT}\nnodes = 3\nworkload = 'set'");
+    let plan = results.plan(&script(&settings, SIGNALS));
+    let output = results.run(&[&plan, "--node-binary", &node]);
     assert_exit(&output, 3);
     let (verdict, printed) = (results.verdict(), stderr(&output));
     for kind in ["killed", "paused", "stopped"] {
         assert!(results.has_proof(kind), "no {kind} proof:\n{printed}");
     }
-    for axis in ["consistency", "durability"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
-    }
+    assert_valid(&verdict, &["consistency", "durability"]);
     let message = "thread 'applier' (7) panicked at src/log.rs:3:5: entry 9 is not there";
-    assert!(
-        printed.contains(message),
-        "missing from the live log: {printed}"
-    );
+    assert_contains(&printed, &[message]);
     let deaths = finding(&verdict, "unplanned_deaths")["anomalies"]
         .as_array()
         .unwrap();

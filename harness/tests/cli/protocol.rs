@@ -1,12 +1,11 @@
 //! The client protocol version that a target gets, as seen by a client that records its requests.
 
 use crate::own_target::StarterTarget;
-use crate::{Results, ordeal, stderr};
+use crate::{Finish, Results, ordeal, stderr};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Output;
 
 tests! {
     old_keys_get_protocol_1_everywhere: Cluster(12),
@@ -61,24 +60,15 @@ impl Recorder {
         self.results.path().join("requests.jsonl")
     }
 
-    /// Writes a file into the results directory and returns its path.
-    fn write(&self, name: &str, text: &str) -> String {
-        let path = self.results.path().join(name);
-        fs::write(&path, text).unwrap();
-        path.display().to_string()
-    }
-
     /// Runs `ordeal`, and asserts its exit code and that the client received only `names`.
     fn expect(&self, args: &[&str], code: i32, (status, timeout): Names) {
         fs::write(self.log(), "").unwrap();
         let mut command = ordeal(args);
-        let output: Output = command
+        let output = command
             .arg("--results")
             .arg(self.results.path())
-            .output()
-            .unwrap();
+            .exits(code);
         let message = format!("{args:?}: {}", stderr(&output));
-        assert_eq!(output.status.code(), Some(code), "{message}");
         let mut control = BTreeSet::new();
         for line in fs::read_to_string(self.log()).unwrap().lines() {
             let request: Value = serde_json::from_str(line).unwrap();
@@ -105,15 +95,9 @@ impl Recorder {
 
     /// Runs the target once, and returns the run directory.
     fn run(&self, names: Names) -> String {
-        let (plan, target) = (self.write("plan.toml", PLAN), self.target.path());
-        let args = [
-            "run",
-            &plan,
-            "--seed=1",
-            "--target",
-            target.to_str().unwrap(),
-        ];
-        self.expect(&args, 1, names);
+        let (plan, target) = (self.results.plan(PLAN), self.target.path());
+        let target = target.to_str().unwrap();
+        self.expect(&["run", &plan, "--seed=1", "--target", target], 1, names);
         let run = self.results.latest("").canonicalize().unwrap();
         run.display().to_string()
     }
@@ -126,7 +110,7 @@ fn assert_protocol_persists(keys: &str, names: Names) {
     let target = recorder.target.path();
     let campaign =
         format!("seeds = 1\n[run]\ntarget = {target:?}\nlong_timeout_clients = 1\n{PLAN}");
-    let campaign = recorder.write("nightly.toml", &campaign);
+    let campaign = recorder.results.write("nightly.toml", &campaign);
     recorder.expect(&["campaign", &campaign], 1, names);
     // From here on, only the stored plan can determine the version.
     fs::remove_dir_all(target).unwrap();

@@ -9,7 +9,7 @@
 //! that was converted from a compose file with its image and a plan, and a killed run of an
 //! external cluster. The paths of the image and of the executable were made relative.
 
-use crate::{ordeal, prerequisite};
+use crate::{Finish, ordeal, prerequisite};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -66,13 +66,8 @@ impl Originals {
             .env("ORDEAL_STATE_DIR", self.0.path().join("approvals"))
             .current_dir(self.0.path())
             .stdin(Stdio::null())
-            .output()
-            .unwrap();
-        let stdout = String::from_utf8(output.stdout).unwrap();
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        let code = output.status.code();
-        assert_eq!(code, Some(exit_code), "{args:?}\n{stdout}\n{stderr}");
-        stdout
+            .exits(exit_code);
+        String::from_utf8(output.stdout).unwrap()
     }
 
     fn read(&self, file: &str) -> String {
@@ -211,11 +206,6 @@ fn undo_log_of_a_killed_run_is_replayed() {
     // The log's third fault was healed before the run was killed.
     assert_eq!(healed.lines().count(), 2, "{healed}");
     assert!(!active.iter().any(|file| file.exists()), "{healed}");
-    assert_eq!(
-        originals
-            .ordeal(&["heal", "killed-run", "--yes"], 0)
-            .matches("healed")
-            .count(),
-        0
-    );
+    let again = originals.ordeal(&["heal", "killed-run", "--yes"], 0);
+    assert!(!again.contains("healed"), "{again}");
 }

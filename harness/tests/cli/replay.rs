@@ -1,7 +1,8 @@
 //! `ordeal replay` reproduces a violation, and `ordeal shrink` minimizes its plan.
 
+use crate::script::assert_exit;
 use crate::simulation::{EARLY_ACK, simulated_ordeal};
-use crate::{Results, stderr, stdout};
+use crate::{Finish, Results};
 use std::fs;
 use std::path::PathBuf;
 
@@ -19,11 +20,10 @@ fn rerun(results: &Results, command: &str, exit: i32) -> PathBuf {
         { id = 3, at_ms = 2400, for_ms = 100, fault = 'kill n3' },
     ]";
     let run = results.simulate(&[&results.plan(plan), "--defect", EARLY_ACK]);
-    assert_eq!(run.status.code(), Some(1), "{}", stdout(&run));
+    assert_exit(&run, 1);
     let run = results.latest("").canonicalize().unwrap();
     let mut rerun = simulated_ordeal(&[command, "--jobs", "1", "--times", "1", "--results"]);
-    let output = rerun.arg(results.path()).arg(&run).output().unwrap();
-    assert_eq!(output.status.code(), Some(exit), "{}", stderr(&output));
+    rerun.arg(results.path()).arg(&run).exits(exit);
     let directory = results.path().join(format!("{command}s"));
     directory.join(run.file_name().unwrap())
 }

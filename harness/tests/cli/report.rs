@@ -1,12 +1,13 @@
 //! The HTML report of a violation, in a real browser if one is installed.
 
 use crate::browser::Page;
+use crate::script::assert_contains;
 use crate::serve::assert_browser_filters_and_compares;
-use crate::{ordeal, stderr};
+use crate::{Finish, copy_files, ordeal};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -29,12 +30,8 @@ struct Run(TempDir);
 
 impl Run {
     fn with(operations: u64) -> Self {
-        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         let copy = TempDir::with_prefix("ordeal-test-").unwrap();
-        for entry in fs::read_dir(&recorded).unwrap() {
-            let entry = entry.unwrap();
-            fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();
-        }
+        copy_files("tests/runs/earlier", copy.path());
         let history = copy.path().join("history.jsonl");
         let mut lines = fs::read_to_string(&history).unwrap();
         let mut index = lines.lines().count() as u64;
@@ -52,8 +49,7 @@ impl Run {
 
     /// Generates the report and returns its path.
     fn report(&self) -> PathBuf {
-        let output = ordeal(&["report"]).arg(self.0.path()).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+        ordeal(&["report"]).arg(self.0.path()).exits(0);
         self.0.path().join("report.html")
     }
 }
@@ -230,16 +226,15 @@ fn report_names_the_stale_read_and_its_fault() {
     let page = fs::read_to_string(run.report()).unwrap();
     let lead = page.split("<p class=\"lead\">").nth(1).unwrap();
     let lead = &lead[..lead.find("</p>").unwrap()];
-    for value in [
+    let expected = [
         "n3",
         "24001",
         "8.162 s",
         "22003",
         "7.446 s",
         "isolate leader",
-    ] {
-        assert!(lead.contains(value), "{value} is missing from {lead}");
-    }
+    ];
+    assert_contains(lead, &expected);
     assert!(page.contains("<tr class=\"impossible\">"));
     let position = |markup| page.find(markup).unwrap();
     assert!(position("class=\"drawing\"") < position("id=\"timeline\""));

@@ -2,11 +2,13 @@
 //! nodes. `tests/layered` is the system under test.
 
 use crate::leaks::processes_of;
-use crate::script::assert_exit;
-use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::script::{assert_contains, assert_error, assert_exit};
+use crate::{
+    Finish, Results, copy_files, finding, ordeal, prerequisite, stderr, stdout, transcript, words,
+};
 use serde_json::Value;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Output;
 
 tests! {
@@ -26,14 +28,7 @@ tests! {
 fn copy(results: &Results, from: &str, changes: &[(&str, &str)]) -> String {
     prerequisite::python();
     let to = results.path().join("target");
-    fs::create_dir_all(&to).unwrap();
-    let files = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join(from)
-        .read_dir()
-        .unwrap();
-    for file in files.flatten().filter(|file| file.path().is_file()) {
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
-    }
+    copy_files(from, &to);
     let mut text = fs::read_to_string(to.join("target.toml")).unwrap();
     for (old, new) in changes {
         assert!(text.contains(old), "{old}");
@@ -99,8 +94,7 @@ fn scenario_uses_every_declaration() {
     );
     assert!(results.latest("shared/bootstrapped-by-n1").exists());
     assert!(!Path::new("/tmp/layered-n1").exists());
-    let rechecked = ordeal(&["check"]).arg(results.latest("")).output().unwrap();
-    assert_exit(&rechecked, 0);
+    ordeal(&["check"]).arg(results.latest("")).exits(0);
 }
 
 fn custom_fault_is_a_nemesis_and_is_stored() {
@@ -108,19 +102,12 @@ fn custom_fault_is_a_nemesis_and_is_stored() {
     let planned = run_layered(&results, &[], &["--nemesis", "read-o", "--dry-run"]);
     let fault = "fault = \"custom read-only one of store\"";
     assert!(stdout(&planned).contains(fault), "{}", transcript(&planned));
-    let plan = results.path().join("plan.toml");
-    fs::write(&plan, planned.stdout).unwrap();
-    let again = ordeal(&["run", "--dry-run"]).arg(plan).output().unwrap();
+    let plan = results.plan(&stdout(&planned));
+    let again = ordeal(&["run", "--dry-run"]).arg(plan).finish();
     assert!(stdout(&again).contains(fault), "{}", transcript(&again));
     let target = copy(&results, "tests/layered", &[]);
-    let flags = [
-        "--target",
-        &target,
-        "--nemesis=read-o",
-        "--time=6s",
-        "--rate",
-        "20",
-    ];
+    let mut flags = words("--nemesis=read-o --time=6s --rate 20 --target");
+    flags.push(&target);
     assert_exit(&results.simulate(&flags), 0);
     assert!(results.has_proof("command"));
 }
@@ -149,19 +136,12 @@ fn python_sdk_assertion_is_reported_with_its_location() {
     let results = Results::new();
     let server = "\"python3\", \"{dir}/server.py\"";
     let own = server.replace("python3", &python);
-    let flags = [
-        &scenario(&results, &["wait = 'ok 60'"]),
-        "--option",
-        "bug=sdk",
-    ];
+    let plan = scenario(&results, &["wait = 'ok 60'"]);
+    let flags = [&plan, "--option", "bug=sdk"];
     let output = run_layered(&results, &[(server, &own), (server, &own)], &flags);
     assert_exit(&output, 1);
     assert_eq!(first_anomaly(&results)["key"], "the cache holds one key");
-    assert!(
-        transcript(&output).contains("server.py:"),
-        "{}",
-        transcript(&output)
-    );
+    assert_contains(&transcript(&output), &["server.py:"]);
 }
 
 fn campaign_reports_rust_sdk_assertions() {
@@ -171,26 +151,16 @@ fn campaign_reports_rust_sdk_assertions() {
         "count = 1\nsidecars.sdk.command = ['{}']",
         sidecar.display()
     );
-    let flags = [
-        &scenario(&results, &["wait = 'ok 30'"]),
-        "--runs",
-        "2",
-        "--jobs",
-        "1",
-    ];
+    let plan = scenario(&results, &["wait = 'ok 30'"]);
+    let flags = [&plan, "--runs", "2", "--jobs", "1"];
     let output = run_layered(&results, &[("count = 1", &key)], &flags);
     assert_exit(&output, 1);
-    for expected in [
+    let expected = [
         "\"the queue starts empty\" (harness/examples/asserting_sidecar.rs:",
         "2 of 2 runs: the sidecar started",
         "0 of 2 runs: the queue is full",
-    ] {
-        assert!(
-            transcript(&output).contains(expected),
-            "{}",
-            transcript(&output)
-        );
-    }
+    ];
+    assert_contains(&transcript(&output), &expected);
 }
 
 fn wrong_declarations_are_rejected_with_their_key() {
@@ -269,8 +239,7 @@ fn failing_commands_are_errors_and_not_verdicts() {
     ] {
         let results = Results::new();
         let output = run_layered(&results, changes, &[&scenario(&results, &[step])]);
-        assert_exit(&output, 70);
-        assert!(stderr(&output).contains(key), "{}", transcript(&output));
+        assert_error(&output, 70, &[key]);
         assert!(!results.latest("verdict.json").exists());
         assert!(processes_of(results.path()).is_empty());
     }
@@ -279,15 +248,14 @@ fn failing_commands_are_errors_and_not_verdicts() {
     let results = Results::new();
     let target = copy(&results, "tests/layered", &[("wc -l <", "false")]);
     let mut command = ordeal(&["target", "check", &target]);
-    let output = command.env("TMPDIR", results.path()).output().unwrap();
-    assert_exit(&output, 70);
+    let output = command.env("TMPDIR", results.path()).exits(70);
     let message = transcript(&output);
     assert!(message.contains("roles.store.recover"), "{message}");
 }
 
 fn one_group_fails_over_while_the_other_keeps_its_leader() {
     let results = Results::new();
-    let target = PathBuf::from(copy(&results, "examples/raft", &[]));
+    let target = copy(&results, "examples/raft", &[]);
     let role = |name: &str| {
         format!(
             "[roles.{name}]\nserves_clients = {}\nreports_leader = true\ncommand = ['sh', '-c', \
@@ -301,11 +269,8 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
     let head = "name = 'two'\nworkloads = ['register']\nport = 8000\nstatus_interval = '100ms'\n\
                 [client]\nmax_concurrent_requests = 8\n\
                 command = ['python3', '{dir}/client.py', '{node}', '127.0.0.1:8001']\n";
-    fs::write(
-        target.join("target.toml"),
-        [head, &role("a"), &role("b")].concat(),
-    )
-    .unwrap();
+    let description = [head, &role("a"), &role("b")].concat();
+    results.write("target/target.toml", &description);
     let plan = scenario(
         &results,
         &[
@@ -317,10 +282,7 @@ fn one_group_fails_over_while_the_other_keeps_its_leader() {
             "wait = 'caught-up $old'",
         ],
     );
-    assert_exit(
-        &results.run(&[&plan, "--target", &target.display().to_string()]),
-        0,
-    );
+    assert_exit(&results.run(&[&plan, "--target", &target]), 0);
     let killed = &results.json("course.json")["faults"][0]["nodes"][0];
     assert!(
         ["n4", "n5", "n6"].iter().any(|node| killed == node),

@@ -5,8 +5,8 @@
 //! current user, with the existing devices.
 
 use crate::leaks::{Machine, processes_with};
-use crate::script::{DEADLINE, assert_exit};
-use crate::{Results, finding, prerequisite, stderr, stdout, transcript};
+use crate::script::{DEADLINE, assert_exit, assert_valid};
+use crate::{Finish, Results, finding, prerequisite, stderr, stdout, transcript, words};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs;
@@ -89,7 +89,7 @@ impl Rootless {
     }
 
     fn ordeal(&self, args: &[&str]) -> Output {
-        self.command(&self.binary()).args(args).output().unwrap()
+        self.command(&self.binary()).args(args).finish()
     }
 
     /// Runs `ordeal run`, asserts that it is valid and leaves nothing behind, and returns its
@@ -103,9 +103,7 @@ impl Rootless {
         before.assert_clean(self.results.path(), &[].into(), DEADLINE);
         assert!(processes_with(&self.binary()).is_empty(), "{printed}");
         let verdict = self.results.verdict();
-        for axis in ["consistency", "durability", "progress"] {
-            assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
-        }
+        assert_valid(&verdict, &["consistency", "durability", "progress"]);
         verdict
     }
 }
@@ -133,7 +131,7 @@ fn switch_works_without_any_device() {
         .write_scenario(keys, &Vec::from_iter(steps.flatten()));
     let verdict = user.run(&[&plan]);
     if geteuid().is_root() {
-        let plan = fs::read_to_string(user.results.latest("plan.toml")).unwrap();
+        let plan = user.results.read("plan.toml");
         assert!(plan.contains("network_used = \"switch"), "{plan}");
         assert_eq!(finding(&verdict, "faults")["details"]["type"], "confirmed");
     }
@@ -142,15 +140,8 @@ fn switch_works_without_any_device() {
 fn power_loss_works_with_accessible_devices() {
     prerequisite::fuse();
     let user = Rootless::new("0666");
-    let flags = [
-        "--nemesis",
-        "power-loss",
-        "--workload",
-        "set",
-        "--network",
-        "switch",
-    ];
-    user.run(&[&flags[..], &["--time", "10s", "--seed", "7"]].concat());
+    let flags = "--nemesis power-loss --workload set --network switch --time 10s --seed 7";
+    user.run(&words(flags));
     assert!(user.results.has_proof("power-lost"));
 }
 
@@ -200,9 +191,9 @@ fn namespace_limit_error_includes_the_remedy() {
     for arguments in [&["doctor"][..], &["run", "--seed", "1"]] {
         let mut command = Command::new("unshare");
         command.args(["--user", "--map-root-user", "sh", "-c", forbid, "sh"]);
-        let output = command.arg(user.binary()).args(arguments).output().unwrap();
+        let output = command.arg(user.binary()).args(arguments).finish();
         let (table, printed) = (stdout(&output), stderr(&output));
-        assert_eq!(output.status.code(), Some(70), "{table}{printed}");
+        assert_exit(&output, 70);
         let remedy = "sudo sysctl -w user.max_user_namespaces=15000";
         assert!(printed.contains(remedy), "{printed}");
         if arguments == ["doctor"] {

@@ -2,7 +2,7 @@
 //! verdicts.
 
 use crate::script::assert_exit;
-use crate::{Results, prerequisite, stderr, stdout};
+use crate::{Finish, Results, prerequisite, stderr, stdout};
 use std::process::{Command, Output};
 
 tests! {
@@ -15,7 +15,7 @@ fn first_target(results: &Results, args: &[&str]) -> Output {
     let mut command = Command::new(program);
     command.args(args).env("NO_COLOR", "1");
     // Without `--results`, runs are written below the working directory.
-    command.current_dir(results.path()).output().unwrap()
+    command.current_dir(results.path()).finish()
 }
 
 fn first_release_target_gets_correct_verdicts() {
@@ -44,7 +44,7 @@ fn first_release_target_gets_correct_verdicts() {
     }
     let checked = first_target(&results, &["target", "check", "memory"]);
     let printed = stdout(&checked) + &stderr(&checked);
-    assert_eq!(checked.status.code(), Some(0), "{printed}");
+    assert_exit(&checked, 0);
     // Each operation appears in an example, and in the checks with a lost request and response.
     for operation in ["write", "cas"] {
         let lines = printed.lines().filter(|line| line.contains(operation));

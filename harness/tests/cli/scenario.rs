@@ -1,7 +1,8 @@
 //! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
+use crate::script::{assert_contains, assert_exit};
 use crate::simulation::Behavior;
-use crate::{Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
+use crate::{Finish, Results, finding, ordeal, prerequisite, stderr, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
@@ -22,7 +23,7 @@ tests! {
 fn run_scenario(results: &Results, name: &str, more: &[&str]) -> Output {
     let mut command = ordeal(&["scenario", name, "--results"]);
     command.arg(results.path()).args(more);
-    command.output().unwrap()
+    command.finish()
 }
 
 /// Returns the names of the built-in scenarios in alphabetical order, with their expected exit
@@ -49,21 +50,15 @@ fn has_step(results: &Results, status: &str) -> bool {
 }
 
 fn simulate_scenario(results: &Results, name: &str, seed: &str) -> Output {
-    let mut command = ordeal(&[
-        "scenario",
-        name,
-        "--target=simulated",
-        "--seed",
-        seed,
-        "--results",
-    ]);
+    let mut command = ordeal(&["scenario", name, "--target=simulated"]);
+    command.args(["--seed", seed, "--results"]);
     results.simulate_command(Behavior::default(), command.arg(results.path()))
 }
 
 fn leader_crash_scenario_exits_with_its_expected_code() {
     let results = Results::new();
     let output = simulate_scenario(&results, "s02-leader-crash", "1");
-    assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+    assert_exit(&output, 0);
     assert!(!has_step(&results, "missed"), "{}", transcript(&output));
 }
 
@@ -73,17 +68,9 @@ fn all_scenarios_exit_with_their_expected_codes() {
     for (name, exit) in scenarios {
         let results = Results::new();
         let output = run_scenario(&results, &name, &["--seed", "1"]);
-        assert_eq!(
-            output.status.code(),
-            Some(exit),
-            "{name}: {}",
-            transcript(&output)
-        );
-        assert!(
-            !has_step(&results, "missed"),
-            "{name}: {}",
-            transcript(&output)
-        );
+        let printed = transcript(&output);
+        assert_eq!(output.status.code(), Some(exit), "{name}: {printed}");
+        assert!(!has_step(&results, "missed"), "{name}: {printed}");
     }
 }
 
@@ -121,12 +108,8 @@ fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
         ("expectation fails", Some(2 | 3)) => has_step(&results, "failed"),
         _ => false,
     };
-    (!is_met).then(|| {
-        format!(
-            "{name} {change}: not \"{outcome}\"\n{}",
-            transcript(&output)
-        )
-    })
+    let printed = transcript(&output);
+    (!is_met).then(|| format!("{name} {change}: not \"{outcome}\"\n{printed}"))
 }
 
 fn documented_table_lists_every_numbered_scenario() {
@@ -183,10 +166,9 @@ heal = "crash"
 
 fn failed_expectation_is_reported_and_reproducible() {
     let results = Results::new();
-    let file = results.path().join("failover.toml");
-    fs::write(&file, FAILOVER).unwrap();
-    let output = simulate_scenario(&results, file.to_str().unwrap(), "5");
-    assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
+    let file = results.write("failover.toml", FAILOVER);
+    let output = simulate_scenario(&results, &file, "5");
+    assert_exit(&output, 3);
     let verdict = results.verdict();
     let expectations = finding(&verdict, "expectations");
     assert_eq!(expectations["validity"], "invalid", "{verdict:#}");
@@ -205,23 +187,20 @@ fn failed_expectation_is_reported_and_reproducible() {
         lines.iter().any(|line| line["what"] == "healed"),
         "{lines:#?}"
     );
-    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    let page = results.read("report.html");
     assert!(page.contains("kill $old"), "the report must list the steps");
 
     let plan = results.latest("plan.toml");
     let again = results.simulate(&[plan.to_str().unwrap()]);
-    assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
+    assert_exit(&again, 3);
 }
 
 fn dry_run_prints_the_scenario_without_running() {
     let results = Results::new();
     let output = run_scenario(&results, "s02-leader-crash", &["--dry-run", "--seed", "7"]);
-    assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+    assert_exit(&output, 0);
     let text = stdout(&output);
-    assert!(
-        text.contains("inject = \"kill $old\"") && text.contains("seed = 7"),
-        "{text}"
-    );
+    assert_contains(&text, &["inject = \"kill $old\"", "seed = 7"]);
     assert!(!results.path().join("runs").exists());
 }
 
@@ -231,7 +210,7 @@ fn invalid_scenarios_are_rejected() {
     let mut messages = String::new();
     let mut reject = |name: &str| {
         let output = run_scenario(&results, name, &[]);
-        assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+        assert_exit(&output, 64);
         messages += &stderr(&output).replace(file.to_str().unwrap(), "FILE");
     };
     for (right, wrong) in [
@@ -245,14 +224,12 @@ fn invalid_scenarios_are_rejected() {
     }
     insta::assert_snapshot!(messages);
     let output = run_scenario(&results, "s99-nothing", &[]);
-    assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+    assert_exit(&output, 64);
     assert!(stderr(&output).contains("s99-nothing"));
-    let plan = results.path().join("plan.toml");
-    fs::write(&plan, "nodes = 3\n").unwrap();
-    let output = run_scenario(&results, plan.to_str().unwrap(), &[]);
-    assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+    let output = run_scenario(&results, &results.plan("nodes = 3\n"), &[]);
+    assert_exit(&output, 64);
     let output = run_scenario(&results, "s02-leader-crash", &["--nemesis", "kill"]);
-    assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+    assert_exit(&output, 64);
     assert!(
         !results.path().join("runs").exists(),
         "no run must be started"
@@ -263,7 +240,7 @@ fn detects_page_cache_reuse_after_failed_fsync() {
     prerequisite::fuse();
     let results = Results::new();
     let output = results.run(&["--defect", "page_cache_trusted", "--seed", "1"]);
-    assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
+    assert_exit(&output, 1);
     let verdict = results.verdict();
     let durability = &verdict["durability"];
     assert_eq!(durability["validity"], "invalid", "{verdict:#}");

@@ -1,6 +1,6 @@
 //! Waits, plans and assertions whose outcome does not depend on the speed of the machine.
 
-use crate::{Results, finding, transcript};
+use crate::{Results, finding, stderr, transcript};
 use serde_json::Value;
 use std::process::Output;
 use std::time::{Duration, Instant};
@@ -45,18 +45,14 @@ pub(crate) const LIGHT: &str = "rate = 60\nconcurrency = 3\nwarm_up = '0s'\nreco
 impl Results {
     /// Writes the plan `text` to a file, and returns its path.
     pub(crate) fn plan(&self, text: &str) -> String {
-        let path = self.path().join("plan.toml");
-        std::fs::write(&path, text).unwrap();
-        path.to_str().unwrap().to_owned()
+        self.write("plan.toml", text)
     }
 
     /// Writes a plan with the top-level `keys` and a [`scenario`] of `steps`, and returns its path.
     /// It has no long-timeout clients, each of which may be a process.
     pub(crate) fn write_scenario(&self, keys: &str, steps: &[&str]) -> String {
-        let path = self.path().join("scenario.toml");
         let text = format!("long_timeout_clients = 0\n{keys}{}", scenario(steps));
-        std::fs::write(&path, text).unwrap();
-        path.display().to_string()
+        self.write("scenario.toml", &text)
     }
 
     /// Returns the evidence of each confirmed fault of the latest run.
@@ -73,9 +69,7 @@ impl Results {
     pub(crate) fn assert_no_violation(&self, output: &Output) {
         let printed = transcript(output);
         assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
-        for axis in ["consistency", "durability", "progress"] {
-            assert_eq!(self.verdict()[axis]["validity"], "valid", "{printed}");
-        }
+        assert_valid(&self.verdict(), &["consistency", "durability", "progress"]);
     }
 
     /// Asserts that the latest run also passed `check`, with every fault class confirmed.
@@ -90,6 +84,29 @@ impl Results {
     /// Asserts that the latest run found no violation, and completed its scenario.
     pub(crate) fn assert_survived(&self, output: &Output) {
         self.assert_passed(output, "scenario");
+    }
+}
+
+/// Asserts that `text` contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing from: {text}");
+    }
+}
+
+/// Asserts the exit code of a command, and that its stderr contains each of `parts`.
+#[track_caller]
+pub(crate) fn assert_error(output: &Output, code: i32, parts: &[&str]) {
+    assert_exit(output, code);
+    assert_contains(&stderr(output), parts);
+}
+
+/// Asserts that each of the `axes` of `verdict` is valid.
+#[track_caller]
+pub(crate) fn assert_valid(verdict: &Value, axes: &[&str]) {
+    for axis in axes {
+        assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {verdict:#}");
     }
 }
 

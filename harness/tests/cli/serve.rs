@@ -1,14 +1,14 @@
 //! `ordeal serve`: its pages, and the requests that it must reject.
 
 use crate::browser::Page;
-use crate::{Results, ordeal, stderr};
+use crate::script::{assert_contains, assert_error};
+use crate::{Finish, Results, copy_files, ordeal};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
 use std::process::{Child, Stdio};
 
 tests! {
@@ -28,23 +28,14 @@ const RUNS: [&str; 2] = ["20260101T000000Z-one", "20260102T000000Z-other"];
 impl Server {
     fn start() -> Self {
         let results = Results::new();
-        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         for name in RUNS {
             let run = results.path().join("runs").join(name);
-            fs::create_dir_all(&run).unwrap();
-            for entry in fs::read_dir(&recorded).unwrap() {
-                let entry = entry.unwrap();
-                fs::copy(entry.path(), run.join(entry.file_name())).unwrap();
-            }
-            let output = ordeal(&["report"]).arg(&run).output().unwrap();
-            assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+            copy_files("tests/runs/earlier", &run);
+            ordeal(&["report"]).arg(&run).exits(0);
         }
         // Give the second run a different seed.
-        let verdict = results
-            .path()
-            .join("runs")
-            .join(RUNS[1])
-            .join("verdict.json");
+        let other = results.path().join("runs").join(RUNS[1]);
+        let verdict = other.join("verdict.json");
         let mut stored: serde_json::Value =
             serde_json::from_slice(&fs::read(&verdict).unwrap()).unwrap();
         stored["seed"] = json!(4711);
@@ -93,10 +84,7 @@ fn runs_are_listed_filtered_compared_and_archived() {
     let server = Server::start();
     let (head, all) = server.get("/");
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
-    assert!(
-        head.contains("content-security-policy: default-src 'none'"),
-        "{head}"
-    );
+    assert_contains(&head, &["content-security-policy: default-src 'none'"]);
     assert!(RUNS.iter().all(|run| all.contains(run)), "{all}");
     let (_, one) = server.get("/?seed=4711&verdict=violated");
     assert!(one.contains(RUNS[1]) && !one.contains(RUNS[0]), "{one}");
@@ -106,10 +94,7 @@ fn runs_are_listed_filtered_compared_and_archived() {
     let [one, other] = RUNS.map(|run| format!("run=runs/{run}"));
     let (head, both) = server.get(&format!("/compare?{one}&{other}"));
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
-    assert!(
-        both.contains("consistency") && both.contains("<iframe"),
-        "{both}"
-    );
+    assert_contains(&both, &["consistency", "<iframe"]);
     let (head, _) = server.get(&format!("/compare?{one}"));
     assert!(head.starts_with("HTTP/1.1 400"), "{head}");
 
@@ -141,20 +126,10 @@ fn foreign_paths_hosts_and_methods_are_rejected() {
     let (head, _) = server.send("POST /", &server.address);
     assert!(head.starts_with("HTTP/1.1 405"), "{head}");
     let port = server.address.rsplit(':').next().unwrap();
-    let again = ordeal(&["serve", "--results", "/", "--port", port])
-        .output()
-        .unwrap();
-    assert_eq!(again.status.code(), Some(64));
-    assert!(stderr(&again).contains("--port 0"), "{}", stderr(&again));
-    let missing = ordeal(&["serve", "--results", "/nowhere"])
-        .output()
-        .unwrap();
-    assert_eq!(missing.status.code(), Some(64));
-    assert!(
-        stderr(&missing).contains("/nowhere"),
-        "{}",
-        stderr(&missing)
-    );
+    let again = ordeal(&["serve", "--results", "/", "--port", port]).finish();
+    assert_error(&again, 64, &["--port 0"]);
+    let missing = ordeal(&["serve", "--results", "/nowhere"]).finish();
+    assert_error(&missing, 64, &["/nowhere"]);
 }
 
 pub(crate) fn assert_browser_filters_and_compares(page: &mut Page) {

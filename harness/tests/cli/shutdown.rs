@@ -1,15 +1,13 @@
 //! Tests that a run leaves no processes or system state behind, however it ends.
 
 use crate::leaks::{Machine, processes_of};
-use crate::script::{DEADLINE, LIGHT, script};
+use crate::script::{DEADLINE, LIGHT, assert_exit, script, wait_until};
 use crate::simulation::{Behavior, Incident};
 use crate::{Results, prerequisite, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::fs;
 use std::io::{Read, Write};
-use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -37,20 +35,11 @@ fn run_with_a_fault_installed(results: &Results) -> Child {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let start = Instant::now();
-    loop {
-        let faults = fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default();
-        if faults.contains("\"paused\"") {
-            return child;
-        }
-        let status = child.try_wait().unwrap();
-        assert!(
-            status.is_none(),
-            "the run exited before the first fault: {status:?}"
-        );
-        assert!(start.elapsed() < DEADLINE, "no fault was installed");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("a fault", || {
+        assert_eq!(child.try_wait().unwrap(), None, "the run exited early");
+        fs::read_to_string(results.latest("faults.jsonl")).is_ok_and(|it| it.contains("\"paused\""))
+    });
+    child
 }
 
 fn signal(pid: u32, signal: Signal) {
@@ -143,7 +132,7 @@ fn interrupt_heals_the_faults_and_gives_a_verdict() {
 fn assert_interrupted(results: &Results, output: &Output, signal: Signal) {
     // The run found no violation, so the signal determines the exit code.
     let (code, printed) = (128 + signal as i32, stdout(output));
-    assert_eq!(output.status.code(), Some(code), "{printed}");
+    assert_exit(output, code);
     assert!(printed.contains(&code.to_string()), "{printed}");
     let verdict = results.verdict();
     assert_eq!(verdict["signal"], signal as i32, "{verdict:#}");
@@ -151,26 +140,13 @@ fn assert_interrupted(results: &Results, output: &Output, signal: Signal) {
     assert!(results.latest("report.html").exists());
 }
 
-/// Creates a node executable that never serves requests.
-fn sleeper(results: &Results) -> PathBuf {
-    let program = results.path().join("sleeper");
-    fs::write(&program, "#!/bin/sh\necho asleep\nexec sleep 120\n").unwrap();
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    program
-}
-
 fn interrupt_during_startup_is_not_a_harness_failure() {
     for flags in [&[][..], &["--keep-data"]] {
-        let (results, start_time) = (Results::new(), Duration::from_secs(10));
-        let output = results.simulate_with(
-            Behavior {
-                start_time,
-                ..interrupted_after(1)
-            },
-            flags,
-        );
+        let (results, mut behavior) = (Results::new(), interrupted_after(1));
+        behavior.start_time = Duration::from_secs(10);
+        let output = results.simulate_with(behavior, flags);
         let printed = stderr(&output);
-        assert_eq!(output.status.code(), Some(130), "{printed}");
+        assert_exit(&output, 130);
         assert!(!results.latest("verdict.json").exists());
         assert_eq!(results.journal(&["stopped"]).len(), 3);
         let data = results.latest("nodes/n1/data");
@@ -182,13 +158,14 @@ fn interrupt_during_startup_is_not_a_harness_failure() {
 /// killed by SIGINT.
 fn ctrl_c_ends_a_shell_loop() {
     let (results, before) = (Results::new(), Machine::snapshot());
-    let program = sleeper(&results);
+    // This node never serves requests.
+    let program = results.program("sleeper", "#!/bin/sh\necho asleep\nexec sleep 120\n");
     // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
     let line = format!(
         "for seed in 1 2 3; do {} run --nodes 3 --nemesis none --node-binary {} --results {} \
          --seed $seed; echo \"seed $seed ended with $?\"; done; echo the loop went on",
         env!("CARGO_BIN_EXE_ordeal"),
-        program.display(),
+        program,
         results.path().display(),
     );
     let script = Command::new("script")
@@ -202,13 +179,8 @@ fn ctrl_c_ends_a_shell_loop() {
         Ok(script) => script,
         Err(error) => prerequisite::missing("terminal", &format!("`script`: {error}")),
     };
-    let start = Instant::now();
     let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
-    while !log().contains("asleep") {
-        let elapsed = start.elapsed();
-        assert!(elapsed < DEADLINE, "no node was started");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("a node", || log().contains("asleep"));
     let processes = processes_of(results.path());
     let mut keys = script.stdin.take().unwrap();
     keys.write_all(b"\x03").unwrap();

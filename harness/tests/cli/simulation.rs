@@ -15,7 +15,8 @@ mod world;
 
 pub(crate) use behavior::*;
 
-use crate::{Results, transcript};
+use crate::Results;
+use crate::script::assert_exit;
 use cluster::SimulatedCluster;
 use ordeal::internal::{Provider, capture, main_on};
 use scheduler::simulate;
@@ -163,14 +164,14 @@ fn seed_determines_all_evidence() {
     let evidence = |seed| {
         let results = Results::new();
         let output = results.simulate(&["--time", "4s", "--rate", "40", "--seed", seed]);
-        assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+        assert_exit(&output, 0);
         let files = [
             "plan.toml",
             "history.jsonl",
             "faults.jsonl",
             "cluster.jsonl",
         ];
-        files.map(|file| fs::read_to_string(results.latest(file)).unwrap())
+        files.map(|file| results.read(file))
     };
     let (first, again, other) = (evidence("11"), evidence("11"), evidence("12"));
     for ((first, again), other) in first.iter().zip(&again).zip(&other) {

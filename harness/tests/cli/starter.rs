@@ -1,6 +1,6 @@
 //! The clients that `ordeal target new` generates, each tested alone against a stub node.
 
-use crate::{ordeal, prerequisite, stderr};
+use crate::{Finish, ordeal, prerequisite};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
@@ -77,17 +77,14 @@ fn go_client_forwards_values_and_classifies_errors() {
 fn assert_client(language: &str, build: &[&str], start: &[&str]) {
     prerequisite::program(build.first().unwrap_or(&start[0]));
     let directory = TempDir::with_prefix("ordeal-test-").unwrap();
-    let created = ordeal(&["target", "new", "--client", language])
+    ordeal(&["target", "new", "--client", language])
         .arg(directory.path())
-        .output()
-        .unwrap();
-    assert!(created.status.success(), "{}", stderr(&created));
+        .exits(0);
     if let Some((program, args)) = build.split_first() {
         let mut compiler = Command::new(program);
         compiler.args(args).current_dir(directory.path());
         compiler.env("GOCACHE", directory.path().join("cache"));
-        let built = compiler.output().unwrap();
-        assert!(built.status.success(), "{}", stderr(&built));
+        compiler.exits(0);
     }
     for (value, expected) in VALUES {
         let length = value.len();

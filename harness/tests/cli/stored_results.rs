@@ -1,7 +1,7 @@
 //! Tests the contents of `results/`: stored violations are still detected, and stored plans are
 //! still valid.
 
-use crate::{ordeal, stderr, stdout};
+use crate::{Finish, ordeal, stderr, stdout};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ fn stored_findings_are_reproduced() {
         }
         let stored = fs::read_to_string(directory.join("verdict.json")).expect(&path);
         let stored: Value = serde_json::from_str(&stored).unwrap();
-        let output = ordeal(&["check", "--json", &path]).output().unwrap();
+        let output = ordeal(&["check", "--json", &path]).finish();
         let checked: Value = serde_json::from_str(&stdout(&output))
             .unwrap_or_else(|_| panic!("{path}: {}", stderr(&output)));
         let checked = checked[0]["findings"].as_array().unwrap();
@@ -82,7 +82,6 @@ fn stored_plans_are_valid() {
         if target.exists() {
             command.arg("--target").arg(target);
         }
-        let output = command.arg(&plan).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+        command.arg(&plan).exits(0);
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::checked_target::assert_client_passes;
 use crate::script::assert_exit;
-use crate::{Results, ordeal, prerequisite, stderr, stdout};
+use crate::{Finish, Results, ordeal, prerequisite, stderr, stdout, transcript};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
 use serde_json::Value;
@@ -99,13 +99,8 @@ fn follows_a_race(anomaly: &Value, history: &[Value]) -> bool {
 /// Returns true if nats-server issue 4320 explains every violation of the latest run. Before
 /// 2.9.21, a stream accepts two concurrent messages that expect the same last sequence number.
 fn is_nats_issue_4320(results: &Results) -> bool {
-    let version = Command::new("sh")
-        .args([
-            "-c",
-            "PATH=$PATH:/usr/local/sbin:/usr/sbin nats-server --version",
-        ])
-        .output();
-    let version = stdout(&version.unwrap());
+    let script = "PATH=$PATH:/usr/local/sbin:/usr/sbin nats-server --version";
+    let version = stdout(&Command::new("sh").args(["-c", script]).finish());
     let numbers = version.split(|c: char| !c.is_ascii_digit());
     let version: Vec<u32> = numbers.filter_map(|part| part.parse().ok()).collect();
     let (verdict, history) = (results.verdict(), results.json_lines("history.jsonl"));
@@ -127,7 +122,7 @@ fn assert_served(system: &str) {
     let results = Results::new();
     let directory = results.path().join(system);
     let mut new = ordeal(&["target", "new", "--like", system]);
-    assert!(new.arg(&directory).output().unwrap().status.success());
+    new.arg(&directory).exits(0);
     // Without faults, replicas need little time to converge.
     let description = fs::read_to_string(directory.join("target.toml")).unwrap();
     let description = description.replace("settle_time = \"15s\"", "settle_time = \"1s\"");
@@ -137,8 +132,7 @@ fn assert_served(system: &str) {
     let shares = served.map(|name| format!("{} = 1", name.as_str().unwrap()));
     let shares = shares.collect::<Vec<_>>().join(", ");
     let mix = format!("shares = {{ {shares} }}\n");
-    let path = results.path().join("mix.toml");
-    fs::write(&path, &mix).unwrap();
+    let path = results.write("mix.toml", &mix);
     let target = directory.to_str().unwrap();
     let keys = "concurrency = 6\nrate = 100\nwarm_up = '0s'";
     let scenario = results.write_scenario(keys, &["wait = 'ok 200'"]);
@@ -147,7 +141,7 @@ fn assert_served(system: &str) {
     if !["valkey", "patroni", "mongodb-sharded"].contains(&system) {
         plan.extend(["--nodes", "3"]);
     }
-    plan.extend(["--workload", path.to_str().unwrap()]);
+    plan.extend(["--workload", &path]);
     let output = results.run(&plan);
     if is_not_installed(system, &output) {
         prerequisite::missing(system, &stderr(&output));
@@ -261,7 +255,7 @@ fn assert_validities(
 ) {
     let results = Results::new();
     let output = results.run(&[plan, "--option", option, "--seed", "1"]);
-    let printed = format!("{}\n{}", stderr(&output), stdout(&output));
+    let printed = transcript(&output);
     if is_not_installed(system, &output) {
         prerequisite::missing(system, &stderr(&output));
     }
@@ -300,13 +294,8 @@ fn etcd_reads_are_stale_only_if_serializable() {
 
 fn redis_loses_acknowledged_writes_on_failover() {
     let expected = ["_", "invalid", "_", "_"];
-    assert_validities(
-        "redis",
-        &stored("redis-fail-over"),
-        "wait=0",
-        Some(1),
-        expected,
-    );
+    let plan = &stored("redis-fail-over");
+    assert_validities("redis", plan, "wait=0", Some(1), expected);
 }
 
 fn nats_loses_unsynced_writes_on_power_loss() {
@@ -323,20 +312,13 @@ fn nats_loses_unsynced_writes_on_power_loss() {
 
 fn postgres_keeps_flushed_writes_on_power_loss() {
     let expected = ["valid", "valid", "_", "_"];
-    assert_validities(
-        "postgres",
-        &stored("postgres-power-loss"),
-        "commit=on",
-        None,
-        expected,
-    );
+    let plan = &stored("postgres-power-loss");
+    assert_validities("postgres", plan, "commit=on", None, expected);
 }
 
 fn current_postgres_is_serializable() {
-    let (plan, expected) = (
-        &stored("postgres-serializable"),
-        ["valid", "valid", "valid", "_"],
-    );
+    let plan = &stored("postgres-serializable");
+    let expected = ["valid", "valid", "valid", "_"];
     assert_validities("postgres", plan, "isolation=serializable", None, expected);
 }
 
@@ -347,10 +329,8 @@ fn zookeeper_cannot_restart_without_its_first_snapshot() {
 }
 
 fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
-    let (plan, expected) = (
-        &stored("zookeeper-failed-fsync"),
-        ["invalid", "_", "_", "_"],
-    );
+    let plan = &stored("zookeeper-failed-fsync");
+    let expected = ["invalid", "_", "_", "_"];
     assert_validities("zookeeper", plan, "reads=quorum", Some(1), expected);
 }
 
@@ -360,26 +340,20 @@ fn etcd_keeps_acknowledged_writes_after_a_failed_fsync() {
 }
 
 fn redis_restarts_after_a_torn_power_loss() {
-    let (plan, expected) = (
-        &stored("redis-torn-power-loss"),
-        ["valid", "valid", "valid", "_"],
-    );
+    let plan = &stored("redis-torn-power-loss");
+    let expected = ["valid", "valid", "valid", "_"];
     assert_validities("redis", plan, "fsync=everysec", None, expected);
 }
 
 fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
-    let (plan, expected) = (
-        &stored("zookeeper-deposed-leader"),
-        ["valid", "valid", "_", "_"],
-    );
+    let plan = &stored("zookeeper-deposed-leader");
+    let expected = ["valid", "valid", "_", "_"];
     assert_validities("zookeeper", plan, "reads=quorum", None, expected);
 }
 
 fn postgres_standbys_reconnect_after_a_power_loss_during_setup() {
-    let (plan, expected) = (
-        &stored("postgres-standby-reconnects"),
-        ["valid", "valid", "valid", "_"],
-    );
+    let plan = &stored("postgres-standby-reconnects");
+    let expected = ["valid", "valid", "valid", "_"];
     assert_validities("postgres", plan, "commit=on", None, expected);
 }
 
@@ -444,10 +418,7 @@ fn example_on_hashicorp_raft_passes_a_default_run() {
     assert!(build.current_dir(source).status().unwrap().success());
     let target = results.path().join("target.toml");
     fs::copy(format!("{source}/target.toml"), &target).unwrap();
-    let output = results.run(&[
-        &results.plan("seed = 1"),
-        "--target",
-        target.to_str().unwrap(),
-    ]);
-    assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
+    let plan = results.plan("seed = 1");
+    let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);
+    assert_exit(&output, 0);
 }

@@ -1,8 +1,9 @@
 //! Faults at packets, log lines and status changes, and at chosen places of a disk.
 
+use crate::own_target::StarterTarget;
 use crate::script::{LIGHT, assert_exit, script};
 use crate::simulation::{Behavior, NO_STORAGE, simulated_ordeal};
-use crate::{Results, finding, ordeal, prerequisite, transcript};
+use crate::{Finish, Results, finding, prerequisite, transcript};
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -37,38 +38,24 @@ is_primary ="#;
 
 fn power_loss_follows_a_reply_and_damage_stays_in_its_region() {
     prerequisite::fuse();
-    prerequisite::python();
-    let results = Results::new();
-    let target = results.path().join("kv");
-    assert_exit(
-        &ordeal(&["target", "new"]).arg(&target).output().unwrap(),
-        0,
-    );
-    let mut source = fs::read_to_string(target.join("server.py")).unwrap();
-    for (old, new) in [
-        ("os.fsync(file.fileno())", "pass"),
-        ("\nis_primary =", INSPECT),
-    ] {
-        assert!(source.contains(old), "{old}");
-        source = source.replacen(old, new, 1);
-    }
-    fs::write(target.join("server.py"), source).unwrap();
+    let (results, starter) = (Results::new(), StarterTarget::new());
+    starter.change("server.py", "os.fsync(file.fileno())", "pass");
+    starter.change("server.py", "\nis_primary =", INSPECT);
+    let target = starter.path();
     let steps = "
         inject = 'power-loss n1 after reply with unsynced log'
         wait = 'ok 10'
         heal = 'all'
         inject = 'damage n1: bit-flip 20 in pads/* tail'
         heal = 'all'";
-    let plan = results.plan(&script(
-        &format!("{LIGHT}\nnodes = 1\nunsurvivable = true"),
-        steps,
-    ));
+    let settings = format!("{LIGHT}\nnodes = 1\nunsurvivable = true");
+    let plan = results.plan(&script(&settings, steps));
     let printed = transcript(&results.run(&[&plan, "--target", target.to_str().unwrap()]));
     let proofs = results.proofs();
     assert_eq!(proofs[0]["cause"]["kind"], "sent", "{printed}");
     let lost = results.json("course.json")["lost_files"].to_string();
     assert!(lost.contains("\"log\""), "{printed}");
-    let log = fs::read_to_string(results.latest("nodes/n1/log.txt")).unwrap();
+    let log = results.read("nodes/n1/log.txt");
     assert!(log.contains("thirds {2}"), "{log}{printed}");
     let files = proofs[1]["effect"]["nodes"][0]["damaged"]["files"].as_array();
     let files = BTreeSet::from_iter(files.unwrap().iter().map(|file| file.as_str()));
@@ -152,7 +139,7 @@ fn shrinking_keeps_the_trigger() {
     );
     let run = results.latest("").canonicalize().unwrap();
     let mut shrink = simulated_ordeal(&["shrink", "--times", "1", "--results"]);
-    assert_exit(&shrink.arg(results.path()).arg(&run).output().unwrap(), 0);
+    shrink.arg(results.path()).arg(&run).exits(0);
     let directory = results
         .path()
         .join("shrinks")

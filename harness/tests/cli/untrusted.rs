@@ -1,6 +1,6 @@
 //! Directories and plans from someone else: links, special files and embedded commands.
 
-use crate::{Results, ordeal, stderr, transcript};
+use crate::{Finish, Results, ordeal, stderr, transcript};
 use nix::sys::stat::Mode;
 use std::fs;
 use std::io::Write as _;
@@ -24,7 +24,7 @@ const SECRET: &str = "s3cr3t-of-the-user";
 /// Returns a directory with the file `outside`, and a copy of a released `fixture` in it.
 fn received(fixture: &str) -> (Results, PathBuf) {
     let results = Results::new();
-    fs::write(results.path().join("outside"), SECRET).unwrap();
+    results.write("outside", SECRET);
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/e5442589");
     let copy = results.path().join("received");
     let mut command = Command::new("cp");
@@ -52,9 +52,8 @@ fn command(results: &Results, args: &[&str]) -> Command {
 
 /// Runs `args`, and asserts the exit code and that `outside` was neither shown nor changed.
 fn assert_confined(results: &Results, args: &[&str], exit: i32) {
-    let output = command(results, args).output().unwrap();
+    let output = command(results, args).exits(exit);
     let text = transcript(&output);
-    assert_eq!(output.status.code(), Some(exit), "{args:?}: {text}");
     assert!(!text.contains(SECRET), "{args:?}: {text}");
     let outside = fs::read_to_string(results.path().join("outside"));
     assert_eq!(outside.unwrap(), SECRET, "{args:?}");
@@ -69,7 +68,7 @@ fn report_neither_reads_nor_writes_through_links() {
     plant(&run.join(".junit.xml.part"), None);
     plant(&run.join("nodes/n2/log.txt"), None);
     plant(&run.join("nodes/n3"), Some(results.path()));
-    fs::write(results.path().join("log.txt"), SECRET).unwrap();
+    results.write("log.txt", SECRET);
     // The user may name a link.
     plant(&results.path().join("named"), Some(&run));
     assert_confined(&results, &["report", "named"], 0);
@@ -152,13 +151,13 @@ fn executes(results: &Results, args: &[&str], answer: Option<&str>) -> (bool, Ou
         command.stdin(terminal.slave.try_clone().unwrap());
         command.stderr(terminal.slave);
     }
-    let output = command.env("MARK", &mark).output().unwrap();
+    let output = command.env("MARK", &mark).finish();
     (fs::remove_file(mark).is_ok(), output)
 }
 
 fn embedded_commands_need_approval_on_a_terminal() {
     let results = Results::new();
-    fs::write(results.path().join("plan.toml"), PLAN).unwrap();
+    results.write("plan.toml", PLAN);
     let run = ["run", "plan.toml"];
     let (is_executed, output) = executes(&results, &run, None);
     assert!(
@@ -180,7 +179,7 @@ fn plan_of_an_own_target_needs_no_approval() {
     let results = Results::new();
     let (_, target) = PLAN.split_once("[system]\n").unwrap();
     fs::write(results.path().join("target.toml"), target).unwrap();
-    fs::write(results.path().join("plan.toml"), PLAN).unwrap();
+    results.write("plan.toml", PLAN);
     assert!(executes(&results, &["run", "--target", "./target.toml"], Some("n")).0);
     assert!(executes(&results, &["run", "plan.toml"], Some("n")).0);
 }

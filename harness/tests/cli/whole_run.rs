@@ -1,9 +1,9 @@
 //! Whole runs, from the command line to the verdict.
 
 use crate::leaks::Machine;
-use crate::script::{DEADLINE, LIGHT, assert_exit, script};
+use crate::script::{DEADLINE, LIGHT, assert_contains, assert_exit, assert_valid, script};
 use crate::simulation::{Behavior, STALE_READS, simulated_ordeal};
-use crate::{Results, finding, ordeal, stderr, stdout, transcript};
+use crate::{Finish, Results, finding, ordeal, stdout, transcript};
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -28,9 +28,7 @@ fn bundled_cluster_survives_mixed_faults_and_leaks_nothing() {
     // A dequeue that times out can leave the durability of the queue undecided.
     let (verdict, printed) = (results.verdict(), transcript(&output));
     assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
-    for axis in ["consistency", "progress", "trace"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
-    }
+    assert_valid(&verdict, &["consistency", "progress", "trace"]);
     assert!(!results.proofs().is_empty(), "{printed}");
     assert!(
         finding(&verdict, "faults")["details"]["unhealed"].is_null(),
@@ -90,12 +88,11 @@ fn bundled_defects_are_found_in_history_and_trace() {
 fn correct_cluster_is_valid_under_mixed_faults() {
     let results = Results::new();
     let output = results.simulate(&["--time", "12s", "--seed", "7"]);
-    let text = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{text}");
+    let text = transcript(&output);
+    assert_exit(&output, 0);
     let verdict = results.verdict();
-    for axis in ["consistency", "durability", "progress", "coverage"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {text}");
-    }
+    let axes = ["consistency", "durability", "progress", "coverage"];
+    assert_valid(&verdict, &axes);
     assert!(verdict["operations"]["ok"].as_u64() > Some(400), "{text}");
     assert!(
         verdict["timing"]["main_ms"].as_u64() >= Some(12_000),
@@ -114,16 +111,9 @@ fn correct_cluster_is_valid_under_mixed_faults() {
         !results.latest("nodes/n1/data").exists(),
         "the data of a valid run was kept"
     );
-    let last = stdout(&output)
-        .trim_end()
-        .lines()
-        .last()
-        .unwrap()
-        .to_owned();
-    assert!(
-        last.contains("run") && last.contains("plan.toml"),
-        "the last line: {last}"
-    );
+    let report = stdout(&output);
+    let last = report.trim_end().lines().last().unwrap();
+    assert_contains(last, &["run", "plan.toml"]);
 }
 
 /// The flags of a run in which deposed leaders serve stale reads.
@@ -140,7 +130,7 @@ fn seeded_defect_is_reported_with_its_operations() {
     let results = Results::new();
     let output = results.simulate(&[&DEPOSING[..], &["--time", "6s"]].concat());
     let text = stdout(&output);
-    assert_eq!(output.status.code(), Some(1), "{}\n{text}", stderr(&output));
+    assert_exit(&output, 1);
     let verdict = results.verdict();
     assert_eq!(verdict["consistency"]["validity"], "invalid");
     assert_eq!(verdict["defects"][0], STALE_READS);
@@ -157,7 +147,7 @@ fn seeded_defect_is_reported_with_its_operations() {
         results.latest("nodes/n1/data").exists(),
         "the data of a violation was removed"
     );
-    let page = fs::read_to_string(results.latest("report.html")).unwrap();
+    let page = results.read("report.html");
     assert!(page.contains(STALE_READS));
 }
 
@@ -181,41 +171,24 @@ fn verdict_is_stored_if_output_fails() {
 fn single_node_without_faults_is_valid() {
     let results = Results::new();
     let output = results.simulate(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{}\n{}",
-        stderr(&output),
-        stdout(&output)
-    );
+    assert_exit(&output, 0);
 }
 
 fn seed_determines_the_plan_and_operations() {
     let dry = |seed: &str| {
         let flags = ["run", "--dry-run", "--operations", "200", "--seed", seed];
-        let output = ordeal(&flags).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-        output.stdout
+        ordeal(&flags).exits(0).stdout
     };
     assert_eq!(dry("42"), dry("42"));
     assert_ne!(dry("42"), dry("43"));
     let text = String::from_utf8(dry("42")).unwrap();
-    assert!(
-        text.contains("[[episode]]") && text.contains("# worker 9: "),
-        "{text}"
-    );
+    assert_contains(&text, &["[[episode]]", "# worker 9: "]);
 }
 
 fn stored_plan_keeps_its_faults() {
-    let dir = tempfile::tempdir().unwrap();
-    let plan = dir.path().join("plan.toml");
-    let first = ordeal(&["run", "--dry-run", "--seed", "5"])
-        .output()
-        .unwrap();
-    fs::write(&plan, &first.stdout).unwrap();
-    let again = ordeal(&["run", "--dry-run", plan.to_str().unwrap()])
-        .output()
-        .unwrap();
+    let results = Results::new();
+    let first = ordeal(&["run", "--dry-run", "--seed", "5"]).finish();
+    let again = ordeal(&["run", "--dry-run", &results.plan(&stdout(&first))]).finish();
     assert_eq!(stdout(&again), stdout(&first));
 }
 
@@ -223,14 +196,14 @@ fn stop_on_violation_ends_the_run_early() {
     let results = Results::new();
     let output =
         results.simulate(&[&DEPOSING[..], &["--time", "60s", "--stop-on-violation"]].concat());
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert_exit(&output, 1);
     let verdict = results.verdict();
     assert_eq!(verdict["consistency"]["validity"], "invalid", "{verdict}");
     let why = verdict["interrupted"].as_str().unwrap();
     assert!(!why.is_empty() && verdict["signal"].is_null(), "{verdict}");
     let main = verdict["timing"]["main_ms"].as_u64().unwrap();
     assert!(main < 10_000, "the run did not stop early: {main} ms");
-    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    let plan = results.read("plan.toml");
     assert!(plan.contains("stop_on_violation = true"), "{plan}");
 }
 
@@ -244,8 +217,8 @@ const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\nrate = 60\
 fn run_without_writes_under_faults_is_undecided() {
     let results = Results::new();
     let output = results.simulate_plan(Behavior::default(), NO_WRITE);
-    let text = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(2), "{text}");
+    let text = transcript(&output);
+    assert_exit(&output, 2);
     let verdict = results.verdict();
     assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
     let findings = verdict["coverage"]["findings"].as_array().unwrap();
@@ -272,12 +245,8 @@ fn scripted_scenarios_detect_their_defects() {
     for (defect, code, axis) in scripted {
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "20s", "--seed", "1"]);
-        let text = format!("{}\n{}", stderr(&output), stdout(&output));
-        assert_eq!(output.status.code(), Some(code), "{defect}: {text}");
-        assert_eq!(
-            results.verdict()[axis]["validity"],
-            "invalid",
-            "{defect}: {text}"
-        );
+        assert_exit(&output, code);
+        let verdict = results.verdict();
+        assert_eq!(verdict[axis]["validity"], "invalid", "{verdict:#}");
     }
 }

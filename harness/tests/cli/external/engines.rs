@@ -3,11 +3,10 @@
 
 use super::{assert_exit, plan, proofs};
 use crate::script::wait_until;
-use crate::{Results, findings, prerequisite, stdout, transcript};
+use crate::{Finish, Results, findings, prerequisite, stdout, transcript};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -114,7 +113,7 @@ impl PrivateHost {
     }
 
     fn output(&self, script: &str) -> String {
-        let output = self.shell(script).output().unwrap();
+        let output = self.shell(script).finish();
         assert!(output.status.success(), "{script}: {}", transcript(&output));
         stdout(&output)
     }
@@ -131,7 +130,7 @@ impl PrivateHost {
         let url = format!("http://192.0.2.{node}:2379/v3/kv/put");
         let put = format!("urlopen('{url}', b'{{\\\"key\\\": \\\"eA==\\\"}}', 1)");
         let script = format!("python3 -c \"from urllib.request import urlopen; {put}\"");
-        self.shell(&script).output().unwrap().status.success()
+        self.shell(&script).finish().status.success()
     }
 
     /// Returns the output of `nft ARGUMENTS` in the network namespace of each running node.
@@ -214,7 +213,7 @@ fn faults_expire_without_the_controller(host: &PrivateHost) {
     assert!(ended < expiry + SLACK, "{ended:?}");
     wait_until("service", || (1..=3).all(|node| host.serves(node)));
     eprintln!("all faults ended {ended:.1?} after SIGKILL, with an expiry of {expiry:?}");
-    assert_exit(&host.shell("$0 heal .").output().unwrap(), 0, "healed");
+    assert_exit(&host.shell("$0 heal .").finish(), 0, "healed");
 
     // The kernel ends a partition even if its watchdogs die too.
     host.kill_controller_during(&["isolate n1"], Duration::ZERO);
@@ -228,11 +227,7 @@ fn faults_expire_without_the_controller(host: &PrivateHost) {
     let served = ended + wait_until("service", || host.serves(1));
     eprintln!("the partition ended after {ended:.1?}, and n1 served after {served:.1?}");
     assert_ne!(host.leftovers(), "");
-    assert_exit(
-        &host.shell("$0 heal .").output().unwrap(),
-        0,
-        "partition of n1",
-    );
+    assert_exit(&host.shell("$0 heal .").finish(), 0, "partition of n1");
     assert_eq!(host.leftovers(), "");
 }
 
@@ -240,7 +235,7 @@ fn heal_ends_faults_before_they_expire(host: &PrivateHost) {
     host.output("sed -i 's/^expiry = .*/expiry = \"1h\"/' target.toml");
     host.kill_controller_during(&["isolate n1", "pause n2", "kill n3"], Duration::ZERO);
     assert!((1..=3).all(|node| !host.serves(node)));
-    assert_exit(&host.shell("$0 heal .").output().unwrap(), 0, "kill of n3");
+    assert_exit(&host.shell("$0 heal .").finish(), 0, "kill of n3");
     assert_eq!(host.leftovers(), "");
     wait_until("service", || (1..=3).all(|node| host.serves(node)));
 }
@@ -257,7 +252,7 @@ fn test_ready_set(engine: Engine) {
     };
     host.output(&format!("sed -i {swap} target.toml"));
     let mut run = host.run(&plan("1s", &[(0, 100, "kill n1")]), "--allow-faults");
-    assert_exit(&run.output().unwrap(), 70, "192.0.2.1 is not an address");
+    assert_exit(&run.finish(), 70, "192.0.2.1 is not an address");
 }
 
 fn ssh_set_finds_stale_reads_and_always_heals() {
@@ -287,9 +282,7 @@ fn kubectl_example_injects_its_faults_into_a_mock() {
         "mkdir bin; for n in 0 1 2; do echo 192.0.2.$((n + 1)) etcd-$n.etcd.etcd.svc; done >hosts",
     );
     host.output("mount --bind hosts /etc/hosts");
-    let kubectl = host.results.path().join("bin/kubectl");
-    fs::write(&kubectl, KUBECTL).unwrap();
-    fs::set_permissions(&kubectl, fs::Permissions::from_mode(0o755)).unwrap();
+    host.results.program("bin/kubectl", KUBECTL);
     let faults = [(0, 5000, "isolate leader"), (7000, 1000, "kill n2")];
     let output = host.run(&plan("10s", &faults), "--allow-faults").output();
     assert_exit(&output.unwrap(), 0, "");
@@ -315,6 +308,6 @@ fn faults_of_another_tool_are_checked_without_privileges() {
              sleep 0.1; done; \
              sleep 2; {nft} '{rules}'; sleep 4; {nft} delete table inet t; wait $!"
         );
-        assert_exit(&host.shell(&script).output().unwrap(), code, "no faults");
+        assert_exit(&host.shell(&script).finish(), code, "no faults");
     }
 }

@@ -1,5 +1,6 @@
 //! Builds images from the programs of this machine, without an engine or a registry.
 
+use crate::Finish;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
@@ -45,7 +46,7 @@ impl Layer {
         for program in programs {
             let path = installed(program).expect(program);
             self = self.file(&format!("bin/{program}"), fs::read(&path).unwrap());
-            let listing = Command::new("ldd").arg(path).output().unwrap().stdout;
+            let listing = Command::new("ldd").arg(path).finish().stdout;
             let listing = String::from_utf8(listing).unwrap();
             let paths = listing.split_whitespace().filter(|it| it.starts_with('/'));
             libraries.extend(paths.map(str::to_owned));

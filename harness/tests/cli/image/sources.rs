@@ -2,7 +2,7 @@
 
 use super::builder::{Image, Layer, installed};
 use super::{User, write_scripted_target};
-use crate::{prerequisite, transcript};
+use crate::{Finish, prerequisite, transcript};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
@@ -213,16 +213,8 @@ fn name_is_resolved_once_through_a_private_registry() {
     symlink(skopeo, user.path("engines/skopeo")).unwrap();
     let (run, mut command) = (user.command(RUN), Command::new("unshare"));
     command.args((!nix::unistd::geteuid().is_root()).then_some("--map-root-user"));
-    command.args([
-        "--net",
-        "--pid",
-        "--fork",
-        "--mount-proc",
-        "sh",
-        "-c",
-        WITH_REGISTRY,
-        "sh",
-    ]);
+    command.args(["--net", "--pid", "--fork", "--mount-proc"]);
+    command.args(["sh", "-c", WITH_REGISTRY, "sh"]);
     command.arg(run.get_program()).args(run.get_args());
     command.envs(
         run.get_envs()
@@ -231,10 +223,8 @@ fn name_is_resolved_once_through_a_private_registry() {
     let output = command
         .env("HOME", user.path(""))
         .current_dir(user.path(""))
-        .output()
-        .unwrap();
+        .exits(0);
     let printed = transcript(&output);
-    assert!(output.status.success(), "{printed}");
     let (first, second) = printed.split_once("again\n").unwrap();
     assert!(
         first.contains("exporting") && !second.contains("exporting"),
@@ -248,7 +238,7 @@ fn next_engine_is_tried_and_pulls_a_missing_image() {
     user.write("compose.yaml", "services: {a: {image: 'localhost/test:1'}}");
     let convert = |directory: &str| {
         let mut command = user.command(&format!("target new {directory} --from compose.yaml"));
-        transcript(&command.env("PATH", user.path("engines")).output().unwrap())
+        transcript(&command.env("PATH", user.path("engines")).finish())
     };
     assert!(convert("none").contains("none is installed"));
     user.write("engines/docker", "#!/bin/sh\necho no daemon >&2; exit 1");
