@@ -3,7 +3,7 @@
 use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::Validity;
 
-use crate::history_file::{check_bytes, check_text, error_message, invalid_line};
+use crate::history_file::{check_as, check_bytes, check_text, error_message, invalid_line};
 
 /// Returns an invocation at the time `at` and its completion, in EDN.
 fn operation(f: &str, argument: &str, kind: &str, result: &str, at: u64) -> String {
@@ -73,6 +73,6 @@ fn history_of_failed_operations_is_unknown() {
 #[test]
 fn impossible_result_is_reported_as_unexplained() {
     let text = operation("add", "1", "ok", "1", 1) + &operation("read", "nil", "ok", "2", 3);
-    let result = check_bytes(text.as_bytes(), Some(ModelName::Counter), "").unwrap();
+    let result = check_as(&text, Some(ModelName::Counter), "");
     assert_eq!(result.finding.anomalies[0].details["unexplained"], true);
 }

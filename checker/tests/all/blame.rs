@@ -8,7 +8,7 @@ use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::linearizability::check;
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 
-use crate::history_file::{check_bytes, check_text, render, script};
+use crate::history_file::{check_as, check_text, render, script};
 use crate::support::{Random, seeds};
 
 /// A read or a write that has its own process. `end` is `None` for an indeterminate write.
@@ -162,7 +162,7 @@ fn blame_leads_the_message_and_the_diagram() {
 #[test]
 fn initial_value_is_never_blamed() {
     let text = script(&(read(1, "nil") + &read(2, "nil"))[2..]);
-    let result = check_bytes(text.as_bytes(), None, "4").unwrap();
+    let result = check_as(&text, None, "4");
     let repair = &result.finding.anomalies[0].details["repair"]["operations"];
     assert_eq!(repair.as_array().unwrap().len(), 2, "{repair}");
 }

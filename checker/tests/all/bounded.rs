@@ -3,21 +3,19 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
+use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{Contradiction, Decision, check};
 use ordeal_checker::model::{FifoQueue, Model, SequenceOp, SequenceRet, Set, SetOp, SetRet};
+
+use crate::support::Record;
 
 /// Returns a history in which one process performs `operations` sequentially.
 fn sequential<O: Clone, R: Clone>(operations: &[(O, R)]) -> History<O, R> {
     let mut builder = HistoryBuilder::new();
     for (at, (op, ret)) in (0..).zip(operations) {
-        builder
-            .invoke(Process(1), Time(2 * at), op.clone())
-            .unwrap();
+        builder.begin(1, 2 * at, op.clone());
         let outcome = Outcome::Ok(ret.clone());
-        builder
-            .complete(Process(1), Time(2 * at + 1), outcome)
-            .unwrap();
+        builder.end(1, 2 * at + 1, outcome);
     }
     builder.finish()
 }
@@ -79,14 +77,13 @@ fn wrong_at_last(values: i64, unknown: &[u64]) -> History<SequenceOp, SequenceRe
             }
             _ => (SequenceOp::Take, SequenceRet::Taken(held.pop_front())),
         };
-        builder.invoke(Process(at), Time(2 * at), op).unwrap();
+        builder.begin(at, 2 * at, op);
         let outcome = if unknown.contains(&at) {
             Outcome::Info(Reason::default())
         } else {
             Outcome::Ok(ret)
         };
-        let end = Time(2 * at + 1);
-        builder.complete(Process(at), end, outcome).unwrap();
+        builder.end(at, 2 * at + 1, outcome);
     }
     builder.finish()
 }
@@ -139,25 +136,17 @@ fn lost_element_of_large_set_is_named() {
 #[test]
 fn incomparable_reads_are_projected_onto_two_elements() {
     let mut builder = HistoryBuilder::new();
-    for element in 0..40 {
-        let process = Process(u64::try_from(element).unwrap());
-        builder
-            .invoke(process, Time(1), SetOp::Add(element))
-            .unwrap();
+    for element in 0..40_i64 {
+        builder.begin(element.cast_unsigned(), 1, SetOp::Add(element));
     }
     for (process, missing) in [(100, 3), (101, 5)] {
-        builder
-            .invoke(Process(process), Time(2), SetOp::Read)
-            .unwrap();
+        builder.begin(process, 2, SetOp::Read);
         let seen = (0..40).filter(|element| *element != missing).collect();
         let seen = Outcome::Ok(SetRet::Elements(seen));
-        builder.complete(Process(process), Time(3), seen).unwrap();
+        builder.end(process, 3, seen);
     }
-    for element in 0..40 {
-        let process = Process(u64::try_from(element).unwrap());
-        builder
-            .complete(process, Time(4), Outcome::Ok(SetRet::Done))
-            .unwrap();
+    for process in 0..40 {
+        builder.end(process, 4, Outcome::Ok(SetRet::Done));
     }
     let (contradiction, explanation) = contradiction(&Set, &builder.finish());
     assert_eq!(contradiction.minimal.len(), 2, "{explanation}");

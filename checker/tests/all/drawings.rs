@@ -10,7 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::{
-    Reader, assert_golden, assert_minimal, exhaustive, parse_diagram_with, replays, value,
+    Reader, TestModel, assert_golden, assert_minimal, exhaustive, parse_diagram_with, replays,
+    value,
 };
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
@@ -18,8 +19,8 @@ use ordeal_checker::history::Time;
 use ordeal_checker::linearizability::{Decision, OperationSummary, check};
 use ordeal_checker::model::{
     AnyOf, AppendOp, AppendRet, AppendString, CasRegister, Counter, CounterOp, CounterRet,
-    FencedLock, FifoQueue, LockOp, LockRet, Model, Mutex, Registers, RegistersOp, SequenceOp,
-    SequenceRet, Set, SetOp, SetRet, Stack,
+    FencedLock, FifoQueue, LockOp, LockRet, Mutex, Registers, RegistersOp, SequenceOp, SequenceRet,
+    Set, SetOp, SetRet, Stack,
 };
 
 /// The number of pairs of histories in each directory.
@@ -49,11 +50,7 @@ fn columns(operation: &OperationSummary) -> String {
     }
 }
 
-fn check_corpus<M: Model>(directory: &str, model: &M, read: Reader<M::Op, M::Ret>)
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+fn check_corpus<M: TestModel>(directory: &str, model: &M, read: Reader<M::Op, M::Ret>) {
     let mut stems = [BTreeSet::new(), BTreeSet::new()];
     for entry in fs::read_dir(corpus().join(directory)).unwrap() {
         let path = entry.unwrap().path();

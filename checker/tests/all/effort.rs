@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::support::generator::{HistoryGenerator, Visit, long_history, visit};
-use crate::support::{Random, RegisterHistory, size};
+use crate::support::{Random, Record, RegisterHistory, TestModel, size};
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
+use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::check;
 use ordeal_checker::model::{
     AppendOp, AppendRet, AppendString, CasRegister, FifoQueue, Keyed, Model, PerKey, RegisterOp,
@@ -36,7 +36,7 @@ impl RegisterLoad {
             now += 1;
             if invoked < self.operations && flight.len() < self.clients {
                 let op = self.operation(&mut random);
-                builder.invoke(Process(invoked), Time(now), op).unwrap();
+                builder.begin(invoked, now, op);
                 flight.insert(invoked, (op, None));
                 invoked += 1;
                 continue;
@@ -56,9 +56,7 @@ impl RegisterLoad {
                 outcome = Outcome::Ok(RegisterRet::Value(Some(-1)));
                 has_bad_read = false;
             }
-            builder
-                .complete(Process(process), Time(now), outcome)
-                .unwrap();
+            builder.end(process, now, outcome);
         }
         builder.finish()
     }
@@ -107,21 +105,16 @@ fn decided(load: &RegisterLoad, expected: Validity) {
 #[test]
 fn key_with_indeterminate_writes_is_decided() {
     for values in [5, 1_000_000] {
-        let load = RegisterLoad {
-            operations: 200,
-            clients: 10,
-            crash_per_1000: 150,
-            values,
-            has_bad_read: false,
-        };
-        decided(&load, Validity::Valid);
-        decided(
-            &RegisterLoad {
-                has_bad_read: true,
-                ..load
-            },
-            Validity::Invalid,
-        );
+        for (has_bad_read, expected) in [(false, Validity::Valid), (true, Validity::Invalid)] {
+            let load = RegisterLoad {
+                operations: 200,
+                clients: 10,
+                crash_per_1000: 150,
+                values,
+                has_bad_read,
+            };
+            decided(&load, expected);
+        }
     }
 }
 
@@ -131,32 +124,24 @@ fn one_easy_key_and_a_tangled_one() -> History<Keyed<u8, RegisterOp>, RegisterRe
     let mut builder = HistoryBuilder::new();
     let write = |value| Keyed::new(2, RegisterOp::Write(value));
     let easy = Keyed::new(1, RegisterOp::Write(7));
-    builder.invoke(Process(100), Time(0), easy).unwrap();
+    builder.begin(100, 0, easy);
     let written = Outcome::Ok(RegisterRet::Written);
-    builder.complete(Process(100), Time(1), written).unwrap();
+    builder.end(100, 1, written);
     for process in 0..12 {
         let value = i64::try_from(process % 3).unwrap();
-        builder
-            .invoke(Process(process), Time(2), write(value))
-            .unwrap();
+        builder.begin(process, 2, write(value));
     }
-    builder.invoke(Process(50), Time(2), write(1)).unwrap();
+    builder.begin(50, 2, write(1));
     for (at, value) in (3..).zip([2, 0, 1, 2, 1, 0]) {
         let read = Keyed::new(2, RegisterOp::Read);
         let second = at * 1_000_000_000;
-        builder
-            .invoke(Process(20 + at), Time(second), read)
-            .unwrap();
+        builder.begin(20 + at, second, read);
         let seen = Outcome::Ok(RegisterRet::Value(Some(value)));
-        builder
-            .complete(Process(20 + at), Time(second + 1_000), seen)
-            .unwrap();
+        builder.end(20 + at, second + 1_000, seen);
     }
     for process in 0..12 {
         let written = Outcome::Ok(RegisterRet::Written);
-        builder
-            .complete(Process(process), Time(20_000_000_000), written)
-            .unwrap();
+        builder.end(process, 20_000_000_000, written);
     }
     builder.finish()
 }
@@ -185,17 +170,14 @@ const KINDS: [&str; 6] = [
 ];
 
 /// Counts the verdicts on long histories under a range of budgets.
+#[derive(Default)]
 struct BudgetedVerdicts {
     unknown: u64,
     decided: u64,
 }
 
 impl Visit for BudgetedVerdicts {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone,
-    {
+    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
         for seed in 0..size(4, 12) {
             let history = long_history(generator, seed, 60, 8);
             let operations = history.len() as u64;
@@ -226,10 +208,7 @@ impl Visit for BudgetedVerdicts {
 #[test]
 fn state_budget_is_deterministic_and_respected() {
     for name in KINDS {
-        let mut verdicts = BudgetedVerdicts {
-            unknown: 0,
-            decided: 0,
-        };
+        let mut verdicts = BudgetedVerdicts::default();
         visit(name, &mut verdicts);
         println!(
             "{name}: {} unknown, {} decided",
@@ -243,11 +222,7 @@ fn state_budget_is_deterministic_and_respected() {
 struct UnknownVerdicts(u32);
 
 impl Visit for UnknownVerdicts {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone,
-    {
+    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
         let history = long_history(generator, 3, 10_000, 6);
         let no_time = Budget {
             wall_max: Some(Duration::ZERO),
@@ -286,19 +261,14 @@ struct ConcurrentLoad<M: Model> {
     crashes: fn(u64, &M::Op) -> bool,
 }
 
-impl<M: Model> ConcurrentLoad<M>
-where
-    M::Op: Clone,
-{
+impl<M: TestModel> ConcurrentLoad<M> {
     fn history(&self, seed: u64) -> History<M::Op, M::Ret> {
         let (mut random, mut builder) = (Random(seed), HistoryBuilder::new());
         let (mut state, mut invoked, mut flight) = (self.model.init(), 0, Vec::new());
         for now in 0.. {
             if invoked < self.operations && flight.len() < 10 {
                 let op = (self.request)(&mut random, invoked);
-                builder
-                    .invoke(Process(invoked), Time(now), op.clone())
-                    .unwrap();
+                builder.begin(invoked, now, op.clone());
                 flight.push((invoked, op, None));
                 invoked += 1;
                 continue;
@@ -310,9 +280,7 @@ where
             let (process, op, ret) = &mut flight[at];
             let is_crashed = (self.crashes)(*process, op);
             if let Some(ret) = ret.take() {
-                builder
-                    .complete(Process(*process), Time(now), Outcome::Ok(ret))
-                    .unwrap();
+                builder.end(*process, now, Outcome::Ok(ret));
                 flight.swap_remove(at);
                 continue;
             }

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 
 use Validity::{Invalid, Unknown, Valid};
 
-use crate::history_file::{check_at, check_text, edn, invalid_line, malformed, rejection, render};
+use crate::history_file::{
+    assert_validity, check_at, check_text, edn, invalid_line, malformed, rejection, render,
+};
 
 /// The index and the time of an event, if it has them.
 type Place = (Option<u64>, Option<i64>);
@@ -19,10 +21,10 @@ type Place = (Option<u64>, Option<i64>);
 const JSONL: usize = 2;
 
 /// Writes `events`, each like `0 invoke write 4`, as EDN, as a JSON array, and as JSON Lines.
-pub(crate) fn in_every_format(events: &[&str], places: &[Place]) -> [String; 3] {
+pub(crate) fn in_every_format(events: &[impl AsRef<str>], places: &[Place]) -> [String; 3] {
     assert_eq!(events.len(), places.len());
     let objects = events.iter().zip(places).map(|(event, (index, time))| {
-        let fields: Vec<&str> = event.split(' ').collect();
+        let fields: Vec<&str> = event.as_ref().split(' ').collect();
         let value: Value = serde_json::from_str(fields[3]).unwrap();
         let process = fields[0];
         let process = process
@@ -128,20 +130,10 @@ fn conflicting_times_and_indices_must_give_one_result() {
         for (format, text) in in_every_format(&events, &places).iter().enumerate() {
             let result = check_text(text);
             if format == JSONL {
-                assert_eq!(
-                    result.finding.validity,
-                    by_times,
-                    "{text}\n{}",
-                    render(&result)
-                );
+                assert_validity(&result, by_times, text);
                 continue;
             }
-            assert_eq!(
-                result.finding.validity,
-                validity,
-                "{text}\n{}",
-                render(&result)
-            );
+            assert_validity(&result, validity, text);
             if validity == Unknown {
                 let expected = json!({"type": "conflicting_orders", "by_index": by_index,
                     "by_time": by_times});
@@ -159,17 +151,16 @@ fn conflicting_times_and_indices_must_give_one_result() {
     }
 }
 
-/// Converts reads and writes to equivalent single-step transactions.
-fn as_transactions(events: &[&str]) -> Vec<String> {
-    let event = |event: &&str| {
-        let fields: Vec<&str> = event.split(' ').collect();
-        let f = if fields[2] == "read" { "r" } else { "w" };
-        format!(
-            "{} {} txn [[\"{f}\",0,{}]]",
-            fields[0], fields[1], fields[3]
-        )
+/// Returns the reads and writes `events`, and the equivalent single-step transactions.
+fn with_transactions(events: &[impl AsRef<str>]) -> [Vec<String>; 2] {
+    let events = Vec::from_iter(events.iter().map(|event| event.as_ref().to_owned()));
+    let transaction = |event: &String| {
+        let [process, kind, f, value] = event.split(' ').collect::<Vec<_>>().try_into().unwrap();
+        let f = if f == "read" { "r" } else { "w" };
+        format!("{process} {kind} txn [[\"{f}\",0,{value}]]")
     };
-    events.iter().map(event).collect()
+    let transactions = events.iter().map(transaction).collect();
+    [events, transactions]
 }
 
 #[test]
@@ -198,23 +189,14 @@ fn clock_going_back_falls_back_to_file_order() {
             ("null", false, Invalid),
             ("null", true, Invalid),
         ] {
-            let events = events(seen);
-            let events = events.each_ref().map(String::as_str);
             let places = (0..)
                 .zip(times)
                 .map(|(index, time)| (is_indexed.then_some(index), Some(time)));
             let places: Vec<Place> = places.collect();
-            let transactions = as_transactions(&events);
-            let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
-            for events in [&events[..], &transactions] {
+            for events in &with_transactions(&events(seen)) {
                 for (format, text) in in_every_format(events, &places).iter().enumerate() {
                     let result = check_text(text);
-                    assert_eq!(
-                        result.finding.validity,
-                        validity,
-                        "{text}\n{}",
-                        render(&result)
-                    );
+                    assert_validity(&result, validity, text);
                     let is_by_index = is_indexed && format != JSONL;
                     let [Note::ClockWentBack { by_index, .. }] = result.notes[..] else {
                         panic!("{:?}", result.notes);
@@ -242,58 +224,26 @@ fn unreliable_line_order_makes_the_result_unknown() {
     ];
     let apart = [900, 950, 10, 20, 15, 30].map(place);
     for (events, places, by_line) in [(&STALE[..], &stale[..], Invalid), (&first, &apart, Valid)] {
-        let transactions = as_transactions(events);
-        let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
-        for events in [events, &transactions] {
+        for events in &with_transactions(events) {
             for text in in_every_format(events, places) {
                 let result = check_text(&text);
-                assert_eq!(
-                    result.finding.validity,
-                    Unknown,
-                    "{text}\n{}",
-                    render(&result)
-                );
+                assert_validity(&result, Unknown, &text);
                 let expected = json!({"type": "unreliable_line_order", "by_line": by_line});
                 assert_eq!(result.finding.details.fields(), &expected);
             }
         }
         // Sequential consistency does not depend on the order between clients.
-        let sequential = check_at(
-            edn(events).replace("null", "nil").as_bytes(),
-            None,
-            Level::Sequential,
-        );
-        assert_eq!(
-            sequential.finding.validity,
-            Valid,
-            "{}",
-            render(&sequential)
-        );
+        let text = edn(events).replace("null", "nil");
+        let sequential = check_at(text.as_bytes(), None, Level::Sequential);
+        assert_eq!(sequential.finding.validity, Valid, "{sequential:?}");
     }
 }
 
 #[test]
 fn unique_ids_ignore_the_clock() {
-    for (events, validity) in [
-        (
-            [
-                "0 invoke generate null",
-                "0 ok generate 4",
-                "0 invoke generate null",
-                "0 ok generate 5",
-            ],
-            Valid,
-        ),
-        (
-            [
-                "0 invoke generate null",
-                "0 ok generate 4",
-                "0 invoke generate null",
-                "0 ok generate 4",
-            ],
-            Invalid,
-        ),
-    ] {
+    for (second, validity) in [("0 ok generate 5", Valid), ("0 ok generate 4", Invalid)] {
+        let invocation = "0 invoke generate null";
+        let events = [invocation, "0 ok generate 4", invocation, second];
         let places = [30, 20, 25, 10].map(|time| (None, Some(time)));
         for text in in_every_format(&events, &places) {
             assert_eq!(check_text(&text).finding.validity, validity, "{text}");
@@ -329,26 +279,16 @@ fn client_order_survives_an_indeterminate_operation() {
             (&["5", "1"], Invalid),
             (&["1", "null"], Invalid),
         ] {
-            let events = history(seen);
-            let events: Vec<&str> = events.iter().map(String::as_str).collect();
-            let transactions = as_transactions(&events);
-            let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
+            let [events, transactions] = with_transactions(&history(seen));
             // All of this client's events have the same time. Another client makes the clock
             // usable.
-            let other = ["1 invoke read null", "1 ok read null"];
-            let coarse = |events: &[&str]| {
-                let places = [(None, Some(1)), (None, Some(1))].into_iter();
-                let places = places.chain(events.iter().map(|_| (None, Some(2))));
-                in_every_format(&[&other[..], events].concat(), &places.collect::<Vec<_>>())
-            };
-            for text in coarse(&events) {
+            let mut all = Vec::from(["1 invoke read null", "1 ok read null"].map(str::to_owned));
+            all.extend(events.clone());
+            let mut coarse = vec![(None, Some(1)); 2];
+            coarse.resize(all.len(), (None, Some(2)));
+            for text in in_every_format(&all, &coarse) {
                 let result = check_text(&text);
-                assert_eq!(
-                    result.finding.validity,
-                    validity,
-                    "{text}\n{}",
-                    render(&result)
-                );
+                assert_validity(&result, validity, &text);
             }
             let fine: Vec<Place> = (1..)
                 .zip(&events)
@@ -361,12 +301,7 @@ fn client_order_survives_an_indeterminate_operation() {
             ] {
                 for text in in_every_format(events, &fine) {
                     let result = check_at(text.as_bytes(), Some(model), level);
-                    assert_eq!(
-                        result.finding.validity,
-                        validity,
-                        "{text}\n{}",
-                        render(&result)
-                    );
+                    assert_validity(&result, validity, &text);
                 }
             }
         }
@@ -387,12 +322,7 @@ fn total_queue_is_checked_in_time_order() {
         let places = [late, late + 5, 20, 30, 50, 60].map(|time| (None, Some(time)));
         for text in in_every_format(&events, &places) {
             let result = check_text(&text);
-            assert_eq!(
-                result.finding.validity,
-                validity,
-                "{text}\n{}",
-                render(&result)
-            );
+            assert_validity(&result, validity, &text);
             assert_eq!(result.finding.details[count], 1, "{}", render(&result));
         }
     }
@@ -441,19 +371,10 @@ fn simultaneous_events_of_one_client_may_be_reordered() {
     };
     let places = |times: [i64; 8]| times.map(|time| (None, Some(time)));
     for (seen, validity) in [("5", Valid), ("4", Invalid)] {
-        let events = events(seen);
-        let events = events.each_ref().map(String::as_str);
-        let transactions = as_transactions(&events);
-        let transactions: Vec<&str> = transactions.iter().map(String::as_str).collect();
-        for events in [&events[..], &transactions] {
+        for events in &with_transactions(&events(seen)) {
             for text in in_every_format(events, &places([1, 2, 2, 2, 2, 2, 3, 4])) {
                 let result = check_text(&text);
-                assert_eq!(
-                    result.finding.validity,
-                    validity,
-                    "{text}\n{}",
-                    render(&result)
-                );
+                assert_validity(&result, validity, &text);
             }
             // With different times, the same sequence is malformed.
             for text in in_every_format(events, &places([1, 2, 3, 4, 5, 5, 6, 7])) {

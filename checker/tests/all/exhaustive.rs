@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::support::{Random, assert_minimal, exhaustive, seeds};
+use crate::support::{Random, Record, assert_minimal, exhaustive, replays, seeds};
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
+use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{Decision, check};
 use ordeal_checker::model::{CasRegister, Keyed, Model, PerKey, RegisterOp, RegisterRet};
 use ordeal_checker::verdict::Validity;
@@ -29,9 +29,7 @@ fn random_history(seed: u64) -> History<Op, RegisterRet> {
             let state = registers.entry(key).or_default();
             let ret = respond(state, op, &mut random, values);
             let op = Keyed::new(key, op);
-            builder
-                .invoke(Process(next_process), Time(now), op.clone())
-                .unwrap();
+            builder.begin(next_process, now, op.clone());
             open.insert(next_process, (op, ret));
             next_process += 1;
             invoked += 1;
@@ -44,9 +42,7 @@ fn random_history(seed: u64) -> History<Op, RegisterRet> {
                 1 => Outcome::Fail(Reason::default()),
                 _ => Outcome::Ok(ret),
             };
-            builder
-                .complete(Process(process), Time(now), outcome)
-                .unwrap();
+            builder.end(process, now, outcome);
         }
     }
     builder.finish()
@@ -135,7 +131,7 @@ fn agrees(seed: u64) -> Validity {
     );
     for key in &verdict.keys {
         match &key.decision {
-            Decision::Valid { order } => replays(&history, order),
+            Decision::Valid { order } => assert!(replays(&model, &history, order), "seed {seed}"),
             Decision::Invalid(contradiction) if seed.is_multiple_of(16) => {
                 assert_minimal(&model, &history, contradiction, &format!("seed {seed}"));
             }
@@ -145,33 +141,13 @@ fn agrees(seed: u64) -> Validity {
     expected
 }
 
-/// Asserts that `order` is legal for a register and respects real-time order.
-fn replays(history: &History<Op, RegisterRet>, order: &[ordeal_checker::history::OperationId]) {
-    let mut state = None;
-    for (rank, id) in order.iter().enumerate() {
-        let operation = history.get(*id);
-        let ret = operation.outcome().ok();
-        state = CasRegister
-            .step(&state, &operation.op().op, ret)
-            .expect("the order replays");
-        let later = &order[rank + 1..];
-        assert!(
-            later
-                .iter()
-                .all(|other| !history.get(*other).precedes(operation))
-        );
-    }
-}
-
 /// For a run of several minutes, set `ORDEAL_SEEDS=0..10000000` and use a release build.
 #[test]
 fn verdicts_agree_with_exhaustive_search_on_random_histories() {
-    let std::ops::Range {
-        start: from,
-        end: to,
-    } = seeds(0..40_000);
+    let seeds = seeds(0..40_000);
+    let (from, to) = (seeds.start, seeds.end);
     let mut seen = [0_u64; 3];
-    for seed in from..to {
+    for seed in seeds {
         seen[agrees(seed) as usize] += 1;
     }
     let [valid, unknown, invalid] = seen;

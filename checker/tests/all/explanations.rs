@@ -8,7 +8,7 @@ use ordeal_checker::linearizability::{Contradiction, Decision, OperationSummary,
 use ordeal_checker::model::Model;
 
 use crate::support::generator::{HistoryGenerator, NAMES, Visit, history_of, visit};
-use crate::support::{exhaustive, seeds};
+use crate::support::{TestModel, exhaustive, seeds};
 
 /// A model in which an operation can be known to have taken effect while its result is ignored.
 struct OptionalResults<'m, M>(&'m M);
@@ -50,11 +50,7 @@ struct ExplanationCheck<'h, M: Model> {
     context: String,
 }
 
-impl<M: Model> ExplanationCheck<'_, M>
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+impl<M: TestModel> ExplanationCheck<'_, M> {
     fn is_explained(&self, facts: &KnownFacts) -> bool {
         let first = self.contradiction.minimal[0].operation;
         let key = self.model.key(self.history.get(first).op());
@@ -222,11 +218,7 @@ struct CheckEveryExplanation {
 }
 
 impl Visit for CheckEveryExplanation {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone,
-    {
+    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
         for seed in self.seeds.clone() {
             let history = history_of(generator, seed, 4 + seed % 5, 1 + seed % 4);
             let verdict = check(&generator.model, &history, &Budget::default());

@@ -10,6 +10,7 @@ use ordeal_checker::format::{EdnLines, EventReader};
 use ordeal_checker::history::Event;
 use serde_json::{Value, json};
 
+use crate::history_file::check_text;
 use crate::support::{Random, seeds};
 
 /// Returns the functions that `model` supports.
@@ -286,8 +287,6 @@ fn export_preserves_the_finding() {
 
 #[test]
 fn export_preserves_completions_without_invocations() {
-    let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("history");
     // The completions of one client are ordered, but anonymous completions are not.
     for (client, validity) in [
         ("", Validity::Valid),
@@ -297,9 +296,7 @@ fn export_preserves_completions_without_invocations() {
         let event = |steps: &str| format!("{{{client}:type :ok, :value [{steps}]}}\n");
         let text = event("[:r :x []]") + &event("[:r :x [7]]") + &event("[:append :x 7]");
         let [before, after] = [text.clone(), exported(&text)].map(|text| {
-            std::fs::write(&path, &text).unwrap();
-            let result = check_file(&path, &CheckOptions::default());
-            let result = result.unwrap_or_else(|error| panic!("{error}: {text}"));
+            let result = check_text(&text);
             (result.finding, result.notes)
         });
         assert_eq!(before.0.validity, validity, "{text}");

@@ -1,9 +1,7 @@
 //! Tests files from other tools: their compression, encoding, syntax, event order and client names.
 
-use std::io::Write;
+use std::fmt::Display;
 
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use ordeal_checker::check::{CheckError, FileError, ModelName, Note};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::format::Format;
@@ -12,7 +10,8 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use Validity::{Invalid, Unknown, Valid};
 
 use crate::history_file::{
-    check_bytes, check_text, edn, error_message, invalid_line, rejection, render,
+    check_as, check_bytes, check_text, edn, error_message, gzip, invalid_line, rejection, render,
+    script, utf16,
 };
 
 fn verdict(text: &str) -> Validity {
@@ -35,33 +34,9 @@ const STALE: [&str; 4] = [
 ];
 
 /// Converts `events` to EDN, appending the corresponding entry of `more` to each.
-fn with(events: &[&str], more: &[&str]) -> String {
-    let events: Vec<String> = events
-        .iter()
-        .zip(more)
-        .map(|(event, more)| format!("{event}, {more}"))
-        .collect();
-    let events: Vec<&str> = events.iter().map(String::as_str).collect();
-    edn(&events)
-}
-
-fn utf16(text: &str, is_big: bool, has_mark: bool) -> Vec<u8> {
-    let mark = has_mark.then_some(0xFEFF);
-    let units = mark.into_iter().chain(text.encode_utf16());
-    let bytes = units.flat_map(|unit| {
-        if is_big {
-            unit.to_be_bytes()
-        } else {
-            unit.to_le_bytes()
-        }
-    });
-    bytes.collect()
-}
-
-fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(bytes).unwrap();
-    packed.finish().unwrap()
+fn with(events: &[&str], more: &[impl Display]) -> String {
+    let line = |(event, more)| edn(&[&format!("{event}, {more}")]);
+    events.iter().zip(more).map(line).collect()
 }
 
 fn zstd(bytes: &[u8]) -> Vec<u8> {
@@ -81,11 +56,11 @@ fn compressed_and_utf16_files_match_plain_ones() {
         ("gzip in two pieces", two(gzip)),
         ("zstd", zstd(text.as_bytes())),
         ("zstd in two pieces", two(zstd)),
-        ("little", utf16(&text, false, true)),
-        ("big", utf16(&text, true, true)),
-        ("little without a mark", utf16(&text, false, false)),
-        ("big without a mark", utf16(&text, true, false)),
-        ("packed UTF-16", gzip(&utf16(&text, false, true))),
+        ("little", utf16(&marked, false)),
+        ("big", utf16(&marked, true)),
+        ("little without a mark", utf16(&text, false)),
+        ("big without a mark", utf16(&text, true)),
+        ("packed UTF-16", gzip(&utf16(&marked, false))),
         ("packed twice", gzip(&zstd(text.as_bytes()))),
         ("marked", marked.into_bytes()),
     ] {
@@ -196,11 +171,7 @@ fn clients_can_be_named_or_anonymous() {
         (":client-b", "client-b".into()),
         ("1", 1.into()),
     ] {
-        let read = [
-            format!("{reader} invoke read nil"),
-            format!("{reader} ok read 7"),
-        ];
-        let text = edn(&["0 invoke write 1", "0 ok write 1", &read[0], &read[1]]);
+        let text = edn(&["0 write 1 → 1", &format!("{reader} read nil → 7")]);
         let result = check_text(&text);
         assert_eq!(result.finding.validity, Invalid);
         assert_eq!(
@@ -228,12 +199,9 @@ fn clients_can_be_named_or_anonymous() {
 #[test]
 fn transactions_can_use_read_and_write_as_function() {
     let text = edn(&[
-        "0 invoke write [[:write 9 2]]",
-        "0 ok write [[:write 9 2]]",
-        "1 invoke read [[:read 9 nil]]",
-        "1 ok read [[:read 9 2]]",
-        "1 invoke txn [[:r 9 nil] [:w 9 3]]",
-        "1 ok txn [[:r 9 2] [:w 9 3]]",
+        "0 write [[:write 9 2]] → [[:write 9 2]]",
+        "1 read [[:read 9 nil]] → [[:read 9 2]]",
+        "1 txn [[:r 9 nil] [:w 9 3]] → [[:r 9 2] [:w 9 3]]",
     ]);
     let report = check_text(&text);
     assert_eq!(
@@ -256,7 +224,6 @@ fn client_order_holds_with_a_coarse_clock() {
         "7 ok cas [5 6]",
     ];
     let times = [1, 1, 2, 2, 2, 2, 3, 3].map(|ms| format!(":time {ms}000000"));
-    let times = times.each_ref().map(String::as_str);
     assert_eq!(verdict(&with(&busy, &times)), Invalid);
     let fine = with(&busy, &times).replace("read, :value nil, :time 3", "read, :value 6, :time 3");
     assert_eq!(verdict(&fine), Valid);
@@ -282,8 +249,7 @@ fn index_orders_events_without_times() {
         (", :time -1", false),
         (", :time 7000", true),
     ] {
-        let index = index(time);
-        let text = with(&STALE, &index.each_ref().map(String::as_str));
+        let text = with(&STALE, &index(time));
         let result = check_text(&text);
         assert_eq!(result.finding.validity, Invalid, "{text}");
         let has_note = matches!(result.notes[..], [Note::EqualTimes { by_index: true, .. }]);
@@ -319,7 +285,7 @@ fn index_orders_events_without_times() {
 fn index_contradicting_the_clock_adds_a_note() {
     let notes = |times: [u64; 4]| {
         let places = [0, 1, 2, 3].map(|at| format!(":index {at}, :time {}", times[at]));
-        check_text(&with(&STALE, &places.each_ref().map(String::as_str))).notes
+        check_text(&with(&STALE, &places)).notes
     };
     assert!(matches!(
         notes([1_000_000_000, 2_000_000_000, 100_000_000, 200_000_000])[..],
@@ -343,7 +309,7 @@ fn transaction_messages_show_times_only_with_a_clock() {
     ];
     for time in [":time 5000000", ""] {
         let places = [0, 1, 2, 3].map(|at| format!(":index {at}, {time}"));
-        let result = check_text(&with(&events, &places.each_ref().map(String::as_str)));
+        let result = check_text(&with(&events, &places));
         assert_eq!(result.finding.validity, Invalid);
         assert!(!has_time(&render(&result)), "{}", render(&result));
     }
@@ -351,11 +317,8 @@ fn transaction_messages_show_times_only_with_a_clock() {
         &events,
         &[":time 1000", ":time 2000", ":time 3000", ":time 4000"],
     );
-    assert!(
-        has_time(&render(&check_text(&timed))),
-        "{}",
-        render(&check_text(&timed))
-    );
+    let timed = render(&check_text(&timed));
+    assert!(has_time(&timed), "{timed}");
 }
 
 #[test]
@@ -374,14 +337,9 @@ fn history_without_ok_is_unknown_for_every_model() {
         (ModelName::RwRegister, "txn", "[[:w 1 1]]"),
     ] {
         for end in ["fail", "info"] {
-            let events = [
-                format!("0 invoke {invocation} {value}"),
-                format!("0 {end} {invocation} nil"),
-            ];
-            let text = edn(&[&events[0], &events[1]]);
-            let finding = check_bytes(text.as_bytes(), Some(model), "")
-                .unwrap()
-                .finding;
+            let events = format!("0 invoke {invocation} {value}; 0 {end} {invocation} nil");
+            let text = script(&events);
+            let finding = check_as(&text, Some(model), "").finding;
             assert_eq!(finding.validity, Unknown, "{model}: {text}");
             assert_eq!(finding.details["type"], "no_completed_operations");
         }
@@ -390,20 +348,18 @@ fn history_without_ok_is_unknown_for_every_model() {
 
 #[test]
 fn adds_without_reads_are_unknown() {
-    let added = ["0 invoke add 1", "0 ok add 1"];
-    let read_nil = ["1 invoke read nil", "1 ok read nil"];
+    let added = ["0 add 1 → 1"];
+    let read_nil = ["1 read nil → nil"];
     for lines in [added.to_vec(), [added, read_nil].concat()] {
         let result = check_text(&edn(&lines));
         assert_eq!(result.finding.validity, Unknown);
         assert_eq!(result.finding.details["type"], "no_reads");
     }
     let removed = edn(&[
-        "0 invoke add 5",
-        "0 ok add 5",
+        "0 add 5 → 5",
         "1 invoke remove 5",
         "1 info remove nil",
-        "2 invoke read nil",
-        "2 ok read [5]",
+        "2 read nil → [5]",
     ]);
     let report = check_text(&removed);
     assert_eq!(
@@ -414,10 +370,7 @@ fn adds_without_reads_are_unknown() {
 
 #[test]
 fn duplicate_element_in_a_read_is_invalid() {
-    let read = |seen: &str| {
-        let read = format!("2 ok read {seen}");
-        edn(&["0 invoke add 1", "0 ok add 1", "2 invoke read nil", &read])
-    };
+    let read = |seen: &str| edn(&["0 add 1 → 1", &format!("2 read nil → {seen}")]);
     assert_eq!(verdict(&read("(1)")), Valid);
     let result = check_text(&read("(1 1)"));
     assert_eq!(result.finding.validity, Invalid);
@@ -434,12 +387,9 @@ fn duplicate_element_in_a_read_is_invalid() {
 
 #[test]
 fn model_detection_errors_suggest_models() {
-    let misdetected = rejection(&edn(&["0 invoke get nil", "0 ok get 3"]));
+    let misdetected = rejection(&edn(&["0 get nil → 3"]));
     assert_eq!(invalid_line(&misdetected), 2);
-    let ambiguous = rejection(&edn(&[
-        "0 invoke txn [[:r 1 nil]]",
-        "0 ok txn [[:r 1 nil]]",
-    ]));
+    let ambiguous = rejection(&edn(&["0 txn [[:r 1 nil]] → [[:r 1 nil]]"]));
     assert!(matches!(
         ambiguous,
         CheckError::File(FileError::UnknownModel { .. })
@@ -450,12 +400,10 @@ fn model_detection_errors_suggest_models() {
 #[test]
 fn failed_write_that_was_read_is_reported() {
     let text = edn(&[
-        "0 invoke write 637",
-        "0 ok write 637",
+        "0 write 637 → 637",
         "1 invoke write 638",
         "1 fail write 638",
-        "2 invoke read nil",
-        "2 ok read 638",
+        "2 read nil → 638",
     ]);
     let result = check_text(&text);
     assert_eq!(result.finding.validity, Invalid);
@@ -497,7 +445,7 @@ fn by_client(first: usize) -> String {
 
 #[test]
 fn long_unsorted_file_is_sorted_or_rejected() {
-    let sorted = check_bytes(by_client(2_000).as_bytes(), None, "").unwrap();
+    let sorted = check_text(&by_client(2_000));
     assert_eq!(sorted.finding.validity, Valid, "{}", render(&sorted));
     let unnumbered = "{:process 1, :type :invoke, :f :read, :value nil}\n";
     let partly = check_bytes((by_client(0) + unnumbered).as_bytes(), None, "").unwrap();
@@ -510,12 +458,9 @@ fn long_unsorted_file_is_sorted_or_rejected() {
 #[test]
 fn missed_register_write_shows_no_invented_times() {
     let text = edn(&[
-        "0 invoke txn [[:w :x 1]]",
-        "0 ok txn [[:w :x 1]]",
-        "1 invoke txn [[:w :x 2]]",
-        "1 ok txn [[:w :x 2]]",
-        "2 invoke txn [[:r :x nil]]",
-        "2 ok txn [[:r :x 1]]",
+        "0 txn [[:w :x 1]] → [[:w :x 1]]",
+        "1 txn [[:w :x 2]] → [[:w :x 2]]",
+        "2 txn [[:r :x nil]] → [[:r :x 1]]",
     ]);
     let result = check_text(&text);
     assert_eq!(result.finding.validity, Invalid);

@@ -4,18 +4,18 @@
 //! fuzz`.
 
 use std::collections::BTreeMap;
-use std::io::{BufReader, Cursor, Write};
+use std::io::{BufReader, Cursor};
 use std::sync::OnceLock;
 
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use ordeal_checker::budget::Budget;
-use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName, check_file};
+use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName};
 use ordeal_checker::format::{EdnLines, EventReader, Format, events};
 use ordeal_checker::history::Event;
 use proptest::prelude::*;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::{Value, json};
+
+use crate::history_file::{check_with, gzip, utf16};
 
 const SAMPLES: [&str; 4] = [
     "{\"index\":0,\"process\":1,\"type\":\"invoke\",\"f\":\"write\",\"key\":1,\
@@ -42,24 +42,6 @@ fn sample_variants() -> Vec<Vec<u8>> {
     let gzip = SAMPLES.map(|text| gzip(text.as_bytes()));
     let frames = SAMPLES.map(|text| compress_to_vec(text.as_bytes(), CompressionLevel::Fastest));
     [plain, wide, gzip, frames].concat()
-}
-
-fn utf16(text: &str, is_big_endian: bool) -> Vec<u8> {
-    let units = text.encode_utf16();
-    let bytes = units.flat_map(|unit| {
-        if is_big_endian {
-            unit.to_be_bytes()
-        } else {
-            unit.to_le_bytes()
-        }
-    });
-    bytes.collect()
-}
-
-fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
-    gzip.write_all(bytes).unwrap();
-    gzip.finish().unwrap()
 }
 
 /// Returns the events before the first error in a file of any format and encoding.
@@ -302,13 +284,7 @@ proptest! {
         level in prop::option::weighted(0.2, prop::sample::select(Level::ALL)),
         initial in prop::option::weighted(0.2, value()),
     ) {
-        let mut file = {
-            let bytes = edited(file.get(real_files()).clone(), &edits);
-            let mut file = tempfile::NamedTempFile::new().unwrap();
-            file.write_all(&bytes).unwrap();
-            file
-        };
-        file.flush().unwrap();
+        let bytes = edited(file.get(real_files()).clone(), &edits);
         let mut options = CheckOptions::default();
         options.model = model.map(|(_, model)| model);
         options.level = level.map(|(_, level)| level);
@@ -316,7 +292,7 @@ proptest! {
             value.to_string().parse().unwrap()
         });
         options.budget = Budget::states(10_000);
-        if let Err(error) = check_file(file.path(), &options) {
+        if let Err(error) = check_with(&bytes, &options) {
             prop_assert!(!error.to_string().is_empty());
         }
     }

@@ -4,7 +4,7 @@ use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::Validity::{self, Invalid, Unknown, Valid};
 use serde_json::{Value, json};
 
-use crate::history_file::{check_bytes, check_text, edn, render, script};
+use crate::history_file::{check_as, check_bytes, check_text, edn, render, script};
 
 /// A history, its expected result, and fields that its finding must have, by JSON pointer.
 type Case<'a> = (&'a str, Validity, Value);
@@ -46,19 +46,19 @@ fn size(operations: u64, keys: u64) -> Value {
 
 #[test]
 fn versioned_register_is_detected() {
-    let written = "0 invoke write [nil 3]; 0 ok write [1 3]; ";
+    let written = "0 write [nil 3] → [1 3]; ";
     let read = |seen: &str| format!("{written}1 invoke read [nil nil]; 1 ok read {seen}");
     for (seen, validity) in [("[1 3]", Valid), ("[2 3]", Invalid), ("[0 nil]", Invalid)] {
         let cases = [(&*read(seen), validity, Value::Null)];
         assert_cases(ModelName::VersionedRegister, true, &cases);
     }
-    let keyed = "0 invoke write [7 [nil 3]]; 0 ok write [7 [1 3]]; 0 invoke cas [7 [nil [3 4]]]; \
-                 0 ok cas [7 [2 [3 4]]]; 1 invoke read [7 nil]; 1 ok read [7 [2 4]]";
+    let keyed = "0 write [7 [nil 3]] → [7 [1 3]]; 0 cas [7 [nil [3 4]]] → [7 [2 [3 4]]]; \
+                 1 read [7 nil] → [7 [2 4]]";
     let cases = [
         (keyed, Valid, size(3, 1)),
         (
-            "0 invoke write [7 [nil 3]]; 0 ok write [7 [1 3]]; 0 invoke read [8 nil]; \
-          0 ok read [8 [0 nil]]; 1 invoke read [7 nil]; 1 ok read [7 [2 3]]",
+            "0 write [7 [nil 3]] → [7 [1 3]]; 0 read [8 nil] → [8 [0 nil]]; \
+             1 read [7 nil] → [7 [2 3]]",
             Invalid,
             json!({"/anomalies/0/key": "7"}),
         ),
@@ -68,8 +68,8 @@ fn versioned_register_is_detected() {
 
 #[test]
 fn reentrant_lock_counts_acquisitions() {
-    let twice = "0 invoke acquire nil; 0 ok acquire nil; 0 invoke acquire nil; 0 ok acquire nil; \
-                 0 invoke release nil; 0 ok release nil; 1 invoke acquire nil; ";
+    let twice = "0 acquire nil → nil; 0 acquire nil → nil; 0 release nil → nil; \
+                 1 invoke acquire nil; ";
     let taken = format!("{twice}1 ok acquire nil");
     let free = format!("{twice}0 invoke release nil; 0 ok release nil; 1 ok acquire nil");
     let cases = [
@@ -87,35 +87,33 @@ fn reentrant_lock_counts_acquisitions() {
 fn bank_is_detected() {
     let cases = [
         (
-            "0 invoke read nil; 0 ok read {1 10, 2 0}; 0 invoke transfer {:from 1}; \
-             0 info transfer nil; 1 invoke read nil; 1 ok read {1 4, 2 6}",
+            "0 read nil → {1 10, 2 0}; 0 invoke transfer {:from 1}; 0 info transfer nil; \
+             1 read nil → {1 4, 2 6}",
             Valid,
             json!({"/details/reads": 2, "/details/total": 10}),
         ),
         (
-            "0 invoke transfer {:from 1}; 0 ok transfer nil; 1 invoke read nil; \
-             1 ok read {1 10, 2 0}; 1 invoke read nil; 1 ok read {1 4, 2 0}",
+            "0 transfer {:from 1} → nil; 1 read nil → {1 10, 2 0}; 1 read nil → {1 4, 2 0}",
             Invalid,
             anomaly(&json!({"type": "wrong_total", "total": 4, "expected": 10})),
         ),
         (
-            "0 invoke transfer {:from 1}; 0 fail transfer nil; 1 invoke read nil; \
-             1 ok read {1 -1, 2 6}",
+            "0 invoke transfer {:from 1}; 0 fail transfer nil; 1 read nil → {1 -1, 2 6}",
             Invalid,
             anomaly(&json!({"type": "negative_balance", "balance": -1})),
         ),
     ];
     assert_cases(ModelName::Bank, true, &cases);
     // Reads of maps are enough to detect a bank. A register would not explain them either.
-    let reads = "0 invoke read nil; 0 ok read {1 10, 2 0}; 1 invoke read nil; 1 ok read {1 4, 2 0}";
+    let reads = "0 read nil → {1 10, 2 0}; 1 read nil → {1 4, 2 0}";
     let result = check_text(&script(reads));
     assert_eq!(
         (result.model, result.finding.validity),
         (ModelName::Bank, Invalid)
     );
     assert_eq!(result.notes, []);
-    let text = edn(&["0 invoke read nil", "0 ok read {1 4}"]);
-    let total = |initial| check_bytes(text.as_bytes(), Some(ModelName::Bank), initial).unwrap();
+    let text = edn(&["0 read nil → {1 4}"]);
+    let total = |initial| check_as(&text, Some(ModelName::Bank), initial);
     assert_eq!(total("{1 3, 2 1}").finding.validity, Valid);
     assert_eq!(total("5").finding.validity, Invalid);
 }
@@ -124,14 +122,12 @@ fn bank_is_detected() {
 fn fenced_lock_is_detected_from_fence_maps() {
     let cases = [
         (
-            "0 invoke acquire nil; 0 ok acquire {:fence 5}; 0 invoke release nil; \
-             0 ok release nil; 1 invoke acquire nil; 1 ok acquire {:fence 6}",
+            "0 acquire nil → {:fence 5}; 0 release nil → nil; 1 acquire nil → {:fence 6}",
             Valid,
             size(3, 1),
         ),
         (
-            "0 invoke acquire nil; 0 ok acquire {:fence 5}; 0 invoke release nil; \
-             0 ok release nil; 1 invoke acquire nil; 1 ok acquire {:fence 4}",
+            "0 acquire nil → {:fence 5}; 0 release nil → nil; 1 acquire nil → {:fence 4}",
             Invalid,
             Value::Null,
         ),
@@ -141,9 +137,9 @@ fn fenced_lock_is_detected_from_fence_maps() {
 
 #[test]
 fn long_fork_finds_forks_and_future_reads() {
-    let writes = "0 invoke txn [[:w 1 1]]; 0 ok txn [[:w 1 1]]; 1 invoke txn [[:w 2 1]]; \
-                  1 ok txn [[:w 2 1]]; 2 invoke txn [[:r 1 nil] [:r 2 nil]]; \
-                  2 ok txn [[:r 1 1] [:r 2 nil]]; 3 invoke txn [[:r 1 nil] [:r 2 nil]]; ";
+    let writes = "0 txn [[:w 1 1]] → [[:w 1 1]]; 1 txn [[:w 2 1]] → [[:w 2 1]]; \
+                  2 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 1] [:r 2 nil]]; \
+                  3 invoke txn [[:r 1 nil] [:r 2 nil]]; ";
     let with = |end: &str| format!("{writes}{end}");
     let cases = [
         (
@@ -157,8 +153,8 @@ fn long_fork_finds_forks_and_future_reads() {
             anomaly(&json!({"type": "long_fork"})),
         ),
         (
-            "2 invoke txn [[:r 1 nil] [:r 2 nil]]; 2 ok txn [[:r 1 1] [:r 2 nil]]; \
-             0 invoke txn [[:w 1 1]]; 0 ok txn [[:w 1 1]]",
+            "2 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 1] [:r 2 nil]]; \
+             0 txn [[:w 1 1]] → [[:w 1 1]]",
             Invalid,
             anomaly(&json!({"type": "future_read", "process": 2, "value": 1})),
         ),
@@ -168,40 +164,38 @@ fn long_fork_finds_forks_and_future_reads() {
 
 #[test]
 fn total_queue_is_detected_from_a_drain() {
-    let put = "0 invoke enqueue 1; 0 ok enqueue 1; 0 invoke enqueue \"b\"; 0 ok enqueue \"b\"; ";
+    let put = "0 enqueue 1 → 1; 0 enqueue \"b\" → \"b\"; ";
     let with = |end: &str| format!("{put}{end}");
     let cases = [
         (
-            &*with("1 invoke dequeue nil; 1 ok dequeue \"b\"; 1 invoke drain nil; 1 ok drain [1]"),
+            &*with("1 dequeue nil → \"b\"; 1 drain nil → [1]"),
             Valid,
             json!({"/details/acknowledged": 2}),
         ),
         (
-            &*with("1 invoke drain nil; 1 ok drain [1]"),
+            &*with("1 drain nil → [1]"),
             Invalid,
             anomaly(&json!({"type": "lost_element", "element": "b"})),
         ),
         (
-            &*with("2 invoke dequeue nil; 2 info dequeue nil; 1 invoke drain nil; 1 ok drain [1]"),
+            &*with("2 invoke dequeue nil; 2 info dequeue nil; 1 drain nil → [1]"),
             Unknown,
             json!({"/details/possibly_dequeued": 1}),
         ),
         (
-            &*with("1 invoke drain nil; 1 ok drain [1 \"b\" 7]"),
+            &*with("1 drain nil → [1 \"b\" 7]"),
             Invalid,
             anomaly(&json!({"element": 7, "cause": "never_attempted"})),
         ),
         (
-            &*with(
-                "0 invoke enqueue 3; 1 invoke drain nil; 1 ok drain [1 \"b\" 3]; 0 fail enqueue 3",
-            ),
+            &*with("0 invoke enqueue 3; 1 drain nil → [1 \"b\" 3]; 0 fail enqueue 3"),
             Invalid,
             anomaly(&json!({"element": 3, "cause": "all_attempts_failed"})),
         ),
     ];
     assert_cases(ModelName::TotalQueue, true, &cases);
     let left = [(
-        &*with("1 invoke dequeue nil; 1 ok dequeue 1"),
+        &*with("1 dequeue nil → 1"),
         Unknown,
         json!({"/details/undrained": 1}),
     )];
@@ -212,13 +206,12 @@ fn total_queue_is_detected_from_a_drain() {
 fn unique_ids_are_detected() {
     let cases = [
         (
-            "0 invoke generate nil; 0 ok generate \"a\"; 1 invoke generate nil; 1 ok generate 1",
+            "0 generate nil → \"a\"; 1 generate nil → 1",
             Valid,
             json!({"/details/distinct": 2}),
         ),
         (
-            "0 invoke generate nil; 0 ok generate \"a\"; 1 invoke generate nil; \
-             1 ok generate \"a\"",
+            "0 generate nil → \"a\"; 1 generate nil → \"a\"",
             Invalid,
             anomaly(&json!({"process": 1, "id": "a", "first_process": 0})),
         ),
@@ -230,42 +223,39 @@ fn unique_ids_are_detected() {
 fn values_can_be_any_json() {
     let cases = [
         (
-            "0 invoke write \"a b\"; 0 ok write \"a b\"; 0 invoke cas [\"a b\" {:n 1}]; \
-             0 ok cas [\"a b\" {:n 1}]; 1 invoke read nil; 1 ok read {:n 1}",
+            "0 write \"a b\" → \"a b\"; 0 cas [\"a b\" {:n 1}] → [\"a b\" {:n 1}]; \
+             1 read nil → {:n 1}",
             Valid,
             Value::Null,
         ),
         (
-            "0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read \"1\"",
+            "0 write 1 → 1; 1 read nil → \"1\"",
             Invalid,
             json!({"/anomalies/0/operations/0/result": "1"}),
         ),
         (
-            "0 invoke write 2.5; 0 ok write 2.5; 1 invoke read nil; 1 ok read nil",
+            "0 write 2.5 → 2.5; 1 read nil → nil",
             Invalid,
             anomaly(&json!({"state": "2.5"})),
         ),
     ];
     assert_cases(ModelName::Register, true, &cases);
     let set = [(
-        "0 invoke add :a; 0 ok add :a; 1 invoke read nil; 1 ok read [:a :b]",
+        "0 add :a → :a; 1 read nil → [:a :b]",
         Invalid,
         json!({"/anomalies/0/operations/0/result": ["a", "b"]}),
     )];
     assert_cases(ModelName::Set, true, &set);
     let lists = [(
-        "0 invoke txn [[:append x \"one\"]]; 0 ok txn [[:append x \"one\"]]; \
-         1 invoke txn [[:r x nil]]; 1 ok txn [[:r x []]]",
+        "0 txn [[:append x \"one\"]] → [[:append x \"one\"]]; 1 txn [[:r x nil]] → [[:r x []]]",
         Invalid,
         json!({"/anomalies/0/operations/1/argument": [["append", "x", "one"]]}),
     )];
     assert_cases(ModelName::ListAppend, true, &lists);
-    let text = edn(&["0 invoke read nil", "0 ok read \"on\""]);
-    let found = check_bytes(text.as_bytes(), None, "").unwrap().finding;
+    let text = edn(&["0 read nil → \"on\""]);
+    let found = check_text(&text).finding;
     assert_eq!(found.details["initial_hint"]["value"], "on");
-    let given = check_bytes(text.as_bytes(), None, "\"on\"")
-        .unwrap()
-        .finding;
+    let given = check_as(&text, None, "\"on\"").finding;
     assert_eq!(given.validity, Valid, "{}", given.details);
 }
 
@@ -284,31 +274,22 @@ fn values_can_be_lists_and_sets() {
         for (model, history) in [
             (
                 ModelName::Register,
-                "0 invoke write V; 0 ok write V; 1 invoke read nil; 1 ok read V; \
-                 1 invoke cas [V [0 V]]; 1 ok cas [V [0 V]]; 1 invoke read nil; 1 ok read [0 V]",
+                "0 write V → V; 1 read nil → V; 1 cas [V [0 V]] → [V [0 V]]; 1 read nil → [0 V]",
             ),
-            (
-                ModelName::Queue,
-                "0 invoke enqueue V; 0 ok enqueue V; 1 invoke dequeue nil; 1 ok dequeue V",
-            ),
-            (
-                ModelName::Stack,
-                "0 invoke push V; 0 ok push V; 1 invoke pop nil; 1 ok pop V",
-            ),
+            (ModelName::Queue, "0 enqueue V → V; 1 dequeue nil → V"),
+            (ModelName::Stack, "0 push V → V; 1 pop nil → V"),
             (
                 ModelName::Set,
-                "0 invoke add V; 0 ok add V; 0 invoke add 5; 0 ok add 5; 1 invoke read nil; \
-                 1 ok read [V 5]",
+                "0 add V → V; 0 add 5 → 5; 1 read nil → [V 5]",
             ),
             (
                 ModelName::RwRegister,
-                "0 invoke txn [[:w x V]]; 0 ok txn [[:w x V]]; 1 invoke txn [[:r x nil]]; \
-                 1 ok txn [[:r x V]]; 1 invoke txn [[:r x nil]]; 1 ok txn [[:r x V]]",
+                "0 txn [[:w x V]] → [[:w x V]]; 1 txn [[:r x nil]] → [[:r x V]]; \
+                 1 txn [[:r x nil]] → [[:r x V]]",
             ),
             (
                 ModelName::ListAppend,
-                "0 invoke txn [[:append x V]]; 0 ok txn [[:append x V]]; \
-                 1 invoke txn [[:r x nil]]; 1 ok txn [[:r x [V]]]",
+                "0 txn [[:append x V]] → [[:append x V]]; 1 txn [[:r x nil]] → [[:r x [V]]]",
             ),
         ] {
             let check = |history: &str| check_text(&script(history));
@@ -331,22 +312,19 @@ fn values_can_be_lists_and_sets() {
 /// `[7 3]` is a key and its value if the reads have keys, and a plain value if they do not.
 #[test]
 fn other_events_decide_whether_a_pair_has_a_key() {
-    let under_key = "0 invoke write [7 [1 2]]; 0 ok write [7 [1 2]]; 1 invoke read [8 nil]; \
-                     1 ok read [8 nil]; 1 invoke read [7 nil]; 1 ok read [7 [1 2]]";
-    let value = "0 invoke write [7 [1 2]]; 0 ok write [7 [1 2]]; 1 invoke read nil; \
-                 1 ok read [7 [1 2]]";
+    let under_key = "0 write [7 [1 2]] → [7 [1 2]]; 1 read [8 nil] → [8 nil]; \
+                     1 read [7 nil] → [7 [1 2]]";
+    let value = "0 write [7 [1 2]] → [7 [1 2]]; 1 read nil → [7 [1 2]]";
     let cases = [(under_key, Valid, size(3, 2)), (value, Valid, size(2, 1))];
     assert_cases(ModelName::Register, true, &cases);
     let elements = [(
-        "0 invoke add [1 2]; 0 ok add [1 2]; 0 invoke add [1 3]; 0 ok add [1 3]; \
-         1 invoke read nil; 1 ok read [[1 3] [1 2]]",
+        "0 add [1 2] → [1 2]; 0 add [1 3] → [1 3]; 1 read nil → [[1 3] [1 2]]",
         Valid,
         size(3, 1),
     )];
     assert_cases(ModelName::Set, true, &elements);
     let sets = [(
-        "0 invoke add [1 2]; 0 ok add [1 2]; 0 invoke add [2 3]; 0 ok add [2 3]; \
-         1 invoke read [1 nil]; 1 ok read [1 [2]]",
+        "0 add [1 2] → [1 2]; 0 add [2 3] → [2 3]; 1 read [1 nil] → [1 [2]]",
         Valid,
         size(3, 2),
     )];
@@ -385,8 +363,7 @@ fn key_field_and_key_in_value_can_be_mixed() {
     ] {
         let lines = events.iter().enumerate();
         let text: String = lines.map(|(number, rest)| event(number, rest)).collect();
-        let result =
-            check_bytes(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}"));
+        let result = check_text(&text);
         assert_eq!(result.finding.validity, Valid, "{text}{}", render(&result));
     }
 }
@@ -396,20 +373,18 @@ fn key_field_and_key_in_value_can_be_mixed() {
 fn register_read_can_be_a_singleton_list() {
     let cases = [
         (
-            "0 invoke txn [[:w x 5]]; 0 ok txn [[:w x 5]]; 1 invoke txn [[:r x nil]]; \
-             1 ok txn [[:r x [5]]]",
+            "0 txn [[:w x 5]] → [[:w x 5]]; 1 txn [[:r x nil]] → [[:r x [5]]]",
             Valid,
             Value::Null,
         ),
         (
-            "0 invoke txn [[:r x nil]]; 0 ok txn [[:r x []]]; 1 invoke txn [[:r x nil]]; \
-             1 ok txn [[:r x nil]]; 0 invoke txn [[:w x 5]]; 0 ok txn [[:w x 5]]",
+            "0 txn [[:r x nil]] → [[:r x []]]; 1 txn [[:r x nil]] → [[:r x nil]]; \
+             0 txn [[:w x 5]] → [[:w x 5]]",
             Valid,
             Value::Null,
         ),
         (
-            "0 invoke txn [[:w x 5]]; 0 ok txn [[:w x 5]]; 1 invoke txn [[:r x nil]]; \
-             1 ok txn [[:r x []]]",
+            "0 txn [[:w x 5]] → [[:w x 5]]; 1 txn [[:r x nil]] → [[:r x []]]",
             Invalid,
             Value::Null,
         ),
@@ -426,7 +401,7 @@ fn keyed(operations: &[(&str, &str, &str, &str)]) -> Validity {
         format!("{}\n{}\n", line("invoke", argument), line("ok", result))
     });
     let text: String = lines.collect();
-    let result = check_bytes(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}"));
+    let result = check_text(&text);
     result.finding.validity
 }
 
@@ -456,13 +431,11 @@ fn ids_and_queues_are_checked_per_key() {
 #[test]
 fn error_of_an_indeterminate_dequeue_is_not_an_element() {
     let text = edn(&[
-        "0 invoke enqueue 1",
-        "0 ok enqueue 1",
+        "0 enqueue 1 → 1",
         "0 invoke dequeue nil",
         "0 info dequeue :timeout",
-        "1 invoke drain nil",
-        "1 ok drain []",
+        "1 drain nil → []",
     ]);
-    let result = check_bytes(text.as_bytes(), None, "").unwrap();
+    let result = check_text(&text);
     assert_ne!(result.finding.validity, Invalid, "{}", render(&result));
 }

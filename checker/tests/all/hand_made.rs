@@ -7,8 +7,8 @@ use ordeal_checker::transaction;
 use serde_json::json;
 
 use crate::history_file::{
-    check_at, check_bytes, check_text, edn, error_message, invalid_line, malformed, messages,
-    rejection, render,
+    assert_validity, check_as, check_at, check_bytes, check_text, edn, error_message, invalid_line,
+    malformed, messages, rejection, render, script,
 };
 
 #[test]
@@ -73,24 +73,22 @@ fn similar_syntax_is_not_detected_as_edn() {
 fn violation_of_a_detected_model_suggests_the_alternative() {
     for (events, other) in [
         (
-            "1 invoke acquire nil; 1 ok acquire nil; 1 invoke acquire nil; 1 ok acquire nil",
+            "1 acquire nil → nil; 1 acquire nil → nil",
             ModelName::ReentrantLock,
         ),
         (
-            "1 invoke enqueue 1; 1 ok enqueue 1; 1 invoke enqueue 2; 1 ok enqueue 2; \
-             1 invoke dequeue nil; 1 ok dequeue 2; 1 invoke dequeue nil; 1 ok dequeue 1",
+            "1 enqueue 1 → 1; 1 enqueue 2 → 2; 1 dequeue nil → 2; 1 dequeue nil → 1",
             ModelName::TotalQueue,
         ),
     ] {
-        let events: Vec<&str> = events.split("; ").collect();
-        let text = edn(&events);
-        let guessed = check_bytes(text.as_bytes(), None, "").unwrap();
+        let text = script(events);
+        let guessed = check_text(&text);
         assert_eq!(guessed.finding.validity, Validity::Invalid);
         assert!(matches!(
             guessed.notes[..],
             [Note::AmbiguousModel { alternative, .. }] if alternative == other
         ));
-        let requested = check_bytes(text.as_bytes(), Some(other), "").unwrap();
+        let requested = check_as(&text, Some(other), "");
         assert_ne!(requested.finding.validity, Validity::Invalid);
         let explicit = check_bytes(text.as_bytes(), Some(guessed.model), "").unwrap();
         assert_eq!(explicit.notes, []);
@@ -122,12 +120,7 @@ fn nil_result_means_empty_except_for_sets() {
         let [put, done] = ["invoke", "ok"].map(|kind| format!("0 {kind} {put} {value}"));
         let first = edn(&[&requested, &seen, &put, &done]);
         let last = edn(&[&put, &done, &requested, &seen]);
-        let check = |text: &str| {
-            check_bytes(text.as_bytes(), Some(model), "")
-                .unwrap()
-                .finding
-                .validity
-        };
+        let check = |text: &str| check_as(text, Some(model), "").finding.validity;
         // The queue is not drained after the enqueue. An empty set is written explicitly, so nil is
         // a read without a result.
         let before = if [ModelName::TotalQueue, ModelName::Set].contains(&model) {
@@ -154,18 +147,9 @@ fn missing_account_has_a_zero_balance() {
         ("{}", Some(("total", json!(0)))),
         ("{0 100, 3 nil}", Some(("type", json!("nil_balance")))),
     ] {
-        let read = format!("1 ok read {seen}");
-        let events = [
-            "0 invoke transfer {:from 0, :to 3, :amount 5}",
-            "0 ok transfer nil",
-        ];
-        let reads = [
-            "1 invoke read nil",
-            "1 ok read {0 100}",
-            "1 invoke read nil",
-            &read,
-        ];
-        let finding = check_text(&edn(&[&events[..], &reads].concat())).finding;
+        let transfer = "0 transfer {:from 0, :to 3, :amount 5} → nil";
+        let read = format!("1 read nil → {seen}");
+        let finding = check_text(&edn(&[transfer, "1 read nil → {0 100}", &read])).finding;
         if let Some((field, value)) = violation {
             assert_eq!(finding.validity, Validity::Invalid, "{seen}");
             assert_eq!(finding.anomalies[0].details[field], value, "{seen}");
@@ -178,7 +162,7 @@ fn missing_account_has_a_zero_balance() {
 
 #[test]
 fn set_with_only_nil_reads_is_unknown() {
-    let finding = check_text(&edn(&["0 invoke read-set nil", "0 ok read-set nil"])).finding;
+    let finding = check_text(&edn(&["0 read-set nil → nil"])).finding;
     assert_eq!(finding.validity, Validity::Unknown);
     assert_eq!(finding.details["type"], "only_nil_reads");
 }
@@ -191,30 +175,20 @@ fn write_only_transaction_can_complete_with_nil() {
         (ModelName::Registers, ":w", "1"),
         (ModelName::LongFork, ":w", "1"),
     ] {
-        let write = format!("0 invoke txn [[{step} 5 1]]");
+        let write = format!("0 txn [[{step} 5 1]] → nil");
         for (seen, validity) in [(read, Validity::Valid), ("nil", Validity::Invalid)] {
-            let completion = format!("1 ok txn [[:r 5 {seen}] [:r 6 nil]]");
-            let events = [
-                write.as_str(),
-                "0 ok txn nil",
-                "1 invoke txn [[:r 5 nil] [:r 6 nil]]",
-                &completion,
-            ];
-            let result = check_bytes(edn(&events).as_bytes(), Some(model), "").unwrap();
+            let read = format!("1 txn [[:r 5 nil] [:r 6 nil]] → [[:r 5 {seen}] [:r 6 nil]]");
+            let events = [write.as_str(), &read];
+            let result = check_as(&edn(&events), Some(model), "");
             // A single read cannot show a fork.
             let validity = match model {
                 ModelName::LongFork => Validity::Unknown,
                 _ => validity,
             };
-            assert_eq!(
-                result.finding.validity,
-                validity,
-                "{model}: {}",
-                render(&result)
-            );
+            assert_validity(&result, validity, model);
         }
     }
-    let events = ["0 invoke txn [[:r 5 nil]]", "0 ok txn nil"];
+    let events = ["0 txn [[:r 5 nil]] → nil"];
     let error = check_bytes(edn(&events).as_bytes(), Some(ModelName::RwRegister), "").unwrap_err();
     assert_eq!(invalid_line(&error), 2);
 }
@@ -222,14 +196,12 @@ fn write_only_transaction_can_complete_with_nil() {
 #[test]
 fn failed_cas_that_explains_a_read_is_reported() {
     let events = [
-        "0 invoke write 1",
-        "0 ok write 1",
+        "0 write 1 → 1",
         "0 invoke cas [1 2]",
         "0 fail cas [1 2]",
         "0 invoke cas [5 6]",
         "0 fail cas [5 6]",
-        "0 invoke read nil",
-        "0 ok read 2",
+        "0 read nil → 2",
     ];
     let finding = check_text(&edn(&events)).finding;
     let failed = finding.anomalies[0].details["failed"].as_array().unwrap();
@@ -241,14 +213,7 @@ fn failed_cas_that_explains_a_read_is_reported() {
 
 #[test]
 fn explanation_mentions_ignored_operations() {
-    let events = [
-        "0 invoke add 1",
-        "0 ok add 1",
-        "0 invoke add 2",
-        "0 ok add 2",
-        "0 invoke read nil",
-        "0 ok read #{1}",
-    ];
+    let events = ["0 add 1 → 1", "0 add 2 → 2", "0 read nil → #{1}"];
     let result = check_text(&edn(&events));
     assert_eq!(result.finding.anomalies[0].details["ignored"], 1);
     insta::assert_snapshot!(render(&result));
@@ -261,8 +226,7 @@ fn violation_names_the_requested_level() {
         "1 invoke txn [[:r :x nil] [:append :x 2]]",
         "0 ok txn [[:r :x nil] [:append :x 1]]",
         "1 ok txn [[:r :x nil] [:append :x 2]]",
-        "0 invoke txn [[:r :x nil]]",
-        "0 ok txn [[:r :x [1 2]]]",
+        "0 txn [[:r :x nil]] → [[:r :x [1 2]]]",
     ];
     let level = Level::Isolation(transaction::Level::RepeatableRead);
     insta::assert_snapshot!(messages(&check_at(edn(&events).as_bytes(), None, level)));
@@ -288,16 +252,10 @@ fn console_log_and_edn_give_the_same_result() {
         ),
     ] {
         let events: Vec<&str> = events.split("; ").collect();
-        let line = |event: &&str| {
-            let fields: Vec<&str> = event.splitn(4, ' ').collect();
-            format!(
-                "{}\t:{}\t:{}\t{}\n",
-                fields[0], fields[1], fields[2], fields[3]
-            )
-        };
+        let line = |event: &&str| event.replacen(' ', "\t:", 2).replacen(' ', "\t", 1) + "\n";
         let text: String = events.iter().map(line).collect();
         for text in [text, edn(&events)] {
-            let result = check_bytes(text.as_bytes(), None, "").unwrap();
+            let result = check_text(&text);
             assert_eq!(result.finding.validity, validity, "{text}");
         }
     }
@@ -306,17 +264,13 @@ fn console_log_and_edn_give_the_same_result() {
 #[test]
 fn balances_can_be_a_list() {
     for (second, validity) in [("[5 15]", Validity::Valid), ("[5 10]", Validity::Invalid)] {
-        let second = format!("0 ok read {second}");
         let events = [
-            "0 invoke read nil",
-            "0 ok read [10 10]",
-            "1 invoke transfer {:from 0, :to 1, :amount 5}",
-            "1 ok transfer {:from 0, :to 1, :amount 5}",
-            "0 invoke read nil",
-            &second,
+            "0 read nil → [10 10]",
+            "1 transfer {:from 0, :to 1, :amount 5} → {:from 0, :to 1, :amount 5}",
+            &format!("0 read nil → {second}"),
         ];
         for initial in ["", "20", "[10 10]"] {
-            let result = check_bytes(edn(&events).as_bytes(), None, initial).unwrap();
+            let result = check_as(&edn(&events), None, initial);
             assert_eq!(result.finding.validity, validity, "{}", render(&result));
         }
     }
@@ -326,23 +280,18 @@ fn balances_can_be_a_list() {
 /// report that others were ignored.
 #[test]
 fn partial_state_comes_with_the_ignored_count() {
-    let write = |value: u32| format!("write {value}");
-    let writes = [write(1), write(2), write(3)];
-    let adds = ["add 1", "add 5", "add -1"].map(str::to_owned);
-    let appends = ["put \"a\"", "append \"b\"", "append \"c\""].map(str::to_owned);
+    let writes = ["write 1", "write 2", "write 3"];
+    let adds = ["add 1", "add 5", "add -1"];
+    let appends = ["put \"a\"", "append \"b\"", "append \"c\""];
     for (changes, read, expected) in [
         (writes, "read 1", json!([1, "2", 2])),
         (adds, "read 6", json!([2, "-1", 4])),
         (appends, "get \"ab\"", json!([1, "\"bc\"", 4])),
     ] {
-        let mut events: Vec<String> = Vec::new();
-        for change in &changes {
-            events.extend(["invoke", "ok"].map(|kind| format!("0 {kind} {change}")));
-        }
+        let change = |change| script(&format!("0 invoke {change}; 0 ok {change}"));
         let f = read.split(' ').next().unwrap();
-        events.extend([format!("1 invoke {f} nil"), format!("1 ok {read}")]);
-        let events: Vec<&str> = events.iter().map(String::as_str).collect();
-        let result = check_bytes(edn(&events).as_bytes(), None, "").unwrap();
+        let read = script(&format!("1 invoke {f} nil; 1 ok {read}"));
+        let result = check_text(&(changes.map(change).concat() + &read));
         let details = &result.finding.anomalies[0].details;
         let actual = json!([
             details["ignored"],

@@ -1,11 +1,15 @@
 //! Test support: writes histories to temporary files and checks them.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::io::Write as _;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
 
 use ordeal_checker::check::{
     CheckError, CheckOptions, FileError, FileResult, Level, ModelName, check_file,
 };
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::MalformedHistory;
 
 /// Checks a file with the contents `bytes`.
@@ -38,7 +42,21 @@ pub(crate) fn check_at(bytes: &[u8], model: Option<ModelName>, level: Level) -> 
 
 /// Checks a well-formed file with the default options.
 pub(crate) fn check_text(text: &str) -> FileResult {
-    check_bytes(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
+    check_as(text, None, "")
+}
+
+/// Checks a well-formed file against `model`, or against the detected one. An empty `initial` means
+/// no initial value.
+pub(crate) fn check_as(text: &str, model: Option<ModelName>, initial: &str) -> FileResult {
+    let result = check_bytes(text.as_bytes(), model, initial);
+    result.unwrap_or_else(|error| panic!("{model:?} {initial}: {error}\n{text}"))
+}
+
+/// Asserts the validity of `result`. A failure shows `context` and the whole result.
+#[track_caller]
+pub(crate) fn assert_validity(result: &FileResult, expected: Validity, context: impl Display) {
+    let actual = result.finding.validity;
+    assert_eq!(actual, expected, "{context}\n{}", render(result));
 }
 
 /// Returns the error for a file that must be rejected.
@@ -98,15 +116,33 @@ pub(crate) fn render(result: &FileResult) -> String {
 }
 
 /// Converts events of the form `process type f value` to EDN, one map per line. The value may be
-/// followed by more keys.
+/// followed by more keys. `process f argument → result` stands for an invocation and its `ok`.
 pub(crate) fn edn(events: &[&str]) -> String {
-    let line = |event: &&str| {
+    let lines = |event: &&str| {
+        if let Some((request, result)) = event.split_once(" → ") {
+            let (process, request) = request.split_once(' ').unwrap();
+            let (f, _) = request.split_once(' ').unwrap();
+            let invocation = format!("{process} invoke {request}");
+            return edn(&[&invocation, &format!("{process} ok {f} {result}")]);
+        }
         let mut fields = event.splitn(4, ' ');
         let mut field = || fields.next().unwrap();
         let (process, kind, f, rest) = (field(), field(), field(), field());
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {rest}}}\n")
     };
-    events.iter().map(line).collect()
+    events.iter().map(lines).collect()
+}
+
+/// Encodes `text` as UTF-16, without a byte order mark.
+pub(crate) fn utf16(text: &str, is_big_endian: bool) -> Vec<u8> {
+    let bytes = [u16::to_le_bytes, u16::to_be_bytes][usize::from(is_big_endian)];
+    text.encode_utf16().flat_map(bytes).collect()
+}
+
+pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+    packed.write_all(bytes).unwrap();
+    packed.finish().unwrap()
 }
 
 /// Converts events that are separated by semicolons to EDN, as [`edn`] does.

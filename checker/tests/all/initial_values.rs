@@ -7,64 +7,52 @@ use ordeal_checker::finding::Validity::{Invalid, Unknown, Valid};
 use ordeal_checker::transaction;
 use serde_json::{Value, json};
 
-use crate::history_file::{check_bytes, check_with, edn};
+use crate::history_file::{check_as, check_bytes, check_text, check_with, edn, script};
 
 /// A model, an initial value, and a history that is valid only with that value.
 const CASES: [(ModelName, &str, &str); 10] = [
     (
         ModelName::Register,
         "0",
-        "0 invoke read nil; 0 ok read 0; 0 invoke cas [0 3]; 0 ok cas [0 3]; \
-         1 invoke read nil; 1 ok read 3",
+        "0 read nil → 0; 0 cas [0 3] → [0 3]; 1 read nil → 3",
     ),
     (
         ModelName::Kv,
         "abc",
-        "0 invoke append \"d\"; 0 ok append \"d\"; 0 invoke get nil; 0 ok get \"abcd\"",
+        "0 append \"d\" → \"d\"; 0 get nil → \"abcd\"",
     ),
-    (
-        ModelName::Set,
-        "[7 8]",
-        "0 invoke add 1; 0 ok add 1; 1 invoke read nil; 1 ok read [1 7 8]",
-    ),
+    (ModelName::Set, "[7 8]", "0 add 1 → 1; 1 read nil → [1 7 8]"),
     (
         ModelName::Queue,
         "[7 8]",
-        "0 invoke enqueue 1; 0 ok enqueue 1; 0 invoke dequeue nil; 0 ok dequeue 7; \
-         0 invoke dequeue nil; 0 ok dequeue 8; 0 invoke dequeue nil; 0 ok dequeue 1",
+        "0 enqueue 1 → 1; 0 dequeue nil → 7; 0 dequeue nil → 8; 0 dequeue nil → 1",
     ),
     (
         ModelName::Stack,
         "[8 7]",
-        "0 invoke pop nil; 0 ok pop 7; 0 invoke push 1; 0 ok push 1; 0 invoke pop nil; \
-         0 ok pop 1; 0 invoke pop nil; 0 ok pop 8",
+        "0 pop nil → 7; 0 push 1 → 1; 0 pop nil → 1; 0 pop nil → 8",
     ),
-    (
-        ModelName::Counter,
-        "-5",
-        "0 invoke add 1; 0 ok add 1; 1 invoke read nil; 1 ok read -4",
-    ),
+    (ModelName::Counter, "-5", "0 add 1 → 1; 1 read nil → -4"),
     (
         ModelName::Mutex,
         "true",
-        "4 invoke release nil; 4 ok release nil; 1 invoke acquire nil; 1 ok acquire nil",
+        "4 release nil → nil; 1 acquire nil → nil",
     ),
     (
         ModelName::OwnerAwareMutex,
         "4",
-        "4 invoke release nil; 4 ok release nil; 1 invoke acquire nil; 1 ok acquire nil",
+        "4 release nil → nil; 1 acquire nil → nil",
     ),
     (
         ModelName::FencedLock,
         "[4 32]",
-        "4 invoke release nil; 4 ok release nil; 1 invoke acquire nil; 1 ok acquire 33",
+        "4 release nil → nil; 1 acquire nil → 33",
     ),
     (
         ModelName::Registers,
         "{1 0, 2 9}",
-        "0 invoke txn [[:r 1 nil] [:r 2 nil]]; 0 ok txn [[:r 1 0] [:r 2 9]]; \
-         0 invoke txn [[:w 1 5]]; 0 ok txn [[:w 1 5]]; 0 invoke txn [[:r 1 nil]]; \
-         0 ok txn [[:r 1 5]]",
+        "0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 9]]; 0 txn [[:w 1 5]] → [[:w 1 5]]; \
+         0 txn [[:r 1 nil]] → [[:r 1 5]]",
     ),
 ];
 
@@ -95,20 +83,16 @@ fn initial_error(error: CheckError) -> String {
 #[test]
 fn every_model_accepts_and_suggests_initial_values() {
     for (model, initial, history) in CASES {
-        let events: Vec<&str> = history.split("; ").map(str::trim).collect();
-        let text = edn(&events);
-        let check = |initial| check_bytes(text.as_bytes(), Some(model), initial).unwrap();
+        let text = script(history);
+        let check = |initial| check_as(&text, Some(model), initial);
         let without = check("");
         assert_eq!(without.finding.validity, Invalid, "{model}");
         let suggested = hint(&without).to_string().parse::<Initial>();
         assert_eq!(suggested, initial.parse(), "{model}");
         let given = check(initial).finding;
         assert_eq!(given.validity, Valid, "{model}: {given:?}");
-        assert_eq!(
-            given.counts.operations,
-            Some(events.len() as u64 / 2),
-            "{model}"
-        );
+        let operations = text.lines().count() as u64 / 2;
+        assert_eq!(given.counts.operations, Some(operations), "{model}");
         // Any value is a valid initial value for a register.
         if model != ModelName::Register {
             let wrong = if model == ModelName::Mutex {
@@ -124,14 +108,11 @@ fn every_model_accepts_and_suggests_initial_values() {
 #[test]
 fn initial_values_can_be_declared_by_key() {
     let text = edn(&[
-        "0 invoke read [:x nil]",
-        "0 ok read [:x 0]",
-        "0 invoke read [12 nil]",
-        "0 ok read [12 1]",
-        "0 invoke read [:y nil]",
-        "0 ok read [:y nil]",
+        "0 read [:x nil] → [:x 0]",
+        "0 read [12 nil] → [12 1]",
+        "0 read [:y nil] → [:y nil]",
     ]);
-    let check = |initial| check_bytes(text.as_bytes(), None, initial).unwrap();
+    let check = |initial| check_as(&text, None, initial);
     assert_eq!(hint(&check("")), &json!({"12": 1, "x": 0}));
     assert_eq!(check("{12 1, x 0}").finding.validity, Valid);
     assert_eq!(check("{\"12\": 1, \"x\": 0}").finding.validity, Valid);
@@ -144,7 +125,7 @@ fn initial_values_can_be_declared_by_key() {
 fn declared_initial_value_is_not_an_operation() {
     let check = |result: &str| {
         let text = edn(&["0 invoke read nil", &format!("0 ok read {result}")]);
-        check_bytes(text.as_bytes(), None, "0").unwrap()
+        check_as(&text, None, "0")
     };
     let unwritten = check("3");
     assert_eq!(unwritten.finding.validity, Invalid);
@@ -180,16 +161,12 @@ fn is_conditional(result: &FileResult) -> bool {
 #[test]
 fn transactions_use_declared_or_inferred_initial_values() {
     let register = [
-        "0 invoke txn [[:r x nil]]",
-        "0 ok txn [[:r x 7]]",
-        "0 invoke txn [[:w x 8]]",
-        "0 ok txn [[:w x 8]]",
+        "0 txn [[:r x nil]] → [[:r x 7]]",
+        "0 txn [[:w x 8]] → [[:w x 8]]",
     ];
     let list = [
-        "0 invoke txn [[:r x nil]]",
-        "0 ok txn [[:r x [7]]]",
-        "0 invoke txn [[:append x 8]]",
-        "0 ok txn [[:append x 8]]",
+        "0 txn [[:r x nil]] → [[:r x [7]]]",
+        "0 txn [[:append x 8]] → [[:append x 8]]",
     ];
     let isolation = Level::ALL.iter().map(|(_, level)| *level);
     let isolation = isolation.filter(|level| matches!(level, Level::Isolation(_)));
@@ -213,27 +190,22 @@ fn transactions_use_declared_or_inferred_initial_values() {
             }
         }
     }
-    let [given, with_unused_key] = ["8", "{x 7, y 1}"]
-        .map(|initial| check_bytes(edn(&register).as_bytes(), None, initial).unwrap());
+    let [given, with_unused_key] =
+        ["8", "{x 7, y 1}"].map(|initial| check_as(&edn(&register), None, initial));
     // A later write of 8 does not explain the read of 7, but it does not invalidate a read of the
     // initial 8.
     assert_eq!(given.finding.validity, Invalid);
     assert_eq!(given.finding.anomalies[0].kind, "garbage-read");
     let read_again = register.map(|line| line.replace("r x 7", "r x 8"));
     let read_again = read_again.each_ref().map(String::as_str);
-    let given = check_bytes(edn(&read_again).as_bytes(), None, "8").unwrap();
+    let given = check_as(&edn(&read_again), None, "8");
     assert_eq!(given.finding.validity, Valid, "{:?}", given.finding);
     assert_eq!(unused_keys(&with_unused_key), ["y"]);
 }
 
 #[test]
 fn excerpt_infers_contents_of_read_only_list() {
-    let complete = |steps: &str| {
-        edn(&[
-            &format!("0 invoke txn {steps}"),
-            &format!("0 ok txn {steps}"),
-        ])
-    };
+    let complete = |steps: &str| script(&format!("0 txn {steps} → {steps}"));
     let excerpt = |steps: &str| complete(steps).replace(":process 0, ", "");
     let steps = "[[:append x 8] [:r y [2 5]]]";
     for (_, level) in transaction::Level::ALL {
@@ -258,10 +230,8 @@ fn excerpt_infers_contents_of_read_only_list() {
 #[test]
 fn second_read_can_imply_an_initial_value() {
     let text = edn(&[
-        "0 invoke txn [[:w x 1]]",
-        "0 ok txn [[:w x 1]]",
-        "1 invoke txn [[:r x nil] [:r x nil]]",
-        "1 ok txn [[:r x 1] [:r x 7]]",
+        "0 txn [[:w x 1]] → [[:w x 1]]",
+        "1 txn [[:r x nil] [:r x nil]] → [[:r x 1] [:r x 7]]",
     ]);
     let committed = Level::Isolation(transaction::Level::ReadCommitted);
     let result = check_at(committed, &text, "");
@@ -273,14 +243,11 @@ fn second_read_can_imply_an_initial_value() {
 #[test]
 fn overwritten_initial_value_must_not_reappear() {
     let text = edn(&[
-        "0 invoke txn [[:r 1 nil]]",
-        "0 ok txn [[:r 1 0]]",
-        "1 invoke txn [[:w 1 2]]",
-        "1 ok txn [[:w 1 2]]",
-        "1 invoke txn [[:r 1 nil]]",
-        "1 ok txn [[:r 1 0]]",
+        "0 txn [[:r 1 nil]] → [[:r 1 0]]",
+        "1 txn [[:w 1 2]] → [[:w 1 2]]",
+        "1 txn [[:r 1 nil]] → [[:r 1 0]]",
     ]);
-    let result = check_bytes(text.as_bytes(), None, "").unwrap();
+    let result = check_text(&text);
     assert_eq!(result.finding.validity, Invalid);
     let edge = &result.finding.anomalies[0].details["edges"][0];
     assert_eq!(
@@ -294,12 +261,7 @@ fn checks_without_search_handle_initial_values() {
     let check =
         |model, initial, events: &[&str]| check_bytes(edn(events).as_bytes(), Some(model), initial);
     let queue = |initial| {
-        let events = [
-            "0 invoke enqueue 1",
-            "0 ok enqueue 1",
-            "0 invoke drain nil",
-            "0 ok drain [1 7]",
-        ];
+        let events = ["0 enqueue 1 → 1", "0 drain nil → [1 7]"];
         check(ModelName::TotalQueue, initial, &events).unwrap()
     };
     assert_eq!(queue("").finding.validity, Invalid);
@@ -313,12 +275,9 @@ fn checks_without_search_handle_initial_values() {
     );
     let fork = |initial| {
         let events = [
-            "0 invoke txn [[:w 1 1]]",
-            "0 ok txn [[:w 1 1]]",
-            "0 invoke txn [[:r 1 nil] [:r 2 nil]]",
-            "0 ok txn [[:r 1 1] [:r 2 0]]",
-            "1 invoke txn [[:r 1 nil] [:r 2 nil]]",
-            "1 ok txn [[:r 1 0] [:r 2 0]]",
+            "0 txn [[:w 1 1]] → [[:w 1 1]]",
+            "0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 1] [:r 2 0]]",
+            "1 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 0] [:r 2 0]]",
         ];
         check(ModelName::LongFork, initial, &events)
             .unwrap()
@@ -326,13 +285,9 @@ fn checks_without_search_handle_initial_values() {
     };
     assert_eq!(fork("").validity, Unknown, "{:?}", fork(""));
     assert_eq!(fork("0").validity, Valid, "{:?}", fork("0"));
-    let ids = check(
-        ModelName::UniqueIds,
-        "5",
-        &["0 invoke generate nil", "0 ok generate 5"],
-    );
+    let ids = check(ModelName::UniqueIds, "5", &["0 generate nil → 5"]);
     let [bank, queue] = [ModelName::Bank, ModelName::TotalQueue]
-        .map(|model| check(model, "true", &["0 invoke read nil", "0 ok read nil"]));
+        .map(|model| check(model, "true", &["0 read nil → nil"]));
     let errors = [ids, bank, queue].map(|result| initial_error(result.unwrap_err()));
     insta::assert_snapshot!(errors.join("\n"));
 }
@@ -341,31 +296,25 @@ fn checks_without_search_handle_initial_values() {
 #[test]
 fn every_model_accepts_an_empty_initial_value() {
     for (name, model) in ModelName::ALL {
-        let events = match model {
-            ModelName::Register => ["0 invoke read nil", "0 ok read nil"],
-            ModelName::VersionedRegister => ["0 invoke read nil", "0 ok read [nil nil]"],
-            ModelName::Kv => ["0 invoke get nil", "0 ok get nil"],
-            ModelName::Set => ["0 invoke read nil", "0 ok read #{}"],
-            ModelName::Counter => ["0 invoke read nil", "0 ok read 0"],
-            ModelName::Queue => ["0 invoke dequeue nil", "0 ok dequeue nil"],
-            ModelName::Stack => ["0 invoke pop nil", "0 ok pop nil"],
-            ModelName::TotalQueue => ["0 invoke drain nil", "0 ok drain []"],
-            ModelName::Bank | ModelName::OverdraftBank => {
-                ["0 invoke read nil", "0 ok read {0 10, 1 10}"]
-            }
-            ModelName::UniqueIds => ["0 invoke generate nil", "0 ok generate 5"],
-            ModelName::Log => ["0 invoke poll 0", "0 ok poll []"],
-            ModelName::FencedLock => ["0 invoke acquire nil", "0 ok acquire 5"],
+        let text = script(match model {
+            ModelName::Register => "0 read nil → nil",
+            ModelName::VersionedRegister => "0 read nil → [nil nil]",
+            ModelName::Kv => "0 get nil → nil",
+            ModelName::Set => "0 read nil → #{}",
+            ModelName::Counter => "0 read nil → 0",
+            ModelName::Queue => "0 dequeue nil → nil",
+            ModelName::Stack => "0 pop nil → nil",
+            ModelName::TotalQueue => "0 drain nil → []",
+            ModelName::Bank | ModelName::OverdraftBank => "0 read nil → {0 10, 1 10}",
+            ModelName::UniqueIds => "0 generate nil → 5",
+            ModelName::Log => "0 poll 0 → []",
+            ModelName::FencedLock => "0 acquire nil → 5",
             ModelName::Mutex | ModelName::OwnerAwareMutex | ModelName::ReentrantLock => {
-                ["0 invoke acquire nil", "0 ok acquire nil"]
+                "0 acquire nil → nil"
             }
-            ModelName::ListAppend => ["0 invoke txn [[:r 1 nil]]", "0 ok txn [[:r 1 []]]"],
-            _ => [
-                "0 invoke txn [[:r 1 nil] [:r 2 nil]]",
-                "0 ok txn [[:r 1 nil] [:r 2 nil]]",
-            ],
-        };
-        let text = edn(&events);
+            ModelName::ListAppend => "0 txn [[:r 1 nil]] → [[:r 1 []]]",
+            _ => "0 txn [[:r 1 nil] [:r 2 nil]] → [[:r 1 nil] [:r 2 nil]]",
+        });
         let check = |initial| {
             let result = check_bytes(text.as_bytes(), Some(*model), initial);
             let result = result.unwrap_or_else(|error| panic!("{name} {initial}: {error}"));
@@ -400,8 +349,7 @@ fn each_queue_has_its_own_initial_value() {
         event("invoke", key, "drain", "nil") + &event("ok", key, "drain", seen)
     };
     let text = drained(":a", "[1]") + &drained(":b", "[2]");
-    let check =
-        |initial| check_bytes(text.as_bytes(), Some(ModelName::TotalQueue), initial).unwrap();
+    let check = |initial| check_as(&text, Some(ModelName::TotalQueue), initial);
     assert_eq!(check("{a [1], b [2]}").finding.validity, Valid);
     assert_eq!(check("{a [1]}").finding.validity, Invalid);
     assert_eq!(unused_keys(&check("{a [1], c [2]}")), ["c"]);
@@ -419,10 +367,10 @@ fn suggested_map_value_is_a_valid_argument() {
             "{{:process 0, :type :invoke, :f :read, :value nil{key}}}\n\
              {{:process 0, :type :ok, :f :read, :value {{:name \"x\"}}{key}}}\n"
         );
-        let check = check_bytes(text.as_bytes(), None, "").unwrap();
+        let check = check_text(&text);
         assert_eq!(check.finding.validity, Invalid);
         assert_eq!(hint(&check).to_string(), suggestion);
-        let again = check_bytes(text.as_bytes(), None, suggestion).unwrap();
+        let again = check_as(&text, None, suggestion);
         assert_eq!(again.finding.validity, Valid, "{:?}", again.finding);
         assert!(again.notes.is_empty(), "{:?}", again.notes);
     }

@@ -280,18 +280,10 @@ fn compare_from(kind: Kind) {
             let context =
                 || format!("seed {seed}, {level}, from {initial}: {finding:#?}, {events:#?}");
             assert_eq!(satisfies, finding.anomalies.is_empty(), "{}", context());
-            assert_eq!(
-                satisfies,
-                satisfies_from(start.clone(), kind, &history, level),
-                "{}",
-                context()
-            );
-            assert_eq!(
-                finding.details["inferred_initial_values"],
-                0,
-                "{}",
-                context()
-            );
+            let expected = satisfies_from(start.clone(), kind, &history, level);
+            assert_eq!(satisfies, expected, "{}", context());
+            let inferred = &finding.details["inferred_initial_values"];
+            assert_eq!(*inferred, 0, "{}", context());
             valid += u32::from(satisfies);
             invalid += u32::from(!satisfies);
         }

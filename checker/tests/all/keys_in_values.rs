@@ -5,7 +5,9 @@ use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::format::{EdnLines, Format, events};
 
-use crate::history_file::{check_bytes, error_message, invalid_line, rejection, render};
+use crate::history_file::{
+    check_bytes, check_text, error_message, invalid_line, rejection, render, script,
+};
 
 /// A model, a valid history and an invalid one. Each operation is `function|argument|result`.
 const HISTORIES: [(ModelName, &str, &str); 19] = [
@@ -171,13 +173,8 @@ fn different_keys_in_values_are_different_objects() {
     let text = file("generate|nil|5", KeyPlace::Value(1))
         + &file("generate|nil|5", KeyPlace::Value(2))
         + &file("generate|nil|6", KeyPlace::Value(2));
-    let result = check_bytes(text.as_bytes(), None, "").unwrap();
-    assert_eq!(
-        result.finding.validity,
-        Validity::Valid,
-        "{}",
-        render(&result)
-    );
+    let result = check_text(&text);
+    assert_eq!(result.finding.validity, Validity::Valid, "{result:?}");
 }
 
 #[test]
@@ -205,10 +202,7 @@ fn completion_with_another_key_is_rejected() {
         ("generate", "[1 nil]", "[2 5]"),
         ("read", "[1 nil]", "[2 5]"),
     ] {
-        let text = format!(
-            "{{:process 0, :type :invoke, :f :{f}, :value {requested}}}\n\
-             {{:process 0, :type :ok, :f :{f}, :value {completed}}}\n"
-        );
+        let text = script(&format!("0 {f} {requested} → {completed}"));
         let error = rejection(&text);
         assert_eq!(invalid_line(&error), 2, "{error}");
         messages += &format!("{f} => {}\n", error_message(&error));

@@ -3,7 +3,7 @@
 use ordeal_checker::check::{FileResult, ModelName};
 use ordeal_checker::finding::Validity::{Invalid, Valid};
 
-use crate::history_file::{check_bytes, edn, render};
+use crate::history_file::{check_as, edn, render};
 
 const OWNED: [ModelName; 3] = [
     ModelName::OwnerAwareMutex,
@@ -12,17 +12,11 @@ const OWNED: [ModelName; 3] = [
 ];
 
 fn check_lock(model: ModelName, events: &[&str], initial: &str) -> FileResult {
-    let result = check_bytes(edn(events).as_bytes(), Some(model), initial);
-    result.unwrap_or_else(|error| panic!("{model} {initial}: {error}"))
+    check_as(&edn(events), Some(model), initial)
 }
 
 /// A history that is valid only if alice holds the lock initially.
-const HELD: [&str; 4] = [
-    "\"alice\" invoke release nil",
-    "\"alice\" ok release nil",
-    "\"bob\" invoke acquire nil",
-    "\"bob\" ok acquire 8",
-];
+const HELD: [&str; 2] = ["\"alice\" release nil → nil", "\"bob\" acquire nil → 8"];
 
 #[test]
 fn initial_holder_can_be_a_name() {
@@ -53,12 +47,7 @@ fn initial_holder_can_be_a_name() {
 
 #[test]
 fn findings_refer_to_clients_by_name() {
-    let twice = [
-        "\"alice\" invoke acquire nil",
-        "\"alice\" ok acquire 7",
-        "\"bob\" invoke acquire nil",
-        "\"bob\" ok acquire 8",
-    ];
+    let twice = ["\"alice\" acquire nil → 7", "\"bob\" acquire nil → 8"];
     for model in OWNED {
         let result = check_lock(model, &twice, "");
         let details = &result.finding.anomalies[0].details;

@@ -1,7 +1,9 @@
 //! Tests the example histories in `docs/histories.md`.
 
-use ordeal_checker::check::{CheckOptions, ModelName, check_file};
+use ordeal_checker::check::ModelName;
 use ordeal_checker::finding::Validity;
+
+use crate::history_file::{check_as, edn};
 
 const PAGE: &str = include_str!("../../../docs/histories.md");
 
@@ -13,10 +15,7 @@ fn events(operations: &str) -> String {
         let (f, argument) = requested.split_once(' ').unwrap_or((requested, "nil"));
         let result = Some(result).filter(|result| !result.is_empty());
         let result = result.unwrap_or(argument);
-        format!(
-            "{{:process 1, :type :invoke, :f :{f}, :value {argument}}}\n\
-             {{:process 1, :type :ok, :f :{f}, :value {result}}}\n"
-        )
+        edn(&[&format!("1 {f} {argument} → {result}")])
     });
     lines.collect()
 }
@@ -41,16 +40,13 @@ fn every_model_has_valid_and_invalid_examples() {
         let more = lines.take_while(|line| line.starts_with("| |"));
         let rows: Vec<&str> = std::iter::once(first).chain(more).collect();
         for (cell, validity) in [(1, Validity::Valid), (2, Validity::Invalid)] {
-            let file = tempfile::NamedTempFile::new().unwrap();
             let cells = rows.iter().map(|row| row.split(" | ").nth(cell).unwrap());
-            std::fs::write(file.path(), cells.map(events).collect::<String>()).unwrap();
+            let text: String = cells.map(events).collect();
             for requested in [Some(*model), None] {
                 if requested.is_none() && undetectable.contains(model) {
                     continue;
                 }
-                let mut options = CheckOptions::default();
-                options.model = requested;
-                let result = check_file(file.path(), &options).unwrap();
+                let result = check_as(&text, requested, "");
                 let actual = (result.model, result.finding.validity);
                 assert_eq!(actual, (*model, validity), "{}", result.finding.details);
             }

@@ -4,10 +4,9 @@
 //! verdict is verified, also by exhaustive search, to be sufficient and minimal.
 
 use crate::support::generator::{HistoryGenerator, NAMES, Visit, random_history, visit};
-use crate::support::{assert_minimal, exhaustive, replays, seeds};
+use crate::support::{TestModel, assert_minimal, exhaustive, replays, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::linearizability::{Decision, check};
-use ordeal_checker::model::Model;
 use ordeal_checker::verdict::Validity;
 
 #[derive(Default)]
@@ -17,11 +16,7 @@ struct VerdictCounts {
 }
 
 impl Visit for VerdictCounts {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone,
-    {
+    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
         let seeds = seeds(0..1_000);
         let is_long = seeds.end - seeds.start > 10_000;
         for seed in seeds {

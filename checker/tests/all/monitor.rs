@@ -1,6 +1,6 @@
 //! Compares [`Monitor`] with [`check`] on every prefix of random histories.
 
-use crate::support::{Random, seeds, size};
+use crate::support::{Random, TestModel, seeds, size};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
@@ -32,14 +32,11 @@ struct EventGenerator<M: Model> {
 
 /// Generates `count` operations, up to `clients` of them concurrent. One in `honest` is
 /// acknowledged without taking effect.
-fn events<M: Model>(
+fn events<M: TestModel>(
     generator: &EventGenerator<M>,
     seed: u64,
     [count, clients, honest]: [u64; 3],
-) -> Events<M>
-where
-    M::Op: Clone,
-{
+) -> Events<M> {
     let mut random = Random(seed);
     let mut states = vec![generator.model.init(); generator.keys];
     let mut events: Events<M> = Vec::new();
@@ -79,14 +76,10 @@ where
 }
 
 /// Checks `events`, treating operations in flight as indeterminate.
-fn verdict_of<M: Model>(
+fn verdict_of<M: TestModel>(
     model: &M,
     events: &[Event<M>],
-) -> ordeal_checker::linearizability::Linearizability
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+) -> ordeal_checker::linearizability::Linearizability {
     let mut builder = HistoryBuilder::new();
     for (at, process, step) in events {
         match step.clone() {
@@ -106,11 +99,7 @@ fn feed<M: Model>(monitor: &mut Monitor<M>, (at, process, step): Event<M>) {
 
 /// Asserts that after every instant, the monitor has reported a violation if and only if the
 /// history so far has one. Returns true if the whole history has one.
-fn is_reported_immediately<M: Model + Clone>(generator: &EventGenerator<M>, seed: u64) -> bool
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+fn is_reported_immediately<M: TestModel + Clone>(generator: &EventGenerator<M>, seed: u64) -> bool {
     let events = events(generator, seed, [4 + seed % 12, 4, 12]);
     let mut monitor = Monitor::new(generator.model.clone(), Budget::default());
     for (at, event) in events.iter().enumerate() {

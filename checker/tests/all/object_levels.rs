@@ -14,7 +14,7 @@ use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind};
 use serde_json::{Value, json};
 
-use crate::history_file::{check_at, check_text, edn};
+use crate::history_file::{self, check_at, check_text};
 use crate::support::{Random, seeds, size};
 use log::Load;
 use script::{check, checker};
@@ -229,13 +229,11 @@ fn runs_of_100_000_operations_are_decided() {
 
 /// Converts operations such as `0 write [:x 1]`, which do not overlap, to a file.
 fn file(operations: &str) -> String {
-    let events = operations.split(", ").flat_map(|operation| {
+    let lines = operations.split(", ").map(|operation| {
         let (process, rest) = operation.split_once(' ').unwrap();
-        ["invoke", "ok"].map(|kind| format!("{process} {kind} {rest}"))
+        history_file::script(&format!("{process} invoke {rest}; {process} ok {rest}"))
     });
-    edn(&Vec::from_iter(
-        Vec::from_iter(events).iter().map(String::as_str),
-    ))
+    lines.collect()
 }
 
 #[test]

@@ -6,13 +6,13 @@
 //! only. Most tests give them this crate's models; two use stateright's own register and stack, so
 //! that they share no code with the checker.
 
+use std::fmt::Debug;
 use std::marker::PhantomData;
 
 use crate::support::generator::{
-    HistoryGenerator, NAMES, Visit, generator_of_registers, generator_of_stacks, random_history,
-    visit,
+    HistoryGenerator, NAMES, Visit, generator_of_registers, random_history, stacks, visit,
 };
-use crate::support::seeds;
+use crate::support::{TestModel, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, Operation, Outcome};
 use ordeal_checker::linearizability::check;
@@ -38,11 +38,7 @@ impl<M: Model> Clone for StaterightSpec<'_, M> {
     }
 }
 
-impl<M: Model> SequentialSpec for StaterightSpec<'_, M>
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+impl<M: TestModel> SequentialSpec for StaterightSpec<'_, M> {
     type Op = M::Op;
     type Ret = Option<M::Ret>;
 
@@ -86,8 +82,8 @@ fn by_stateright<O, R, S: SequentialSpec + Clone>(
     ret: impl Fn(&R) -> S::Ret,
 ) -> bool
 where
-    S::Op: Clone + std::fmt::Debug,
-    S::Ret: Clone + std::fmt::Debug,
+    S::Op: Clone + Debug,
+    S::Ret: Clone + Debug,
 {
     let mut tester = LinearizabilityTester::new(object);
     for (index, is_return) in events(operations) {
@@ -105,11 +101,7 @@ where
 /// Adapts a [`Model`] to todc.
 struct TodcSpec<M>(PhantomData<M>);
 
-impl<M: Model + Default> Specification for TodcSpec<M>
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+impl<M: TestModel + Default> Specification for TodcSpec<M> {
     type State = M::State;
     type Operation = (M::Op, Option<M::Ret>);
 
@@ -126,11 +118,7 @@ where
 }
 
 /// Returns todc's verdict on a history without indeterminate operations.
-fn by_todc<M: Model + Default>(operations: &[&Operation<M::Op, M::Ret>]) -> bool
-where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+fn by_todc<M: TestModel + Default>(operations: &[&Operation<M::Op, M::Ret>]) -> bool {
     let actions = events(operations).into_iter().map(|(index, is_return)| {
         let operation = operations[index];
         let both = (operation.op().clone(), operation.outcome().ok().cloned());
@@ -152,11 +140,7 @@ struct Oracles {
 }
 
 impl Visit for Oracles {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone,
-    {
+    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>) {
         for seed in seeds(0..2_000) {
             let history = random_history(generator, seed);
             let is_valid = is_valid(&generator.model, &history);
@@ -222,28 +206,22 @@ fn independent_checkers_agree_on_every_model() {
     }
 }
 
-#[test]
-fn stateright_agrees_on_its_own_register() {
+/// Compares the checker with stateright's own `object`, given the conversions to its types.
+fn compare_with_object<M: TestModel, S>(
+    generator: &HistoryGenerator<M>,
+    object: &S,
+    op: fn(&M::Op) -> S::Op,
+    ret: fn(&M::Ret) -> S::Ret,
+) where
+    S: SequentialSpec<Op: Clone + Debug, Ret: Clone + Debug> + Clone,
+{
     let mut seen = [0; 2];
     for seed in seeds(0..2_000) {
-        let history = random_history(&generator_of_registers(), seed);
-        let operations = by_key(&generator_of_registers().model, &history).concat();
-        let op = |op: &RegisterOp| match op {
-            RegisterOp::Write(new) => OracleOp::Write(Some(*new)),
-            RegisterOp::Read => OracleOp::Read,
-            RegisterOp::WriteNil => OracleOp::Write(None),
-            RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => panic!("stateright has no cas"),
-        };
-        let ret = |ret: &RegisterRet| match ret {
-            RegisterRet::Value(seen) => OracleRet::ReadOk(*seen),
-            _ => OracleRet::WriteOk,
-        };
-        let verdict = by_stateright(Register(None), &operations, op, ret);
-        assert_eq!(
-            verdict,
-            is_valid(&generator_of_registers().model, &history),
-            "seed {seed}: {history:?}"
-        );
+        let history = random_history(generator, seed);
+        let operations = by_key(&generator.model, &history).concat();
+        let verdict = by_stateright(object.clone(), &operations, op, ret);
+        let expected = is_valid(&generator.model, &history);
+        assert_eq!(verdict, expected, "seed {seed}: {history:?}");
         seen[usize::from(!verdict)] += 1;
     }
     let few = seen.iter().sum::<u64>() / 20;
@@ -251,27 +229,29 @@ fn stateright_agrees_on_its_own_register() {
 }
 
 #[test]
+fn stateright_agrees_on_its_own_register() {
+    let op = |op: &RegisterOp| match op {
+        RegisterOp::Write(new) => OracleOp::Write(Some(*new)),
+        RegisterOp::Read => OracleOp::Read,
+        RegisterOp::WriteNil => OracleOp::Write(None),
+        RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => panic!("stateright has no cas"),
+    };
+    let ret = |ret: &RegisterRet| match ret {
+        RegisterRet::Value(seen) => OracleRet::ReadOk(*seen),
+        _ => OracleRet::WriteOk,
+    };
+    compare_with_object(&generator_of_registers(), &Register(None), op, ret);
+}
+
+#[test]
 fn stateright_agrees_on_its_own_stack() {
-    let mut seen = [0; 2];
-    for seed in seeds(0..2_000) {
-        let history = random_history(&generator_of_stacks(), seed);
-        let operations = by_key(&generator_of_stacks().model, &history).concat();
-        let op = |op: &SequenceOp| match op {
-            SequenceOp::Put(value) => VecOp::Push(*value),
-            SequenceOp::Take => VecOp::Pop,
-        };
-        let ret = |ret: &SequenceRet| match ret {
-            SequenceRet::Taken(taken) => VecRet::PopOk(*taken),
-            SequenceRet::Done => VecRet::PushOk,
-        };
-        let verdict = by_stateright(Vec::new(), &operations, op, ret);
-        assert_eq!(
-            verdict,
-            is_valid(&generator_of_stacks().model, &history),
-            "seed {seed}: {history:?}"
-        );
-        seen[usize::from(!verdict)] += 1;
-    }
-    let few = seen.iter().sum::<u64>() / 20;
-    assert!(seen.iter().all(|seen| *seen > few), "{seen:?}");
+    let op = |op: &SequenceOp| match op {
+        SequenceOp::Put(value) => VecOp::Push(*value),
+        SequenceOp::Take => VecOp::Pop,
+    };
+    let ret = |ret: &SequenceRet| match ret {
+        SequenceRet::Taken(taken) => VecRet::PopOk(*taken),
+        SequenceRet::Done => VecRet::PushOk,
+    };
+    compare_with_object(&stacks(), &Vec::new(), op, ret);
 }

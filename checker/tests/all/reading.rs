@@ -8,7 +8,7 @@ use ordeal_checker::format::{EventReader, Format, FormatError};
 use ordeal_checker::history::Event;
 use serde_json::json;
 
-use crate::history_file::{check_bytes, check_with};
+use crate::history_file::{check_as, check_bytes, check_with, edn, script};
 
 /// The events or the line of the first error, the number of the truncated line, and the format.
 type Read = (Result<Vec<Event>, usize>, Option<usize>, Format);
@@ -348,21 +348,13 @@ fn parse_error_wording() {
 }
 
 fn validity_of(model: ModelName, text: &str) -> Validity {
-    check_bytes(text.as_bytes(), Some(model), "")
-        .unwrap()
-        .finding
-        .validity
+    check_as(text, Some(model), "").finding.validity
 }
 
 /// Returns a history of one client. Each entry is a function, its argument and its result.
 fn single_client(steps: &[[&str; 3]]) -> String {
-    let lines = steps.iter().map(|[f, invocation, completion]| {
-        format!(
-            "{{:process 1, :type :invoke, :f :{f}, :value {invocation}}}\n\
-             {{:process 1, :type :ok, :f :{f}, :value {completion}}}\n"
-        )
-    });
-    lines.collect()
+    let lines = |[f, argument, result]: &[&str; 3]| script(&format!("1 {f} {argument} → {result}"));
+    steps.iter().map(lines).collect()
 }
 
 #[test]
@@ -437,21 +429,12 @@ fn nil_read_of_a_set_is_ignored() {
 
 #[test]
 fn lock_models_keep_large_process_numbers_distinct() {
-    let line = |process: u64, kind: &str, f: &str, value: &str| {
-        format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
-    };
     let large = (1 << 32) + 5;
     // The holder acquires the lock again, and then the process `second` releases it.
     let lock = |second: u64, end: &str| {
-        [
-            line(5, "invoke", "acquire", "nil"),
-            line(5, "ok", "acquire", "1"),
-            line(5, "invoke", "acquire", "nil"),
-            line(5, end, "acquire", "nil"),
-            line(second, "invoke", "release", "nil"),
-            line(second, "ok", "release", "nil"),
-        ]
-        .concat()
+        let again = format!("5 invoke acquire nil; 5 {end} acquire nil");
+        let release = format!("{second} release nil → nil");
+        script(&format!("5 acquire nil → 1; {again}; {release}"))
     };
     let owned = [
         ModelName::OwnerAwareMutex,
@@ -509,22 +492,12 @@ fn deprecated_mutex_subject_has_an_owner() {
 /// Jepsen's Hazelcast tests record the fencing token in a map, together with its client.
 #[test]
 fn fencing_token_may_be_inside_a_map() {
-    let lock = |second: u64| {
-        let invocation = |process: u64, f: &str| {
-            format!("{{:process {process}, :type :invoke, :f :{f}, :value 5}}\n")
-        };
-        let done = |process: u64, f: &str, fence: u64| {
-            let value = format!("{{:client \"c{process}\", :fence {fence}, :uid 5}}");
-            format!("{{:process {process}, :type :ok, :f :{f}, :value {value}}}\n")
-        };
-        let held = |process: u64, fence: u64| {
-            invocation(process, "acquire")
-                + &done(process, "acquire", fence)
-                + &invocation(process, "release")
-                + &done(process, "release", 0)
-        };
-        held(1, 7) + &held(2, second)
+    let held = |process: u64, fence: u64| {
+        let result = |fence| format!("{{:client \"c{process}\", :fence {fence}, :uid 5}}");
+        let acquire = format!("{process} acquire 5 → {}", result(fence));
+        edn(&[&acquire, &format!("{process} release 5 → {}", result(0))])
     };
+    let lock = |second: u64| held(1, 7) + &held(2, second);
     for (second, validity) in [(8, Validity::Valid), (7, Validity::Invalid)] {
         assert_eq!(validity_of(ModelName::FencedLock, &lock(second)), validity);
         assert_eq!(

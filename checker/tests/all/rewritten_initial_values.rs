@@ -7,7 +7,7 @@ use ordeal_checker::finding::Validity::{Invalid, Unknown, Valid};
 use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Reason, Time};
 use ordeal_checker::transaction::{Elements, Kind, Name, Step, check_strict};
 
-use crate::history_file::{check_bytes, edn};
+use crate::history_file::{check_as, edn};
 use crate::support::{Random, seeds};
 
 /// Checks sequential `transactions`, each written as a process, an outcome and a list of steps.
@@ -26,9 +26,7 @@ fn check(transactions: &[&str], initial: &str) -> Finding {
     } else {
         ModelName::RwRegister
     };
-    check_bytes(edn(&events).as_bytes(), Some(model), initial)
-        .unwrap()
-        .finding
+    check_as(&edn(&events), Some(model), initial).finding
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history_file::{check_at, edn};
+use crate::history_file::{check_at, edn, script};
 use crate::support::{Random, seeds};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::Level;
@@ -140,18 +140,9 @@ fn sequential_check_matches_exhaustive_search() {
 #[test]
 fn stale_reads_are_allowed_only_in_order() {
     let check_reads = |first, second| {
-        let (first, second) = (format!("1 ok read {first}"), format!("1 ok read {second}"));
-        let events = [
-            "0 invoke write 1",
-            "0 ok write 1",
-            "0 invoke write 2",
-            "0 ok write 2",
-            "1 invoke read nil",
-            &first,
-            "1 invoke read nil",
-            &second,
-        ];
-        check_at(edn(&events).as_bytes(), None, Level::Sequential)
+        let reads = format!("1 read nil → {first}; 1 read nil → {second}");
+        let text = script(&format!("0 write 1 → 1; 0 write 2 → 2; {reads}"));
+        check_at(text.as_bytes(), None, Level::Sequential)
     };
     let late = check_reads("1", "2");
     assert_eq!(late.finding.validity, Validity::Valid, "{:?}", late.finding);
@@ -167,14 +158,10 @@ fn stale_reads_are_allowed_only_in_order() {
 #[test]
 fn keys_are_checked_together() {
     let events = [
-        "0 invoke write [:x 1]",
-        "0 ok write [:x 1]",
-        "0 invoke read [:y nil]",
-        "0 ok read [:y nil]",
-        "1 invoke write [:y 1]",
-        "1 ok write [:y 1]",
-        "1 invoke read [:x nil]",
-        "1 ok read [:x nil]",
+        "0 write [:x 1] → [:x 1]",
+        "0 read [:y nil] → [:y nil]",
+        "1 write [:y 1] → [:y 1]",
+        "1 read [:x nil] → [:x nil]",
     ];
     let result = check_at(edn(&events).as_bytes(), None, Level::Sequential);
     assert_eq!(result.finding.validity, Validity::Invalid);
@@ -183,14 +170,9 @@ fn keys_are_checked_together() {
 
 #[test]
 fn suggests_initial_value_that_explains_violation() {
-    let swap = [
-        "0 invoke read nil",
-        "0 ok read 0",
-        "0 invoke cas [0 3]",
-        "0 ok cas [0 3]",
-    ];
+    let swap = ["0 read nil → 0", "0 cas [0 3] → [0 3]"];
     // With the initial value 0, the first history is linearizable and the second only sequential.
-    let late = ["1 invoke read nil", "1 ok read 0"];
+    let late = ["1 read nil → 0"];
     for events in [swap.to_vec(), [&swap[..], &late].concat()] {
         let result = check_at(edn(&events).as_bytes(), None, Level::Sequential);
         assert_eq!(result.finding.validity, Validity::Invalid);

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::support::levels::{apply, contents};
 use crate::support::serial::{Transactions, invocation_of, is_strictly_serializable};
 use crate::support::{Random, seeds};
 use ordeal_checker::budget::Budget;
@@ -76,20 +77,9 @@ fn perform(all: &mut [PlannedTransaction], random: &mut Random) {
         };
         let mut next = state.clone();
         for step in &mut transaction.steps {
-            match step {
-                Step::Append(name, value) => next.entry(name.clone()).or_default().push(*value),
-                Step::Write(name, value) => {
-                    next.insert(name.clone(), vec![*value]);
-                }
-                Step::Read(name, seen) => {
-                    *seen = Some(
-                        next.get(name)
-                            .cloned()
-                            .unwrap_or_default()
-                            .into_iter()
-                            .collect(),
-                    );
-                }
+            apply(&mut next, step);
+            if let Step::Read(name, seen) = step {
+                *seen = Some(contents(&next, name).into_iter().collect());
             }
         }
         if happens {

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::history_file::{check_bytes, edn};
+use crate::history_file::{check_as, check_bytes, edn, script};
 use crate::many::{Fault, Transactions, append, invocation, large, read};
-use crate::support::size;
+use crate::support::{Record, size};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, ModelName};
 use ordeal_checker::finding::{Finding, Validity};
-use ordeal_checker::history::{HistoryBuilder, Outcome, Process, Time};
+use ordeal_checker::history::{HistoryBuilder, Outcome};
 use ordeal_checker::transaction::{Kind, Level, Name, Step, analyze, check_strict};
 use serde_json::json;
 
@@ -16,12 +16,8 @@ use serde_json::json;
 fn history(transactions: &[(u64, u64, Vec<Step>)]) -> Transactions {
     let mut builder = HistoryBuilder::new();
     for (process, (from, to, steps)) in (0..).zip(transactions) {
-        builder
-            .invoke(Process(process), Time(*from), invocation(steps))
-            .unwrap();
-        builder
-            .complete(Process(process), Time(*to), Outcome::Ok(steps.clone()))
-            .unwrap();
+        builder.begin(process, *from, invocation(steps));
+        builder.end(process, *to, Outcome::Ok(steps.clone()));
     }
     builder.finish()
 }
@@ -271,18 +267,14 @@ fn very_long_cycle_is_found_and_abbreviated() {
 }
 
 fn check_text(model: ModelName, text: &str) -> Finding {
-    check_bytes(text.as_bytes(), Some(model), "")
-        .unwrap()
-        .finding
+    check_as(text, Some(model), "").finding
 }
 
 #[test]
 fn nil_in_a_completion_is_an_empty_read() {
     let text = edn(&[
-        "1 invoke txn [[:w x 1]]",
-        "1 ok txn [[:w x 1]]",
-        "2 invoke txn [[:r x nil]]",
-        "2 ok txn [[:r x nil]]",
+        "1 txn [[:w x 1]] → [[:w x 1]]",
+        "2 txn [[:r x nil]] → [[:r x nil]]",
     ]);
     let finding = check_text(ModelName::RwRegister, &text);
     assert_eq!(finding.anomalies[0].kind, "G-single-realtime");
@@ -294,10 +286,8 @@ fn nil_in_a_completion_is_an_empty_read() {
 #[test]
 fn facts_use_original_values_and_client_names() {
     let text = edn(&[
-        ":alice invoke txn [[:append x \"a\"]]",
-        ":alice ok txn [[:append x \"a\"]]",
-        ":bob invoke txn [[:r x nil]]",
-        ":bob ok txn [[:r x []]]",
+        ":alice txn [[:append x \"a\"]] → [[:append x \"a\"]]",
+        ":bob txn [[:r x nil]] → [[:r x []]]",
     ]);
     let finding = check_text(ModelName::ListAppend, &text);
     assert_eq!(finding.property.as_deref(), Some("strict serializability"));
@@ -321,8 +311,7 @@ fn aborted_read_lists_the_reader_first() {
     let text = edn(&[
         "1 invoke txn [[:w x 2.5]]",
         "1 fail txn [[:w x 2.5]]",
-        "2 invoke txn [[:r x nil]]",
-        "2 ok txn [[:r x 2.5]]",
+        "2 txn [[:r x nil]] → [[:r x 2.5]]",
     ]);
     let anomaly = &check_text(ModelName::RwRegister, &text).anomalies[0];
     assert_eq!(anomaly.lines, [3, 1]);
@@ -351,10 +340,7 @@ fn invalid_steps_are_errors_with_line_numbers() {
         ("[[:append x \"a\"]]", "[[:append x \"b\"]]", 2),
         ("[[:append x 1]]", "[]", 2),
     ] {
-        let text = edn(&[
-            &format!("1 invoke txn {invoked}"),
-            &format!("1 ok txn {completed}"),
-        ]);
+        let text = script(&format!("1 txn {invoked} → {completed}"));
         let result = check_bytes(text.as_bytes(), Some(ModelName::ListAppend), "");
         let Err(CheckError::File(FileError::Format { source, .. })) = result else {
             panic!("{invoked}: {result:?}");

@@ -3,11 +3,10 @@
 use ordeal_checker::check::{FileResult, ModelName};
 use ordeal_checker::finding::Validity::{Invalid, Valid};
 
-use crate::history_file::{check_bytes, edn, render};
+use crate::history_file::{check_as, edn, render};
 
 fn check_register(events: &[&str], initial: &str) -> FileResult {
-    let model = Some(ModelName::VersionedRegister);
-    check_bytes(edn(events).as_bytes(), model, initial).unwrap_or_else(|error| panic!("{error}"))
+    check_as(&edn(events), Some(ModelName::VersionedRegister), initial)
 }
 
 #[test]
@@ -21,12 +20,9 @@ fn values_can_be_any_json() {
     ] {
         for (seen, validity) in [(other, Valid), (one, Invalid)] {
             let events = [
-                format!("0 invoke write [nil {one}]"),
-                format!("0 ok write [1 {one}]"),
-                format!("0 invoke cas [nil [{one} {other}]]"),
-                format!("0 ok cas [2 [{one} {other}]]"),
-                "1 invoke read [nil nil]".to_owned(),
-                format!("1 ok read [2 {seen}]"),
+                format!("0 write [nil {one}] → [1 {one}]"),
+                format!("0 cas [nil [{one} {other}]] → [2 [{one} {other}]]"),
+                format!("1 read [nil nil] → [2 {seen}]"),
             ];
             let result = check_register(&events.each_ref().map(String::as_str), "");
             assert_eq!(result.finding.validity, validity, "{}", render(&result));
@@ -36,10 +32,10 @@ fn values_can_be_any_json() {
 
 #[test]
 fn initial_value_can_have_any_version() {
-    let read = ["0 invoke read [nil nil]", "0 ok read [5 9]"];
-    let written = ["0 invoke write [nil 3]", "0 ok write [6 3]"];
-    let compared = ["0 invoke cas [nil [9 3]]", "0 ok cas [6 [9 3]]"];
-    let text = ["0 invoke read [nil nil]", "0 ok read [5 \"a\"]"];
+    let read = ["0 read [nil nil] → [5 9]"];
+    let written = ["0 write [nil 3] → [6 3]"];
+    let compared = ["0 cas [nil [9 3]] → [6 [9 3]]"];
+    let text = ["0 read [nil nil] → [5 \"a\"]"];
     let both = [read, written].concat();
     for (events, first) in [
         (&read[..], "[5,9]"),
@@ -49,12 +45,7 @@ fn initial_value_can_have_any_version() {
         (&text, "[5,\"a\"]"),
     ] {
         let unspecified = check_register(events, "");
-        assert_eq!(
-            unspecified.finding.validity,
-            Invalid,
-            "{}",
-            render(&unspecified)
-        );
+        assert_eq!(unspecified.finding.validity, Invalid, "{unspecified:?}");
         assert_eq!(
             unspecified.finding.details["initial_hint"]["value"].to_string(),
             first
@@ -63,10 +54,10 @@ fn initial_value_can_have_any_version() {
         assert_eq!(result.finding.validity, Valid, "{}", render(&result));
     }
     // An initial value without a version is at version 1.
-    let first = ["0 invoke read [nil nil]", "0 ok read [1 9]"];
+    let first = ["0 read [nil nil] → [1 9]"];
     assert_eq!(check_register(&first, "9").finding.validity, Valid);
     let result = check_register(&read, "9");
     assert_eq!(result.finding.validity, Invalid, "{}", render(&result));
-    let other = check_register(&["0 invoke read [nil nil]", "0 ok read [nil nil]"], "[5 8]");
+    let other = check_register(&["0 read [nil nil] → [nil nil]"], "[5 8]");
     insta::assert_snapshot!(render(&other));
 }

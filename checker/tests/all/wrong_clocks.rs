@@ -11,7 +11,7 @@ use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use serde_json::{Value, json};
 
 use crate::event_order::in_every_format;
-use crate::history_file::{check_bytes, render};
+use crate::history_file::{check_as, render};
 use crate::support::generator::{generator_of_registers, history_of};
 use crate::support::{Random, seeds};
 
@@ -116,7 +116,7 @@ fn wrong_clocks_never_cause_a_wrong_result() {
             });
             let events: Vec<&str> = lines.iter().map(|(.., text)| text.as_str()).collect();
             let [text, ..] = in_every_format(&events, &places.collect::<Vec<_>>());
-            let result = check_bytes(text.as_bytes(), Some(ModelName::Register), "").unwrap();
+            let result = check_as(&text, Some(ModelName::Register), "");
             let validity = result.finding.validity;
             if validity != Validity::Unknown {
                 assert_eq!(validity, truth, "seed {seed}: {}\n{text}", render(&result));

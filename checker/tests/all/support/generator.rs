@@ -5,11 +5,11 @@ mod object;
 
 use std::collections::BTreeMap;
 
-use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason, Time};
+use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::model::Model;
 
-use super::Random;
-pub(crate) use object::{generator_of_registers, generator_of_stacks};
+use super::{Random, Record, TestModel};
+pub(crate) use object::{generator_of_registers, stacks};
 
 /// Generates the requests and responses of one model.
 pub(crate) struct HistoryGenerator<M: Model> {
@@ -19,13 +19,10 @@ pub(crate) struct HistoryGenerator<M: Model> {
 }
 
 /// Returns a history of up to seven operations, which may be invalid.
-pub(crate) fn random_history<M: Model>(
+pub(crate) fn random_history<M: TestModel>(
     generator: &HistoryGenerator<M>,
     seed: u64,
-) -> History<M::Op, M::Ret>
-where
-    M::Op: Clone,
-{
+) -> History<M::Op, M::Ret> {
     let mut random = Random(seed);
     let count = 2 + random.below(6);
     // On average, one operation in `care` is acknowledged without taking effect.
@@ -34,41 +31,32 @@ where
 }
 
 /// Returns a history of `count` operations by `clients` clients, which may be invalid.
-pub(crate) fn history_of<M: Model>(
+pub(crate) fn history_of<M: TestModel>(
     generator: &HistoryGenerator<M>,
     seed: u64,
     count: u64,
     clients: u64,
-) -> History<M::Op, M::Ret>
-where
-    M::Op: Clone,
-{
+) -> History<M::Op, M::Ret> {
     let mut random = Random(seed);
     let care = 2 + random.below(8);
     generated(generator, &mut random, [count, clients, care])
 }
 
 /// Returns a history of `count` operations by `clients` clients, in which no effect is dropped.
-pub(crate) fn long_history<M: Model>(
+pub(crate) fn long_history<M: TestModel>(
     generator: &HistoryGenerator<M>,
     seed: u64,
     count: u64,
     clients: u64,
-) -> History<M::Op, M::Ret>
-where
-    M::Op: Clone,
-{
+) -> History<M::Op, M::Ret> {
     generated(generator, &mut Random(seed), [count, clients, u64::MAX])
 }
 
-fn generated<M: Model>(
+fn generated<M: TestModel>(
     generator: &HistoryGenerator<M>,
     random: &mut Random,
     [count, clients, care]: [u64; 3],
-) -> History<M::Op, M::Ret>
-where
-    M::Op: Clone,
-{
+) -> History<M::Op, M::Ret> {
     let mut states: BTreeMap<M::Key, M::State> = BTreeMap::new();
     let mut invoked = 0;
     let mut builder = HistoryBuilder::new();
@@ -79,9 +67,7 @@ where
             && (open.is_empty() || random.below(2) == 0)
         {
             let op = (generator.request)(random, invoked);
-            builder
-                .invoke(Process(invoked), Time(now), op.clone())
-                .unwrap();
+            builder.begin(invoked, now, op.clone());
             open.push((invoked, op, None));
             invoked += 1;
             continue;
@@ -107,9 +93,7 @@ where
             1 if care < u64::MAX => Outcome::Fail(Reason::default()),
             _ => Outcome::Ok(ret.take().unwrap()),
         };
-        builder
-            .complete(Process(*process), Time(now), outcome)
-            .unwrap();
+        builder.end(*process, now, outcome);
         open.swap_remove(index);
     }
     builder.finish()
@@ -117,10 +101,7 @@ where
 
 /// A test that is generic over the model.
 pub(crate) trait Visit {
-    fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
-    where
-        M::Op: Clone,
-        M::Ret: Clone;
+    fn visit<M: TestModel + Default>(&mut self, generator: &HistoryGenerator<M>);
 }
 
 /// The names of all generators.
@@ -162,7 +143,7 @@ pub(crate) fn visit(name: &str, visitor: &mut impl Visit) {
         "sets_of_distinct_elements" => visitor.visit(&object::sets_of_distinct_elements()),
         "queues" => visitor.visit(&object::queues()),
         "queues_of_distinct_values" => visitor.visit(&object::queues_of_distinct_values()),
-        "stacks" => visitor.visit(&object::stacks()),
+        "stacks" => visitor.visit(&stacks()),
         "counters" => visitor.visit(&object::counters()),
         "locks" => visitor.visit(&object::locks()),
         "semaphores" => visitor.visit(&object::semaphores()),

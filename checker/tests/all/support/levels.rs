@@ -126,7 +126,7 @@ pub(crate) fn contents(state: &State, name: &Name) -> Vec<i64> {
     state.get(name).cloned().unwrap_or_default()
 }
 
-fn apply(state: &mut State, step: &Step) {
+pub(crate) fn apply(state: &mut State, step: &Step) {
     match step {
         Step::Append(name, value) => state.entry(name.clone()).or_default().push(*value),
         Step::Write(name, value) => {

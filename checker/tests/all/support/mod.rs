@@ -23,6 +23,28 @@ use ordeal_checker::model::{
     CounterOp, CounterRet, Model, Nondeterministic, RegisterOp, RegisterRet,
 };
 
+/// A model whose operations and results can be copied.
+pub(crate) trait TestModel: Model<Op: Clone, Ret: Clone> {}
+
+impl<M: Model<Op: Clone, Ret: Clone>> TestModel for M {}
+
+/// Records the events of a history that must be well-formed.
+pub(crate) trait Record<O, R> {
+    fn begin(&mut self, process: u64, time: u64, op: O);
+    fn end(&mut self, process: u64, time: u64, outcome: Outcome<R>);
+}
+
+impl<O, R> Record<O, R> for HistoryBuilder<O, R> {
+    fn begin(&mut self, process: u64, time: u64, op: O) {
+        self.invoke(Process(process), Time(time), op).unwrap();
+    }
+
+    fn end(&mut self, process: u64, time: u64, outcome: Outcome<R>) {
+        let completed = self.complete(Process(process), Time(time), outcome);
+        completed.unwrap();
+    }
+}
+
 pub(crate) type RegisterHistory = History<RegisterOp, RegisterRet>;
 
 /// Asserts that `actual` equals the golden file next to `drawing`. `INSTA_UPDATE=always` rewrites
@@ -243,31 +265,25 @@ pub(crate) fn with_only<O: Clone, R: Clone>(
 }
 
 /// Asserts by exhaustive search that `contradiction` is sufficient and minimal.
-pub(crate) fn assert_minimal<M: Model>(
+pub(crate) fn assert_minimal<M: TestModel>(
     model: &M,
     history: &History<M::Op, M::Ret>,
     contradiction: &Contradiction,
     context: &str,
-) where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+) {
     let search = |history: &_| exhaustive(model, history);
     assert_minimal_by(search, model, history, contradiction, context);
 }
 
 /// Asserts that `contradiction` is sufficient and minimal, using `search` to decide whether a
 /// history is linearizable.
-pub(crate) fn assert_minimal_by<M: Model>(
+pub(crate) fn assert_minimal_by<M: TestModel>(
     search: impl Fn(&History<M::Op, M::Ret>) -> bool,
     model: &M,
     history: &History<M::Op, M::Ret>,
     contradiction: &Contradiction,
     context: &str,
-) where
-    M::Op: Clone,
-    M::Ret: Clone,
-{
+) {
     let early = contradiction.early.iter().flat_map(|e| &e.operations);
     let needed = contradiction.minimal.iter().chain(early);
     let needed: Vec<OperationId> = needed.map(|t| t.operation).collect();

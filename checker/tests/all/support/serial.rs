@@ -7,6 +7,7 @@ use ordeal_checker::model::Model;
 use ordeal_checker::transaction::{Elements, Kind, Name, Step};
 
 use super::exhaustive;
+use super::levels::{apply, contents};
 use super::starts::starts;
 
 /// A history of transactions.
@@ -33,18 +34,11 @@ impl Model for Serial {
     ) -> Option<Self::State> {
         let mut state = state.clone();
         for step in ret.unwrap_or(op) {
-            match step {
-                Step::Append(name, value) => state.entry(name.clone()).or_default().push(*value),
-                Step::Write(name, value) => {
-                    state.insert(name.clone(), vec![*value]);
-                }
-                Step::Read(_, None) => {}
-                Step::Read(name, Some(seen)) => {
-                    let held = state.get(name).cloned().unwrap_or_default();
-                    if !seen.iter().eq(held) {
-                        return None;
-                    }
-                }
+            apply(&mut state, step);
+            if let Step::Read(name, Some(seen)) = step
+                && !seen.iter().eq(contents(&state, name))
+            {
+                return None;
             }
         }
         Some(state)

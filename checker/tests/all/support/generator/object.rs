@@ -83,10 +83,6 @@ pub(crate) fn generator_of_registers() -> HistoryGenerator<CasRegister> {
     }
 }
 
-pub(crate) fn generator_of_stacks() -> HistoryGenerator<Stack> {
-    stacks()
-}
-
 pub(super) fn registers_under_keys() -> HistoryGenerator<PerKey<u8, CasRegister>> {
     HistoryGenerator {
         model: PerKey::default(),
@@ -227,7 +223,7 @@ pub(super) fn queues_of_distinct_values() -> HistoryGenerator<FifoQueue> {
     }
 }
 
-pub(super) fn stacks() -> HistoryGenerator<Stack> {
+pub(crate) fn stacks() -> HistoryGenerator<Stack> {
     HistoryGenerator {
         model: Stack,
         request: sequence_request,
