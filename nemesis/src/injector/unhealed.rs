@@ -76,7 +76,7 @@ impl FaultDriver<'_> {
         if is_healed && !injection.sees_other_voters(admin, watch) {
             return;
         }
-        let restored = injection.restore_members(admin);
+        let restored = injection.restore_members(admin, &|_| false);
         if pending.iter().any(|record| may_change_members(record)) {
             pending.retain(|record| may_change_members(record));
         } else {

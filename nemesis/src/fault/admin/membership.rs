@@ -83,12 +83,13 @@ impl Injection<'_> {
             after,
         };
         self.mark_active();
-        let change = self.change_to(admin, &wanted, &|| self.is_overdue());
+        let change = self.change_to(admin, &wanted, &|_| false, &|| self.is_overdue());
         if let Ok(during) = &change {
             self.installed(&proof(during.clone(), None));
         }
         self.await_healing();
-        let restored = self.restore_members(admin);
+        let is_pending = change.as_ref().is_err_and(|it| it.may_have_begun);
+        let restored = self.restore_members(admin, &|_| is_pending);
         let healed = restored.is_ok();
         // A removed node cannot serve before it is a member again.
         self.extend_window();
@@ -139,7 +140,7 @@ impl Injection<'_> {
         }
         self.await_healing();
         let dropped = heal(network, cut, &grudge);
-        let after = is_change.then(|| self.restore_members(admin));
+        let after = is_change.then(|| self.restore_members(admin, &|node| node == leader));
         let after = after.transpose();
         let (dropped, healed) = dropped.map_err(|abort| Abort {
             healed: abort.healed && after.is_ok(),
@@ -188,11 +189,16 @@ impl Injection<'_> {
     }
 
     /// Restores the original members through the current leader. The timeout is longer than a
-    /// fault's duration, because other active faults may block the change.
-    pub(crate) fn restore_members(&self, admin: &dyn Admin) -> Result<Members, String> {
+    /// fault's duration, because other active faults may block the change. `may_hold` says whether
+    /// a node's log may have a change that nobody has seen take effect.
+    pub(crate) fn restore_members(
+        &self,
+        admin: &dyn Admin,
+        may_hold: &dyn Fn(Node) -> bool,
+    ) -> Result<Members, String> {
         let until = Instant::now() + self.driver.timeouts.members;
         let is_hopeless = || Instant::now() >= until || self.driver.observer.is_dead();
-        self.change_to(admin, &self.original_members(), &is_hopeless)
+        self.change_to(admin, &self.original_members(), may_hold, &is_hopeless)
             .map_err(|change| format!("failed to restore the original members: {}", change.reason))
     }
 
@@ -219,11 +225,12 @@ impl Injection<'_> {
     }
 
     /// Sends commands to the current leader until exactly `wanted` are the committed voters, or
-    /// until `has_expired` returns true.
+    /// until `has_expired` returns true. A leader that `may_hold` a change must apply its backlog.
     fn change_to(
         &self,
         admin: &dyn Admin,
         wanted: &BTreeSet<Node>,
+        may_hold: &dyn Fn(Node) -> bool,
         has_expired: &dyn Fn() -> bool,
     ) -> Result<Members, UncommittedChange> {
         let mut strategy = ChangeStrategy::default();
@@ -233,7 +240,8 @@ impl Injection<'_> {
         loop {
             match self.leader_status(admin) {
                 Ok((leader, status))
-                    if backlog.is_applied(leader, &status) && status.is_settled =>
+                    if status.is_settled
+                        && (!may_hold(leader) || backlog.is_applied(leader, &status)) =>
                 {
                     let Some(command) = strategy.next((leader, &status), wanted, admin) else {
                         return Ok(members_of(leader, &status));
