@@ -4,6 +4,7 @@ use super::*;
 use crate::{episode::step::Round, scenario::NodeObservation, topology::Topology};
 
 const TICK: Duration = Duration::from_millis(10);
+const RESTART: Duration = Duration::from_secs(2);
 const BOUND: Duration = Duration::from_secs(15);
 
 /// Three nodes whose faults have no effect, except as the fields say.
@@ -17,6 +18,10 @@ struct Fake {
     heal_fails_after: Option<Duration>,
     /// Whether the cluster stops serving at the first request to heal.
     stalls: bool,
+    /// The time before which no write is answered.
+    serves_at: Duration,
+    /// The time at which the nodes return from a fault that has a duration.
+    back_at: Option<Duration>,
     heal_requested: Option<Duration>,
     injected: Vec<String>,
 }
@@ -31,13 +36,14 @@ impl Cluster for Fake {
 
     fn tick(&mut self) -> bool {
         self.now += TICK;
-        self.answered += u64::from(!self.stalls || self.heal_requested.is_none());
+        let is_stalled = self.stalls && self.heal_requested.is_some();
+        self.answered += u64::from(!is_stalled && self.now >= self.serves_at);
         true
     }
 
     fn observe(&mut self, _: bool) -> Observation {
         let node = NodeObservation {
-            runs: true,
+            runs: self.back_at.is_none_or(|it| self.now >= it),
             ok: self.answered,
             ..NodeObservation::default()
         };
@@ -54,6 +60,8 @@ impl Cluster for Fake {
 
     fn inject(&mut self, request: FaultRequest) {
         self.injected.push(request.fault.to_string());
+        self.back_at = request.lasts.map(|_| self.now + RESTART);
+        self.serves_at = self.back_at.unwrap_or_default();
     }
 
     fn perform(&mut self, action: Action) {
@@ -64,7 +72,8 @@ impl Cluster for Fake {
 
     fn fault(&mut self, _: u32) -> FaultStatus {
         let delay = self.heal_fails_after.unwrap_or_default();
-        let end = self.heal_requested.filter(|it| self.now >= *it + delay);
+        let end = self.back_at.or(self.heal_requested);
+        let end = end.filter(|it| self.now >= *it + delay);
         FaultStatus {
             is_confirmed: true,
             healed: end.map(|_| self.heal_fails_after.is_none()),
@@ -128,4 +137,15 @@ fn round_waits_for_the_leader_of_a_serving_cluster() {
         play_round(&mut cluster, &["inject kill $leader"]);
         assert_eq!(cluster.injected, injected);
     }
+}
+
+#[test]
+fn wait_outlasts_a_restart_that_is_slower_than_elections() {
+    let mut cluster = Fake {
+        serves_at: RESTART / 10,
+        ..Fake::default()
+    };
+    let steps = ["wait ok 1", "inject kill n1 n2 for 10ms", "wait ok 1"];
+    let record = play_round(&mut cluster, &steps);
+    assert!(Duration::from_nanos(record.rounds[0].end_ns) >= cluster.back_at.unwrap());
 }

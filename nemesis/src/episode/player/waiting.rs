@@ -254,7 +254,8 @@ impl Player<'_> {
             let (now, observed) = (self.cluster.now(), self.cluster.observe(false));
             if total(&observed) > before || !self.must_serve(&observed) {
                 let is_late = now.worked - start.worked >= self.limits.election;
-                if is_late || self.since(start.time_ns) >= patience {
+                let may_serve_soon = total(&observed) == before && self.has_passing_fault();
+                if is_late || !may_serve_soon && self.since(start.time_ns) >= patience {
                     self.has_given_up = total(&observed) == before;
                     return Ok(());
                 }
@@ -284,6 +285,14 @@ impl Player<'_> {
                 .insert(self.elections.partition_point(|it| *it < silence), silence);
         }
         Ok(())
+    }
+
+    /// Returns true if an active fault will end by itself, such as a crash whose node is starting.
+    fn has_passing_fault(&mut self) -> bool {
+        self.open.iter().filter(|it| it.is_timed).any(|it| {
+            let status = self.cluster.fault(it.id);
+            status.is_confirmed && status.healed.is_none()
+        })
     }
 
     fn must_serve(&mut self, observed: &Observation) -> bool {
