@@ -56,3 +56,14 @@ pub use crate::{
 pub fn fork() -> std::io::Result<nix::unistd::ForkResult> {
     crate::sys::fork_single_threaded()
 }
+
+/// Starts `command` with all signals unblocked. They stay blocked in every thread of the caller,
+/// which would otherwise discard the SIGCHLD of a program that exits at once.
+///
+/// # Errors
+///
+/// Fails if the program cannot be started.
+pub fn spawn_unblocked(mut command: std::process::Command) -> std::io::Result<std::process::Child> {
+    crate::sys::unblock_before_exec(&mut command);
+    command.spawn()
+}

@@ -65,6 +65,12 @@ pub(crate) fn reset_signal(which: Signal) -> io::Result<()> {
     Ok(())
 }
 
+/// Configures `command` to unblock all signals before exec.
+pub(crate) fn unblock_before_exec(command: &mut Command) {
+    // SAFETY: between fork and exec, the closure calls only sigemptyset and pthread_sigmask.
+    unsafe { command.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
+}
+
 /// Configures `command` to enter `namespace` before exec, with all signals unblocked and at their
 /// default disposition.
 pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) {

@@ -17,10 +17,11 @@ use super::installation::search_path;
 use super::reporting::{ASSERTIONS_DIR, Reporting};
 use crate::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
 use crate::target::parts::Start;
-use children::{exit_code, reap_child, signal_all, spawn_unblocked, supervised_signals};
+use children::{exit_code, reap_child, signal_all, supervised_signals};
 use nix::sys::signal::Signal;
 use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid;
+use ordeal_nemesis::internal::spawn_unblocked;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -200,7 +201,7 @@ impl Launch {
 
     /// Runs `args` to its end. `kind` names the command in the error if it fails.
     fn run(&self, kind: &str, args: &[String]) -> io::Result<()> {
-        let child = spawn_unblocked(self.command(args), supervised_signals());
+        let child = spawn_unblocked(self.command(args));
         let status = child.map_err(|error| spawn_error(args, &error))?.wait()?;
         let failed = || io::Error::other(format!("{kind} `{}` failed ({status})", args.join(" ")));
         status.success().then_some(()).ok_or_else(failed)
@@ -306,7 +307,7 @@ impl Launch {
         signals.thread_block()?;
         let mut running: Vec<(Pid, &str)> = Vec::new();
         for (name, args) in &self.programs {
-            let child = spawn_unblocked(self.command(args), signals);
+            let child = spawn_unblocked(self.command(args));
             let child = child.map_err(|error| spawn_error(args, &error))?;
             let pid = i32::try_from(child.id()).expect("a process ID fits in an i32");
             running.push((Pid::from_raw(pid), name));

@@ -5,7 +5,6 @@ use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use std::io;
-use std::process::{Child, Command};
 
 /// Returns the exit code that a shell would report for `status`.
 pub(super) fn exit_code(status: WaitStatus) -> u8 {
@@ -31,17 +30,6 @@ impl From<StopSignal> for Signal {
 /// Returns the signals that a supervising launcher waits for.
 pub(super) fn supervised_signals() -> SigSet {
     SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD])
-}
-
-/// Starts `command` with `signals` unblocked. A child inherits the signal mask of the thread that
-/// starts it, and the launcher blocks these signals, so this uses a temporary thread.
-pub(super) fn spawn_unblocked(mut command: Command, signals: SigSet) -> io::Result<Child> {
-    let start = move || {
-        signals.thread_unblock()?;
-        command.spawn()
-    };
-    let started = std::thread::spawn(start).join();
-    started.expect("spawning a process does not panic")
 }
 
 /// Reaps one child that has exited, if there is any, without blocking.

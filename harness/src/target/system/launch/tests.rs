@@ -111,7 +111,7 @@ fn child_receives_signals_that_the_launcher_blocks() {
     signals.thread_block().unwrap();
     let mut command = Command::new("sleep");
     command.arg("60");
-    let mut sleeper = spawn_unblocked(command, signals).unwrap();
+    let mut sleeper = spawn_unblocked(command).unwrap();
     let pid = Pid::from_raw(i32::try_from(sleeper.id()).unwrap());
     kill(pid, Signal::SIGTERM).unwrap();
     let status = sleeper.wait().unwrap();
