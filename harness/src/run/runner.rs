@@ -6,6 +6,7 @@ mod after_heal;
 mod closing;
 mod convergence;
 mod empty_keys;
+mod every_workload;
 mod first_start;
 mod first_write;
 mod main_phase;

@@ -12,6 +12,7 @@ tests! {
     default_run_finishes_its_episodes_at_any_speed,
     target_without_a_leader_gets_every_required_theme,
     single_node_gets_rounds_that_count,
+    short_run_gives_every_workload_something_to_check,
     violation_names_the_episode_that_repeats_it,
     outage_is_a_violation_only_if_availability_is_declared,
     theme_runs_alone_by_name_or_from_a_file,
@@ -92,6 +93,21 @@ fn single_node_gets_rounds_that_count() {
     let plan = "nodes = 1\nconcurrency = 3\nreaders = 1";
     assert_exit(&results.simulate_plan(Behavior::default(), plan), 0);
     assert_finished(&results);
+}
+
+fn short_run_gives_every_workload_something_to_check() {
+    for seed in 1..=6 {
+        let results = Results::new();
+        let plan = format!("nodes = 1\ntime = '3s'\nseed = {seed}");
+        results.simulate_plan(Behavior::default(), &plan);
+        let verdict = results.verdict();
+        let findings = verdict["consistency"]["findings"].as_array().unwrap();
+        assert!(findings.iter().any(|it| it["workload"] == "long-fork"));
+        for finding in findings {
+            assert_eq!(finding["validity"], "valid", "{finding}");
+            assert_ne!(finding["details"]["type"], "too_few_requests", "{finding}");
+        }
+    }
 }
 
 fn violation_names_the_episode_that_repeats_it() {

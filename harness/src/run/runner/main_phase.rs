@@ -21,25 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 const DIED_OUT: &str = "too many nodes crashed for the cluster to serve";
 const UNRECOVERED: &str = "the cluster did not recover from an episode";
 
-/// The answered writes, per workload of a mix, after which each of them has almost surely had one.
-const WRITES_PER_WORKLOAD: usize = 15;
-
 impl Runner<'_> {
-    /// Waits until every workload of a mix has been used, which no episode guarantees.
-    async fn use_each_workload(&self) {
-        let (plan, traffic) = (&self.plan, &self.control.traffic);
-        let parts = plan
-            .mix
-            .iter()
-            .flat_map(ordeal_workloads::Mix::parts)
-            .count();
-        if plan.is_paced_by_episodes() {
-            let answers = traffic.await_answers((parts * WRITES_PER_WORKLOAD) as u64);
-            let _ = tokio::time::timeout(plan.recovery_bound.0, answers).await;
-            traffic.set_awaited(false);
-        }
-    }
-
     /// Starts the workers and runs them without faults for the warm-up time.
     pub(in crate::run) async fn warm_up(&mut self) -> Result<(), RunError> {
         let (seed, sessions) = (self.plan.seed, self.connect_workers().await?);

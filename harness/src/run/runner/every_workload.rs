@@ -1,0 +1,58 @@
+//! Gives the checks of every workload of a mix something to examine, which no episode guarantees.
+
+use super::Runner;
+use crate::store::HistoryFile;
+use ordeal_checker::finding::Validity;
+use ordeal_checker::history::Event;
+use ordeal_workloads::check::{Axis, DEFAULT_BUDGET};
+use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Mix, WorkloadName};
+
+/// The answered writes per workload between two looks at the history.
+const WRITES_PER_WORKLOAD: usize = 15;
+/// The limit on these looks, because more requests do not help a check that needs the final reads.
+const LOOKS_MAX: usize = 5;
+
+impl Runner<'_> {
+    /// Runs the workloads of a mix until their consistency checks are conclusive.
+    pub(super) async fn use_each_workload(&self) {
+        let (plan, traffic) = (&self.plan, &self.control.traffic);
+        if !plan.is_paced_by_episodes() {
+            return;
+        }
+        let (mut count, mut answers) = (plan.mix.iter().flat_map(Mix::parts).count(), 0);
+        let use_them = async {
+            for _ in 0..LOOKS_MAX {
+                if count == 0 {
+                    break;
+                }
+                answers += (count * WRITES_PER_WORKLOAD) as u64;
+                traffic.await_answers(answers).await;
+                let lacking = inconclusive(&*self.setting.workload, &self.history_so_far());
+                count = lacking.len();
+                traffic.focus(lacking, false);
+            }
+        };
+        let _ = tokio::time::timeout(plan.recovery_bound.0, use_them).await;
+        traffic.focus(Vec::new(), false);
+        traffic.set_awaited(false);
+    }
+
+    /// Returns the events that have reached the file. Its last line may be incomplete.
+    fn history_so_far(&self) -> Vec<Event> {
+        let events = HistoryFile::of(&self.setting.directory, u64::MAX).events();
+        events.into_iter().flatten().map_while(Result::ok).collect()
+    }
+}
+
+/// Returns the components of `mix` whose consistency `history` neither confirms nor refutes.
+fn inconclusive(mix: &dyn Workload, history: &[Event]) -> Vec<WorkloadName> {
+    let checks = mix.checks().into_iter();
+    let results = checks
+        .filter(|check| check.axis() == Axis::Consistency)
+        .filter_map(|check| check.run(history, &DEFAULT_BUDGET).ok());
+    let lacking = results.map(|result| result.finding).filter(|finding| {
+        finding.validity == Validity::Unknown || finding.details["type"] == "too_few_requests"
+    });
+    Vec::from_iter(lacking.filter_map(|finding| finding.workload?.parse().ok()))
+}
