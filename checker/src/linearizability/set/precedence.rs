@@ -10,16 +10,14 @@
 //! operation, so that ordering `m` operations before `n` others takes `m + n` edges instead of `m ·
 //! n`.
 
-use crate::linearizability::rows::Rows;
+use petgraph::algo::{astar, toposort};
+use petgraph::graph::{DiGraph, EdgeIndex, NodeIndex};
 
 /// A partial order on nodes with time intervals. The operations are numbered first, followed by the
 /// joints, which are auxiliary nodes that only connect operations.
 pub(super) struct Precedence {
-    /// For each node, the event position after which it must take effect.
-    calls: Vec<u32>,
-    /// For each node, the event position before which it must take effect.
-    returns: Vec<u32>,
-    pairs: Vec<(u32, u32)>,
+    /// The weight of a node is the event positions between which it must take effect.
+    graph: DiGraph<(u32, u32), ()>,
 }
 
 /// The window in which each node can take effect: after the event position `early` and before the
@@ -47,32 +45,33 @@ const NONE: u32 = u32::MAX;
 
 impl Precedence {
     pub(super) fn new(calls: &[u32], returns: &[u32]) -> Self {
-        Precedence {
-            calls: calls.to_vec(),
-            returns: returns.to_vec(),
-            pairs: Vec::new(),
+        let mut graph = DiGraph::with_capacity(calls.len(), 2 * calls.len());
+        for (call, ret) in calls.iter().zip(returns) {
+            graph.add_node((*call, *ret));
         }
+        Precedence { graph }
     }
 
     /// Adds and returns a joint: an auxiliary node that orders all its predecessors before all its
     /// successors.
     pub(super) fn joint(&mut self) -> u32 {
-        self.calls.push(0);
-        self.returns.push(NONE);
-        u32::try_from(self.calls.len() - 1).expect("no more joints than operations")
+        number(self.graph.add_node((0, NONE)))
     }
 
     pub(super) fn put(&mut self, before: u32, after: u32) {
-        self.pairs.push((before, after));
+        self.graph.add_edge(before.into(), after.into(), ());
     }
 
     pub(super) fn len(&self) -> usize {
-        self.pairs.len()
+        self.graph.edge_count()
     }
 
-    /// Keeps only the first `pairs` edges.
-    pub(super) fn truncate(&mut self, pairs: usize) {
-        self.pairs.truncate(pairs);
+    /// Keeps only the first `edges` edges.
+    pub(super) fn truncate(&mut self, edges: usize) {
+        // Removing the newest edge takes constant time, and renumbers no other.
+        for edge in (edges..self.len()).rev() {
+            self.graph.remove_edge(EdgeIndex::new(edge));
+        }
     }
 
     /// Computes the window of every node.
@@ -80,35 +79,32 @@ impl Precedence {
     /// # Errors
     /// A cycle, or a path from a node that is called too late to one that returns too early.
     pub(super) fn windows(&self) -> Result<Windows, Vec<u32>> {
-        let successors = Rows::new(self.calls.len(), self.pairs.iter().copied());
-        let (mut early, mut late) = (self.calls.clone(), self.returns.clone());
+        let graph = &self.graph;
+        let order = toposort(graph, None).map_err(|cycle| self.cycle(cycle.node_id()))?;
+        let (mut early, mut late): (Vec<u32>, Vec<u32>) = graph.node_weights().copied().unzip();
         let (mut from, mut to) = (vec![NONE; early.len()], vec![NONE; early.len()]);
-        let order = self.order(&successors)?;
-        for node in &order {
-            for after in successors.of(*node) {
-                if early[*node as usize] > early[*after as usize] {
-                    early[*after as usize] = early[*node as usize];
-                    from[*after as usize] = *node;
-                }
-            }
-        }
         let mut position = vec![0; early.len()];
         for (at, node) in (0..).zip(&order) {
-            position[*node as usize] = at;
-        }
-        for node in order.iter().rev() {
-            for after in successors.of(*node) {
-                if late[*after as usize] < late[*node as usize] {
-                    late[*node as usize] = late[*after as usize];
-                    to[*node as usize] = *after;
+            position[node.index()] = at;
+            for after in graph.neighbors(*node) {
+                if early[node.index()] > early[after.index()] {
+                    early[after.index()] = early[node.index()];
+                    from[after.index()] = number(*node);
                 }
             }
         }
-        let is_late = |node: &&u32| early[**node as usize] >= late[**node as usize];
-        if let Some(node) = order.iter().find(is_late) {
-            let mut path: Vec<u32> = walk(&from, *node).collect();
+        for node in order.iter().rev() {
+            for after in graph.neighbors(*node) {
+                if late[after.index()] < late[node.index()] {
+                    late[node.index()] = late[after.index()];
+                    to[node.index()] = number(after);
+                }
+            }
+        }
+        if let Some(node) = (order.iter()).find(|node| early[node.index()] >= late[node.index()]) {
+            let mut path: Vec<u32> = walk(&from, number(*node)).collect();
             path.reverse();
-            path.extend(walk(&to, *node).skip(1));
+            path.extend(walk(&to, number(*node)).skip(1));
             return Err(path);
         }
         Ok(Windows {
@@ -120,45 +116,17 @@ impl Precedence {
         })
     }
 
-    /// Returns a topological order (Kahn 1962), or fails with a cycle.
-    fn order(&self, successors: &Rows) -> Result<Vec<u32>, Vec<u32>> {
-        let mut left = vec![0_u32; self.calls.len()];
-        for (_, after) in &self.pairs {
-            left[*after as usize] += 1;
-        }
-        let count = u32::try_from(left.len()).expect("nodes are 32 bits");
-        let mut order: Vec<u32> = (0..count)
-            .filter(|node| left[*node as usize] == 0)
-            .collect();
-        let mut at = 0;
-        while let Some(node) = order.get(at).copied() {
-            at += 1;
-            for after in successors.of(node) {
-                left[*after as usize] -= 1;
-                if left[*after as usize] == 0 {
-                    order.push(*after);
-                }
-            }
-        }
-        let Some(stray) = (0..count).find(|node| left[*node as usize] > 0) else {
-            return Ok(order);
-        };
-        // Every remaining node has a remaining predecessor, so walking backward reaches a cycle.
-        let mut before = vec![NONE; left.len()];
-        for (one, other) in &self.pairs {
-            if left[*one as usize] > 0 {
-                before[*other as usize] = *one;
-            }
-        }
-        let inside = walk(&before, stray)
-            .nth(left.len())
-            .expect("every remaining node has a predecessor");
-        let round = walk(&before, inside).skip(1);
-        let mut cycle: Vec<u32> = round.take_while(|node| *node != inside).collect();
-        cycle.push(inside);
-        cycle.reverse();
-        Err(cycle)
+    /// Returns a shortest cycle through `start`, which must be on one.
+    fn cycle(&self, start: NodeIndex) -> Vec<u32> {
+        let closes = |node| self.graph.contains_edge(node, start);
+        let found = astar(&self.graph, start, closes, |_| 1_u32, |_| 0);
+        let (_, path) = found.expect("the node is on a cycle");
+        path.into_iter().map(number).collect()
     }
+}
+
+fn number(node: NodeIndex) -> u32 {
+    u32::try_from(node.index()).expect("nodes are 32 bits")
 }
 
 /// Follows `links` from the node `from` until one is missing.
