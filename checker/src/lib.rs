@@ -53,6 +53,8 @@ pub mod finding;
 pub mod format;
 pub mod history;
 mod indirect;
+#[doc(hidden)]
+pub mod internal;
 pub mod linearizability;
 pub mod model;
 pub mod render;

@@ -96,14 +96,14 @@ use rayon::prelude::*;
 use crate::budget::Budget;
 pub use crate::compat::linearizability::*;
 use crate::finding::Validity;
-use crate::history::{History, OperationId};
+use crate::history::{History, Operation, OperationId};
 use crate::model::Model;
 pub(crate) use class::mix;
 pub use evidence::{
     BlockedOperation, Contradiction, EarlyOperations, OperationSummary, OrderStep, Prefix,
 };
-pub(crate) use explain::{Repair, SHOWN_MAX, repair};
-pub(crate) use finding::{KeyContext, KeyReport, explanation, merge, totals};
+pub(crate) use explain::{Repair, SHOWN_MAX, cycle, repair};
+pub(crate) use finding::{KeyContext, KeyReport, explanation, finding_of, merge, totals};
 pub(crate) use meter::Meter;
 pub use monitor::{Monitor, MonitorError};
 pub(crate) use object::{KeyOperations, ModelledOperations};
@@ -285,6 +285,20 @@ pub(crate) fn order_of(
         Answer::Order(order) => Some(problem.ids(&order)),
         _ => None,
     }
+}
+
+/// Returns the [`cycle`] of `found`, a contradiction on one key of `operations`.
+pub(crate) fn cycle_in<M: Model>(
+    model: &M,
+    operations: &[Operation<M::Op, M::Ret>],
+    found: &Contradiction,
+    locator: facts::Locator<'_>,
+) -> Vec<facts::CycleEdge> {
+    let stuck = found.prefix.stuck.first().map(|stuck| &stuck.telling);
+    let key = stuck.map(|stuck| model.key(operations[stuck.operation.0].op()));
+    let on_key = |one: &&Operation<_, _>| counts(model, one) && Some(model.key(one.op())) == key;
+    let operations = Vec::from_iter(operations.iter().filter(on_key));
+    cycle(&Modelled::new(model, &operations), found, locator)
 }
 
 /// Checks one key. Also returns whether it is undecided because the search ran out of memory.

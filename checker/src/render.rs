@@ -4,6 +4,7 @@
 //! may depend on the wording.
 
 mod checks;
+pub(crate) mod cycle;
 mod explanation;
 mod file;
 mod linearizability;

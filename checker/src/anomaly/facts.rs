@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::Scope;
@@ -27,6 +27,15 @@ impl Client {
             process: names.process(process),
             label: names.client(process),
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for Client {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let process = Value::deserialize(deserializer)?;
+        let name = process.as_str().map(|name| name.escape_debug().to_string());
+        let label = name.unwrap_or_else(|| format!("p{process}"));
+        Ok(Client { process, label })
     }
 }
 

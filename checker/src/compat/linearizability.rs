@@ -1,7 +1,6 @@
 //! The former names and methods of [`linearizability`](crate::linearizability).
 
 use super::Finding;
-use crate::linearizability::facts::Location;
 use crate::linearizability::{
     BlockedOperation, EarlyOperations, Linearizability, OperationSummary, OrderStep,
 };
@@ -33,10 +32,6 @@ impl Linearizability {
     /// describe when or where each operation happened.
     #[deprecated(note = "use `to_finding` for typed fields, or `explain_by` for text")]
     pub fn finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
-        let locate = |operation: &OperationSummary| Location {
-            label: Some(interval(operation)),
-            ..Location::in_memory(operation)
-        };
-        self.finding_with(&locate, &|_| false).into()
+        self.to_finding_by(interval).into()
     }
 }

@@ -12,6 +12,7 @@
 mod bisection;
 mod budget;
 mod core;
+mod cycle;
 mod early;
 mod longest_order;
 mod projection;
@@ -29,6 +30,7 @@ use crate::history::Time;
 use crate::indirect::SortIndirectly;
 
 pub(super) use budget::ExplanationBudget;
+pub(crate) use cycle::cycle;
 pub(crate) use repair::{Repair, repair};
 
 /// The maximum number of operations or steps that an explanation shows.

@@ -1,6 +1,6 @@
 //! The typed facts of a linearizability finding. Their wording is in `render`.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Contradiction, OperationSummary};
@@ -32,6 +32,16 @@ impl Location {
             invoked: Some(operation.invoked),
             completed: operation.returned,
             ..Location::default()
+        }
+    }
+
+    /// Returns a function like [`Location::in_memory`] that adds a label from `interval`.
+    pub(crate) fn labeled(
+        interval: &dyn Fn(&OperationSummary) -> String,
+    ) -> impl Fn(&OperationSummary) -> Location {
+        move |operation| Location {
+            label: Some(interval(operation)),
+            ..Location::in_memory(operation)
         }
     }
 }
@@ -136,6 +146,53 @@ pub(crate) struct DeadEnd<'a> {
     /// The operations to blame, if they are known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) repair: Option<CitedRepair>,
+    /// Operations of which each must precede the next, and the last the first, if any are known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) cycle: Vec<CycleEdge>,
+}
+
+/// An operation of a cycle, and the reason that it precedes the next one.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CycleEdge {
+    #[serde(flatten)]
+    pub(crate) operation: CycleOperation,
+    #[serde(flatten)]
+    pub(crate) reason: CycleReason,
+}
+
+/// The part of a [`CitedOperation`] that a report needs to name it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CycleOperation {
+    pub(crate) event: Option<u64>,
+    pub(crate) client: String,
+    pub(crate) description: String,
+}
+
+impl From<CitedOperation> for CycleOperation {
+    fn from(cited: CitedOperation) -> Self {
+        CycleOperation {
+            event: cited.location.event,
+            client: cited.client,
+            description: cited.description,
+        }
+    }
+}
+
+/// The reason that an operation precedes the next one.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "reason", rename_all = "snake_case")]
+pub(crate) enum CycleReason {
+    /// It completed before the next was invoked.
+    RealTime,
+    /// It observed `value` in a register, which cannot have that value after the next one's write.
+    Overwritten { value: String },
+    /// In the opposite order, `witness` cannot return its result. For example, it could find
+    /// `state`, in which it would do `instead`.
+    Result {
+        witness: CycleOperation,
+        instead: Option<String>,
+        state: String,
+    },
 }
 
 /// A set of operations without which a key is linearizable.

@@ -8,8 +8,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::facts::{
-    Blocked, CitedOperation, CitedRepair, DeadEnd, Explanation, Location, Locator, Moment, Totals,
-    UndecidedKey,
+    Blocked, CitedOperation, CitedRepair, CycleEdge, DeadEnd, Explanation, Location, Locator,
+    Moment, Totals, UndecidedKey,
 };
 use super::{
     Contradiction, Decision, KeyVerdict, Linearizability, OperationSummary, Prefix, Repair,
@@ -30,9 +30,13 @@ pub(crate) struct KeyContext<'a> {
     pub(crate) failed: &'a [CitedOperation],
     /// The operations to blame for the violation, if they are known.
     pub(crate) repair: Option<&'a Repair>,
+    pub(crate) cycle: CycleFinder<'a>,
     /// True if the history has no other key, so that messages need not name this one.
     pub(crate) is_only_key: bool,
 }
+
+/// A function that returns the cycle of a contradiction, which takes the model and the operations.
+type CycleFinder<'a> = &'a dyn Fn(&Contradiction, Locator<'_>) -> Vec<CycleEdge>;
 
 /// The part of a [`KeyVerdict`] that is kept after the key's operations have been dropped.
 pub(crate) struct KeyReport {
@@ -50,50 +54,38 @@ impl Linearizability {
     ///
     /// [`Anomaly::events`] holds [operation ids](OperationId).
     pub fn to_finding(&self) -> Finding {
-        self.finding_with(&Location::in_memory, &|_| false)
+        finding_of(self.plain_reports(&Location::in_memory))
     }
 
     /// Returns a plain-text explanation of each violation, with a diagram, or `None` if there is no
     /// violation.
     pub fn explain(&self) -> Option<String> {
-        explanation(&self.reports(&Location::in_memory, &|_| false))
+        explanation(&self.plain_reports(&Location::in_memory))
     }
 
     /// Returns an explanation like [`Linearizability::explain`], calling `interval` to describe
     /// when or where each operation happened, for example as `lines 3 to 9`.
     pub fn explain_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Option<String> {
-        let locate = |operation: &OperationSummary| Location {
-            label: Some(interval(operation)),
-            ..Location::in_memory(operation)
-        };
-        explanation(&self.reports(&locate, &|_| false))
+        explanation(&self.plain_reports(&Location::labeled(interval)))
     }
 
     /// Converts the result to a finding like [`Linearizability::to_finding`], calling `interval` as
     /// [`Linearizability::explain_by`] does.
     pub fn to_finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
-        let locate = |operation: &OperationSummary| Location {
-            label: Some(interval(operation)),
-            ..Location::in_memory(operation)
-        };
-        self.finding_with(&locate, &|_| false)
+        finding_of(self.plain_reports(&Location::labeled(interval)))
     }
 
-    /// Converts the result to a finding, calling `locate` and `is_read` as in [`KeyContext`].
-    pub(crate) fn finding_with(
+    /// Reports on each key as far as that is possible without the model.
+    fn plain_reports(&self, locate: &dyn Fn(&OperationSummary) -> Location) -> Vec<KeyReport> {
+        self.reports(locate, &|_| false, &|_, _| Vec::new())
+    }
+
+    /// Reports on each key, calling the arguments as in [`KeyContext`].
+    pub(crate) fn reports(
         &self,
         locate: &dyn Fn(&OperationSummary) -> Location,
         is_read: &dyn Fn(OperationId) -> bool,
-    ) -> Finding {
-        let reports = self.reports(locate, is_read);
-        let totals = totals(&reports);
-        merge(reports, &totals)
-    }
-
-    fn reports(
-        &self,
-        locate: &dyn Fn(&OperationSummary) -> Location,
-        is_read: &dyn Fn(OperationId) -> bool,
+        cycle: CycleFinder<'_>,
     ) -> Vec<KeyReport> {
         let names = Names::default();
         let context = KeyContext {
@@ -102,11 +94,18 @@ impl Linearizability {
             is_read,
             failed: &[],
             repair: None,
+            cycle,
             // A monitor reports only the invalid key, even if the history has others.
             is_only_key: false,
         };
         self.keys.iter().map(|key| key.report(&context)).collect()
     }
+}
+
+/// Merges the results of all keys into a finding whose details are their totals.
+pub(crate) fn finding_of(keys: Vec<KeyReport>) -> Finding {
+    let totals = totals(&keys);
+    merge(keys, &totals)
 }
 
 /// Joins the explanations of all invalid keys. Returns `None` if there are none.
@@ -243,6 +242,7 @@ impl KeyVerdict {
             stale_read,
             failed: context.failed,
             repair,
+            cycle: contradiction.map_or(Vec::new(), |it| (context.cycle)(it, context.locator)),
         }
     }
 }

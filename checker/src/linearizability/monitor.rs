@@ -31,7 +31,7 @@ use super::meter::Meter;
 use super::object::{Modelled, StateTable};
 use super::portfolio;
 use super::problem::{Answer, Problem, counts};
-use super::{Contradiction, Decision, Linearizability, check, check_key, cut};
+use super::{Contradiction, Decision, Linearizability, check, check_key, cut, cycle_in};
 use crate::budget::Budget;
 use crate::finding::{Anomaly, Validity};
 use crate::history::{
@@ -246,10 +246,10 @@ impl<M: Model> Monitor<M> {
             matches!(step, Some(RegisterStep::Read(_)))
         };
         let violation = self.violation.as_ref()?;
-        violation
-            .finding_with(&Location::in_memory, &is_read)
-            .anomalies
-            .pop()
+        let reports = violation.reports(&Location::in_memory, &is_read, &|found, locator| {
+            cycle_in(&self.model, self.builder.operations(), found, locator)
+        });
+        reports.into_iter().next()?.anomaly
     }
 
     /// Returns the recorded history, and the result of [`check`] for it.

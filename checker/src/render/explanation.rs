@@ -39,6 +39,7 @@ impl Display for Explanation<'_> {
             lines.extend((self.contradiction.early.iter()).filter_map(|early| self.early(early)));
             lines.extend(self.late());
         }
+        lines.extend(self.cycle());
         lines.extend(self.dead_end.further_blame());
         lines.extend(self.dead_end.failure_hints());
         f.write_str(&wrap(&lines))

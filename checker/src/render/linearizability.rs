@@ -49,12 +49,15 @@ impl Display for Moment {
 impl CitedOperation {
     /// Formats the operation without its location: `p3's read → 1`.
     pub(super) fn short(&self) -> String {
-        let description = abbreviate(&self.description);
-        if self.location.event.is_some() {
-            format!("{}'s {description}", self.client)
-        } else {
-            format!("the initial {description}")
-        }
+        short(self.location.event, &self.client, &self.description)
+    }
+}
+
+/// Formats an operation of `client`, or one that sets up the initial value if it has no `event`.
+pub(super) fn short(event: Option<u64>, client: &str, description: &str) -> String {
+    match event {
+        Some(_) => format!("{client}'s {}", abbreviate(description)),
+        None => format!("the initial {}", abbreviate(description)),
     }
 }
 

@@ -3,7 +3,7 @@
 //! An anomaly is rendered as a sentence that stands alone, then its transactions, which are
 //! numbered T1, T2 and so on, then the edges of its cycle, and finally the levels that it violates.
 
-mod edge;
+pub(super) mod edge;
 mod summary;
 
 use std::fmt::{self, Display, Formatter};

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Level;
@@ -120,7 +120,7 @@ pub(crate) struct Transaction {
 }
 
 /// One step of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "f", rename_all = "snake_case")]
 pub(crate) enum StepFacts {
     Append { key: Value, value: Value },
@@ -129,7 +129,7 @@ pub(crate) enum StepFacts {
 }
 
 /// The contents of a list or register.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Contents {
     /// The last `elements` of a list, which follow `omitted` others.
@@ -236,8 +236,22 @@ pub(crate) enum KeyAnomaly {
     LostUpdate { read: Contents },
 }
 
+/// The details of a [`Violation`] whose evidence is a cycle, as a report reads them.
+#[derive(Deserialize)]
+pub(crate) struct StoredCycle {
+    pub(crate) transactions: Vec<StoredTransaction>,
+    pub(crate) edges: Vec<Edge>,
+}
+
+/// The part of a [`Transaction`] that labels it in a drawing.
+#[derive(Deserialize)]
+pub(crate) struct StoredTransaction {
+    pub(crate) process: Client,
+    pub(crate) steps: Vec<StepFacts>,
+}
+
 /// An edge of a cycle. `from` and `to` are indices into the transactions of the anomaly.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Edge {
     pub(crate) from: usize,
     pub(crate) to: usize,
@@ -250,7 +264,7 @@ pub(crate) struct Edge {
 }
 
 /// The type of an edge, with Elle's names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Dependency {
     Ww,
@@ -261,7 +275,7 @@ pub(crate) enum Dependency {
 }
 
 /// The observations that imply an edge. Times are `None` if the history has no clock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "snake_case")]
 pub(crate) enum EdgeReason {
     /// One process executed `from` and then `to`.
@@ -317,7 +331,7 @@ pub(crate) enum EdgeReason {
 }
 
 /// A process and the list that it read.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Witness {
     pub(crate) process: Client,
     pub(crate) read: Contents,

@@ -1,11 +1,13 @@
 //! Tests that explanations of random violations are true. Every step must be valid in the model,
 //! operations reported as too early or too late must be so, and exhaustive search must confirm that
-//! the contradiction is minimal.
+//! the contradiction is minimal and that every edge of its cycle holds.
 
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Process, Time};
+use ordeal_checker::internal::report_with_cycles;
 use ordeal_checker::linearizability::{Contradiction, Decision, OperationSummary, check};
 use ordeal_checker::model::Model;
+use serde_json::Value;
 
 use crate::support::generator::{HistoryGenerator, NAMES, Visit, history_of, visit};
 use crate::support::{TestModel, exhaustive, seeds};
@@ -197,6 +199,47 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
         }
     }
 
+    /// Checks that the witness of each edge is impossible in the opposite order, but not always.
+    fn check_cycle(&self, edges: &[Value]) {
+        let id = |of: &Value| usize::try_from(of["event"].as_u64().unwrap()).unwrap();
+        let (all, found) = (self.history.operations(), self.contradiction);
+        let minimal = Self::ids(&found.minimal);
+        let is_known = |at: usize| {
+            let has_returned = all[at].returned().is_some_and(|at| at <= found.until);
+            has_returned && minimal.contains(&OperationId(at))
+        };
+        for (edge, next) in edges.iter().zip(edges.iter().cycle().skip(1)) {
+            let (a, b) = (id(edge), id(next));
+            let context = format!("{}: {edge}: {}", self.context, self.text);
+            assert_eq!(
+                edge["reason"] == "real_time",
+                all[a].precedes(&all[b]),
+                "{context}"
+            );
+            if edge["reason"] == "real_time" {
+                continue;
+            }
+            let witness = edge.get("witness").map_or(a, id);
+            assert!(is_known(witness) && is_known(b), "{context}");
+            let reaches = |b_first: bool| {
+                let is_known = |at| is_known(at) && (b_first || [a, b, witness].contains(&at));
+                let precedes = |x: usize, y: usize| {
+                    let is_timed = (is_known(x) || is_known(y)) && all[x].precedes(&all[y]);
+                    if (x, y) == (b, a) { b_first } else { is_timed }
+                };
+                let order = PartialOrders {
+                    model: self.model,
+                    history: self.history,
+                    is_known: &is_known,
+                    has_result: &|at| b_first || is_known(at),
+                    precedes: &precedes,
+                };
+                order.reaches(witness, &self.model.init(), 0)
+            };
+            assert!(!reaches(true) && reaches(false), "{context}");
+        }
+    }
+
     /// Checks the times from which the explanation derives its real-time constraints.
     fn check_times(&self) {
         let (contradiction, context) = (self.contradiction, &self.context);
@@ -209,10 +252,45 @@ impl<M: TestModel> ExplanationCheck<'_, M> {
     }
 }
 
+/// An exhaustive search of partial orders, in which only known operations cannot be skipped.
+struct PartialOrders<'h, M: Model> {
+    model: &'h M,
+    history: &'h History<M::Op, M::Ret>,
+    is_known: &'h dyn Fn(usize) -> bool,
+    has_result: &'h dyn Fn(usize) -> bool,
+    precedes: &'h dyn Fn(usize, usize) -> bool,
+}
+
+impl<M: Model> PartialOrders<'_, M> {
+    fn reaches(&self, goal: usize, state: &M::State, done: u64) -> bool {
+        let (all, is_done) = (self.history.operations(), |at| done >> at & 1 == 1);
+        all.iter().enumerate().any(|(at, one)| {
+            let is_in_order = |other: usize| {
+                let is_missing = (self.is_known)(other) && (self.precedes)(other, at);
+                !if is_done(other) {
+                    (self.precedes)(at, other)
+                } else {
+                    is_missing
+                }
+            };
+            let ret = one.outcome().ok().filter(|_| (self.has_result)(at));
+            !is_done(at)
+                && !matches!(one.outcome(), Outcome::Fail(_))
+                && self.model.key(one.op()) == self.model.key(all[goal].op())
+                && (0..all.len()).all(is_in_order)
+                && (self.model.step(state, one.op(), ret))
+                    .is_some_and(|next| at == goal || self.reaches(goal, &next, done | 1 << at))
+        })
+    }
+}
+
 struct CheckEveryExplanation {
     name: &'static str,
     seeds: std::ops::Range<u64>,
     violations: usize,
+    /// The violations that involve several operations.
+    conflicts: usize,
+    cycles: usize,
     early: usize,
     late: usize,
 }
@@ -231,14 +309,21 @@ impl Visit for CheckEveryExplanation {
                 self.violations += 1;
                 self.early += contradiction.early.len();
                 self.late += usize::from(contradiction.late.is_some());
+                let (finding, text) =
+                    report_with_cycles(&generator.model, &history, &alone, &|_| String::new());
+                let cycle = finding.anomalies[0].details["cycle"].as_array();
+                let involved = contradiction.minimal.iter().chain(&contradiction.late);
+                self.conflicts += usize::from(involved.count() > 1);
+                self.cycles += usize::from(cycle.is_some());
                 let explanation = ExplanationCheck {
                     model: &generator.model,
                     history: &history,
                     contradiction,
-                    text: alone.explain().unwrap(),
+                    text: text.unwrap(),
                     context: format!("{}, seed {seed}", self.name),
                 };
                 explanation.check();
+                explanation.check_cycle(cycle.map_or(&[], |edges| edges));
             }
         }
     }
@@ -253,11 +338,17 @@ fn explanations_are_true_of_their_histories() {
             name,
             seeds: seeds(0..2_000),
             violations: 0,
+            conflicts: 0,
+            cycles: 0,
             early: 0,
             late: 0,
         };
         visit(name, &mut check_all);
-        assert!(check_all.violations > 2, "{name}: too few violations");
+        let (all, conflicts, cycles) =
+            (check_all.violations, check_all.conflicts, check_all.cycles);
+        println!("{name}: {all} violations, {conflicts} of several operations, {cycles} cycles");
+        assert!(all > 2, "{name}: too few violations");
+        assert!(2 * cycles >= conflicts, "{name}: too few cycles");
         early += check_all.early;
         late += check_all.late;
     }

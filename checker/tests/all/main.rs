@@ -13,6 +13,7 @@ mod answers;
 mod blame;
 mod bounded;
 mod corpus_files;
+mod cycles;
 mod drawings;
 mod effort;
 mod event_order;

@@ -21,7 +21,7 @@ use crate::history::OperationId;
 use crate::linearizability::facts::{CitedOperation, Locator};
 use crate::linearizability::{
     Contradiction, Decision, KeyContext, KeyHistory, KeyReport, KeyVerdict, Meter,
-    OperationSummary, Repair, check_each, explanation, merge, repair, totals,
+    OperationSummary, Repair, check_each, cycle, explanation, merge, repair, totals,
 };
 
 /// The budget for testing one possible cause of a violation.
@@ -102,6 +102,12 @@ impl<'o> KeyCase<'o> {
             is_read: &is_read,
             failed: &failed,
             repair: repair.as_ref(),
+            cycle: &|found, locator| {
+                // Only the loose order of ties is known to be real time.
+                let loose = self.loose.map(|by| self.operations(by));
+                let all = self.record.decode(loose.as_ref().unwrap_or(&operations));
+                cycle(&*all.without(&[]), found, locator)
+            },
             is_only_key: self.record.keys.len() == 1,
         });
         report.operations = report.operations.saturating_sub(setup_len);

@@ -182,7 +182,7 @@ impl<'o> Narrowing<'o> {
             self.object.invoked(*index) <= narrowed.until && core.binary_search(index).is_err()
         });
         let mut others: Vec<u32> = others.collect();
-        keep_writes(&narrowed, &mut others);
+        keep_writes(self.object, &narrowed.facts, &mut others);
         let mut facts = narrowed.facts.clone();
         facts.extend(
             others
@@ -240,12 +240,12 @@ impl<'o> Narrowing<'o> {
     }
 }
 
-/// For a register, keeps only those of `others` that can produce a value that `core` observes. Does
+/// For a register, keeps only those of `others` that can produce a value that `facts` observe. Does
 /// nothing if other operations might matter.
-fn keep_writes(core: &Core<'_>, others: &mut Vec<u32>) {
+pub(super) fn keep_writes(object: &dyn Object, facts: &[Fact], others: &mut Vec<u32>) {
     let mut values = BTreeSet::new();
-    for (index, _) in &core.facts {
-        match core.object.as_register(*index) {
+    for (index, _) in facts {
+        match object.as_register(*index) {
             Some(RegisterStep::Read(seen)) => values.extend(seen),
             Some(RegisterStep::Write(_)) => {}
             Some(RegisterStep::Cas {
@@ -257,11 +257,15 @@ fn keep_writes(core: &Core<'_>, others: &mut Vec<u32>) {
             _ => return,
         }
     }
-    let put = |index: &u32| match core.object.op_as_register(*index) {
+    let put = |index: &u32| match object.op_as_register(*index) {
         Some(RegisterStep::Write(new)) => Some((new, None)),
         Some(RegisterStep::Cas { expect, new, .. }) => Some((new, expect)),
         _ => None,
     };
+    // A write of nil is not a `RegisterStep`, and can explain a read of nil.
+    if (others.iter()).any(|at| put(at).is_none() && object.counts((*at, Relaxation::Forgotten))) {
+        return;
+    }
     loop {
         let count = values.len();
         for (new, expect) in others.iter().rev().filter_map(put) {

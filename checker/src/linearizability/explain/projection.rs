@@ -87,6 +87,34 @@ pub(super) fn project<'a>(
     })
 }
 
+/// Returns the projections in which to look for a cycle among the `cited` operations of a large
+/// set: onto the elements that they name, and also onto those in which their last reads differ.
+pub(super) fn project_onto<'a>(
+    whole: &'a dyn Object,
+    cited: &[u32],
+) -> impl Iterator<Item = ProjectedHistory<'a>> + use<'a> {
+    let steps = (0..whole.count()).map(|index| whole.as_set(index));
+    let steps: Vec<SetStep<'a>> = steps.collect::<Option<_>>().unwrap_or_default();
+    let mut choices = Vec::new();
+    if !candidates(&steps, cited).is_empty() {
+        let (mut named, mut reads) = (Vec::new(), Vec::new());
+        for at in cited.iter().rev() {
+            match steps[*at as usize] {
+                SetStep::Add(it) | SetStep::Remove(it) | SetStep::Contains(it, _) => named.push(it),
+                SetStep::Read(seen) => reads.push(seen),
+            }
+        }
+        named.truncate(NAMED_MAX);
+        choices.push(named.clone());
+        if let [one, other, ..] = reads[..] {
+            named.extend((one.difference(other).take(1)).chain(other.difference(one).take(1)));
+            choices.push(named);
+        }
+    }
+    let take = move |elements| SetProjection { whole, elements }.take(&steps, &BTreeSet::new());
+    choices.into_iter().map(take)
+}
+
 /// A set with at most this many elements is not projected.
 const WHOLE_MAX: usize = 8;
 /// The maximum number of elements taken from the conflict set.

@@ -24,7 +24,7 @@ fn at(time: Option<Time>) -> String {
 }
 
 /// Explains why the transaction named `from` must precede the transaction named `to`.
-pub(super) fn explain(edge: &Edge, from: &str, to: &str) -> String {
+pub(in crate::render) fn explain(edge: &Edge, from: &str, to: &str) -> String {
     let key = edge.key.as_ref().map_or(String::new(), key_name);
     match &edge.reason {
         EdgeReason::SameProcess => format!("the same process executed {from} and then {to}"),
