@@ -4,6 +4,7 @@ mod campaign;
 mod check;
 mod clean;
 mod heal;
+mod logs;
 mod maelstrom;
 mod manual;
 mod mutants;
@@ -16,6 +17,7 @@ pub(crate) use campaign::{CampaignArgs, CampaignOptions, MergeArgs};
 pub(crate) use check::{CheckArgs, Limit};
 pub(crate) use clean::CleanArgs;
 pub(crate) use heal::HealArgs;
+pub(crate) use logs::LogsArgs;
 pub(crate) use maelstrom::MaelstromCommand;
 pub(crate) use manual::{CompletionsArgs, ManArgs};
 pub(crate) use mutants::MutantsArgs;
@@ -81,6 +83,8 @@ pub(crate) enum Command {
     Check(CheckArgs),
     /// Regenerate a run's reports from its directory
     Report(ReportArgs),
+    /// Print the logs of all nodes on the run's clock, between its faults and anomalies
+    Logs(LogsArgs),
     /// Browse, filter and compare runs in a web browser (served on this machine only)
     Serve(ServeArgs),
     /// Convert a history to Jepsen's EDN format
@@ -166,7 +170,7 @@ pub(crate) struct RunArgs {
     /// Keep the nodes' data directories even if the run is valid; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
-    /// Print each fault of an episode, with its evidence
+    /// Print each fault of an episode with its evidence, and the status every few seconds
     #[arg(long)]
     pub(crate) verbose: bool,
     /// Execute the commands that the plan embeds without asking

@@ -34,16 +34,19 @@ pub(crate) use recovery::backoff_ms;
 pub(crate) use unhealed::{has_remaining_fault, member_doubt};
 pub(crate) use witness::{attach_operations, restore_values};
 
+use crate::cause::{self, Course, Witnesses};
 use crate::clock::millis;
 use crate::evidence::Evidence;
+use crate::facts::Group;
 use crate::failure::Failure;
+use crate::fault_view::FaultView;
 use crate::maelstrom::MessageCounts;
 use crate::verdict::{AxisVerdict, Exit, FORMAT, OperationCounts, Timing, Verdict};
 use list::{Axis, findings};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Event;
-use ordeal_workloads::Request;
 use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Kind, Request};
 use survey::Survey;
 
 /// The events of a history, in order.
@@ -97,6 +100,8 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
             ok_during_faults: survey.coverage.service.ok_during_faults(),
             ..survey.outcomes.all
         },
+        outcomes: Some(survey.by_operation.clone()),
+        groups: Vec::new(),
         episode: None,
         interrupted: record.interrupted.clone(),
         signal: record.signal,
@@ -112,8 +117,40 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         not_exercised: Some(survey.not_exercised.clone()),
     };
     attach_witnesses(&mut verdict, input)?;
+    verdict.groups = groups(
+        &verdict,
+        input.evidence,
+        input.history,
+        Some(input.workload),
+    )?;
     verdict.episode = episodes::culprit(&verdict, input.evidence);
     Ok(verdict)
+}
+
+/// Groups the anomalies of `verdict`. Without the `workload`, the writes of all its components are
+/// taken to be checked alike.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
+    verdict: &Verdict,
+    evidence: &Evidence,
+    history: impl FnOnce() -> Result<I, E>,
+    workload: Option<&dyn Workload>,
+) -> Result<Vec<Group>, E> {
+    let kinds = evidence.plan.kinds();
+    let class = |invocation: &Event| {
+        let part = workload.and_then(|it| it.part_of(invocation));
+        let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
+        is_write.then_some(part.unwrap_or_default())
+    };
+    let course = Course {
+        faults: &FaultView::all(&evidence.record),
+        observations: &evidence.cluster,
+        nodes: evidence.plan.nodes.into(),
+    };
+    let witnesses = Witnesses::of(verdict, history, &class)?;
+    Ok(cause::groups(verdict, &witnesses, &course))
 }
 
 /// Adds the operations, nodes and active faults to the anomalies of `verdict`, and the files that

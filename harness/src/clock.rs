@@ -28,6 +28,12 @@ impl RunClock {
     }
 }
 
+/// Returns the machine's monotonic time in nanoseconds, which all processes of a run share.
+pub(crate) fn monotonic() -> u64 {
+    let now = nix::time::ClockId::CLOCK_MONOTONIC.now();
+    now.map_or(0, |now| nanos(now.into()))
+}
+
 /// Converts `time` to nanoseconds, saturating at `u64::MAX`.
 pub(crate) fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)

@@ -8,6 +8,7 @@ mod doctor;
 mod export;
 mod heal;
 mod list;
+mod logs;
 mod maelstrom;
 mod manual;
 mod merge;
@@ -89,6 +90,7 @@ fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provid
         Command::Target(command) => Ok(target::target(&command, targets)),
         Command::Check(args) => Ok(check::check(&args)),
         Command::Report(args) => Ok(report::report(&args)),
+        Command::Logs(args) => logs::logs(&args),
         Command::Serve(args) => serve::serve(&args),
         Command::Export(args) => export::export(&args),
         Command::Clean(args) => Ok(clean::clean(&args)),

@@ -7,6 +7,7 @@ mod assertions;
 mod coverage;
 mod episodes;
 mod events;
+mod groups;
 mod progress;
 mod trace;
 
@@ -22,6 +23,7 @@ pub(crate) use episodes::{EpisodeCount, EpisodeCoverage, EpisodeOutage, EpisodeR
 pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };
+pub(crate) use groups::{Cause, FrequentError, Group, Link, OutcomeCount, Outcomes};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
     NodeOutput, NodeReport, Promptness, RecoveryOutcome, RecoverySummary, ReplicationLag,

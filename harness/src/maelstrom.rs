@@ -17,6 +17,7 @@ mod datagram;
 mod description;
 mod facts;
 mod hub;
+mod journal;
 mod link;
 mod measurements;
 mod network;

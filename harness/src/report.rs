@@ -11,24 +11,25 @@
 //! from the evidence. Text that came from the target is untrusted and must be escaped.
 
 mod anomaly;
+mod anomaly_box;
+mod bands;
 pub(crate) mod campaign;
-mod cause;
 mod clients;
 mod clock;
-mod context;
+mod cycle;
 mod diagnosis;
-mod fault;
 mod figure;
 mod html;
 mod junit;
 mod lane;
 mod lead;
 mod linearizable_prefix;
-mod loss;
-mod lost_files;
+mod logs;
 mod markdown;
+mod messages;
 mod operation;
 mod operation_diagram;
+mod outcomes;
 mod plot;
 mod record;
 mod row;
@@ -36,6 +37,7 @@ mod run_list;
 #[cfg(test)]
 mod sample;
 mod sentence;
+mod story;
 mod summary;
 mod table;
 mod term;
@@ -45,26 +47,31 @@ mod text;
 mod timeline;
 
 pub(crate) use clients::HistoryView;
-pub(crate) use fault::{FaultStatus, FaultView};
+pub(crate) use cycle::graphs;
 pub(crate) use html::html;
 pub(crate) use junit::junit;
 pub(crate) use markdown::markdown;
-pub(crate) use run_list::{Filter, ListedRun, comparison, run_list_page};
+pub(crate) use run_list::{Filter, ListedRun, Listing, comparison, listing_page, run_list_page};
+pub(crate) use story::{Entry, merged};
 pub(crate) use summary::Summary;
 pub(crate) use text::{summary_text, text};
 
 use crate::evidence::{ClockReading, Observation};
+use crate::fault_view::FaultView;
+use crate::node_names::NodeNames;
+use crate::store::NodeLogs;
 use crate::verdict::Verdict;
 use anomaly::ExplainedAnomaly;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::StepEvent;
+use std::fmt;
 
 /// The view model of a run, which all renderers share.
 pub(crate) struct Report<'a> {
     /// The verdict and the evidence.
     pub(crate) run: RunView<'a>,
     summary: Summary,
-    /// The first anomalies with their operations, in the order of `summary.anomalies`.
+    /// One example of each of the first groups of anomalies, in the order of `summary.anomalies`.
     anomalies: Vec<ExplainedAnomaly<'a>>,
 }
 
@@ -73,11 +80,25 @@ impl<'a> Report<'a> {
     pub(crate) fn new(run: RunView<'a>) -> Self {
         let anomalies = anomaly::explain(&run);
         let texts = anomalies.iter().map(|one| one.text.clone()).collect();
+        let mut summary = Summary::of_run(run.verdict, texts);
+        let failures = outcomes::dominant_failures(&run.clients.outcomes);
+        summary.notes.extend(failures.map(|text| ("errors", text)));
         Report {
-            summary: Summary::of_run(run.verdict, texts),
             run,
+            summary,
             anomalies,
         }
+    }
+
+    /// Returns the run's faults, elections and exits, and the steps of its anomalies, in order.
+    pub(crate) fn events(&self) -> Vec<Entry> {
+        let steps = self.anomalies.iter().flat_map(|it| &it.text.sequence);
+        let steps = steps.filter(|it| it.source == story::Source::Anomaly);
+        let mut events = story::events(&self.run);
+        events.extend(steps.cloned());
+        events.sort();
+        events.dedup();
+        events
     }
 }
 
@@ -98,6 +119,9 @@ pub(crate) struct RunView<'a> {
     pub(crate) clocks: &'a [ClockReading],
     /// The nodes, in order.
     pub(crate) nodes: &'a [NodeView],
+    pub(crate) names: &'a NodeNames,
+    /// The nodes' output, which is read only where it is shown.
+    pub(crate) logs: &'a NodeLogs,
     /// The contents of `plan.toml`.
     pub(crate) plan: &'a str,
     /// Name-value pairs that describe the environment (versions, kernel, backends), in display
@@ -129,12 +153,33 @@ pub(crate) struct NodeView {
     pub(crate) name: String,
     /// The number of restarts after a fault terminated the node.
     pub(crate) restarts: u64,
-    /// The time and status (`exit code 101`, `signal 6`) of each unplanned exit.
-    pub(crate) unplanned_deaths: Vec<(Time, String)>,
+    /// The exits that the harness did not cause directly.
+    pub(crate) exits: Vec<NodeExit>,
     /// The last lines of the node's log.
     pub(crate) log_tail: String,
     /// The node's role, if the cluster has several.
     pub(crate) role: Option<String>,
+}
+
+/// An exit of a node's process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeExit {
+    pub(crate) time: Time,
+    /// The status, such as `exit code 101` or `signal 6`, and the panic message.
+    pub(crate) how: String,
+    /// Whether a fault allows the node to give up.
+    pub(crate) is_excused: bool,
+}
+
+impl fmt::Display for NodeExit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = if self.is_excused {
+            "exited under a fault"
+        } else {
+            "crashed"
+        };
+        write!(f, "{verb} ({})", self.how)
+    }
 }
 
 impl NodeView {

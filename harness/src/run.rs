@@ -30,6 +30,7 @@ mod deployment;
 mod disks;
 mod events;
 mod load_monitor;
+mod log_times;
 mod mortality;
 mod namespace;
 mod observer;

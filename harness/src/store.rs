@@ -7,6 +7,7 @@ pub(crate) mod confined;
 mod files;
 mod history;
 mod log;
+mod node_logs;
 mod packing;
 mod processes;
 mod temporary;
@@ -15,6 +16,9 @@ pub(crate) use alarm::Alarm;
 pub(crate) use approvals::Approvals;
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
+pub(crate) use node_logs::{
+    JOURNAL_FILE, LOG_TIMES_FILE, LogLine, LogMark, MessageRecord, NodeLogs,
+};
 pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, lock_directory};
 pub(crate) use temporary::{TemporaryDirectory, abandoned};
 

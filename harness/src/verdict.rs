@@ -3,11 +3,10 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets that give evidence from inside their nodes, assertions and trace.
 
-use crate::facts::EpisodeRef;
-use crate::facts::{Convergence, LostFiles};
+use crate::facts::{Convergence, EpisodeRef, Group, LostFiles, Outcomes};
 use crate::guarantees::Guarantees;
 use crate::node_names::NodeNames;
-use ordeal_checker::finding::Finding;
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::internal::FaultKind;
 use serde::{Deserialize, Serialize};
@@ -57,6 +56,12 @@ pub(crate) struct Verdict {
     pub(crate) assertions: Option<AxisVerdict>,
     /// The number of operations with each outcome.
     pub(crate) operations: OperationCounts,
+    /// The same by function, and the most frequent errors. Older versions did not store them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) outcomes: Option<Outcomes>,
+    /// The anomalies by kind and cause, in reporting order. Older versions did not store them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) groups: Vec<Group>,
     /// The episode in which the violation happened, if the run has both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) episode: Option<EpisodeRef>,
@@ -217,6 +222,13 @@ impl Verdict {
         self.axes().into_iter().chain(assertions).chain(trace)
     }
 
+    /// Returns the name of the axis of `group`, its example, and the finding that has it.
+    pub(crate) fn example(&self, group: &Group) -> Option<(&'static str, &Finding, &Anomaly)> {
+        let (name, axis) = self.all_axes().find(|(name, _)| *name == group.axis)?;
+        let finding = axis.findings.get(group.example.0)?;
+        Some((name, finding, finding.anomalies.get(group.example.1)?))
+    }
+
     /// Merges this recomputed verdict with the one that an older version stored, for a run
     /// directory that lacks some evidence. Only the consistency and durability checks that ran
     /// again replace their stored findings.
@@ -232,6 +244,7 @@ impl Verdict {
         Verdict {
             consistency: over(self.consistency, before.consistency),
             durability: over(self.durability, before.durability),
+            groups: Vec::new(),
             ..before
         }
     }
@@ -388,6 +401,8 @@ mod tests {
         let [consistency, durability, progress, coverage] = axes.map(axis);
         Verdict {
             lost_files: Vec::new(),
+            outcomes: None,
+            groups: Vec::new(),
             sync_ignored: false,
             format: FORMAT,
             ordeal: String::new(),

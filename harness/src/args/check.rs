@@ -74,6 +74,9 @@ pub(crate) struct CheckArgs {
     /// Print a diagram of the conflicting operations
     #[arg(long, conflicts_with = "json")]
     pub(crate) explain: bool,
+    /// Write the cycle that explains the first such anomaly to this file, for Graphviz
+    #[arg(long, value_name = "FILE")]
+    pub(crate) dot: Option<PathBuf>,
     /// Execute the workload programs that a run's plan embeds without asking
     #[arg(long)]
     pub(crate) yes: bool,

@@ -1,7 +1,7 @@
 //! Chooses the next smaller plan to try, given whether the previous one reproduced the violation.
 //!
 //! ```text
-//!   only the faults before the violation ─▶ drop groups of faults, then single ones
+//!   only its cause or the faults before it ─▶ drop groups of faults, then single ones
 //!     ─▶ earlier and shorter faults ─▶ fewer clients ─▶ fewer nodes
 //! ```
 //!
@@ -12,9 +12,11 @@ use super::rate::Rate;
 use crate::plan::{Draft, Plan};
 use crate::span::Span;
 use crate::target::Targets;
+use ordeal_checker::render::counted;
 use ordeal_nemesis::internal::ScheduledFault;
 use std::collections::VecDeque;
 use std::fmt;
+use std::ops::RangeInclusive;
 
 /// The time that a shortened plan leaves before its first fault, so that there are writes to lose.
 const BEFORE_MS: u64 = 1_000;
@@ -30,6 +32,8 @@ pub(crate) enum Reduction {
     Stop,
     /// Keep only the faults with these ids.
     Only(Vec<u32>),
+    /// Keep only the rounds with these indices.
+    Rounds(RangeInclusive<usize>),
     /// Remove a range of faults or rounds, given as (count, first index).
     Without(usize, usize),
     /// Shorten the gaps between faults, and end the run soon after the last one.
@@ -48,8 +52,10 @@ impl fmt::Display for Reduction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Reduction::Stop => f.write_str("stop at the first violation"),
-            Reduction::Only(ids) if ids.len() == 1 => f.write_str("keep only the last fault"),
-            Reduction::Only(ids) => write!(f, "keep only the last {} faults", ids.len()),
+            Reduction::Only(ids) => write!(f, "keep only {}", counted(ids.len(), "fault")),
+            Reduction::Rounds(kept) => {
+                write!(f, "keep only {}", counted(kept.clone().count(), "round"))
+            }
             Reduction::Without(1, _) => f.write_str("remove 1 fault or round"),
             Reduction::Without(count, _) => write!(f, "remove {count} faults or rounds"),
             Reduction::Earlier => f.write_str("shorten the gaps between faults"),
@@ -91,6 +97,18 @@ impl Shrink {
             held: vec![(plan, Rate::default())],
             open,
             tried: None,
+        }
+    }
+
+    /// Tries the likely cause alone before anything else is removed: the `fault` of a schedule, or
+    /// the `round` with this index, and then with the round that prepared it.
+    pub(crate) fn suspect(&mut self, fault: u32, round: Option<usize>) {
+        let first = match round {
+            Some(last) => vec![last..=last, last.saturating_sub(1)..=last],
+            None => return self.open.insert(1, Reduction::Only(vec![fault])),
+        };
+        for (index, kept) in (1..).zip(first) {
+            self.open.insert(index, Reduction::Rounds(kept));
         }
     }
 
@@ -163,6 +181,10 @@ impl Shrink {
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
+            (Reduction::Rounds(_), true) => {
+                self.open.retain(|one| !matches!(one, Reduction::Rounds(_)));
+                None
+            }
             (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(one.clone()),
             (Reduction::Without(size, at), _) => {
                 // If the range was removed, the next faults have moved into its position.
@@ -194,6 +216,8 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
             plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
                 .ok()?;
         }
+        Reduction::Rounds(kept) if *kept.end() >= rounds => return None,
+        Reduction::Rounds(kept) => plan.retain_rounds(|index, _| kept.contains(&index)).ok()?,
         Reduction::Stop => plan.stop_on_violation = true,
         Reduction::Only(ids) => {
             faults.retain(|fault| ids.contains(&fault.id));
@@ -321,6 +345,32 @@ mod tests {
         assert_eq!((small.nodes, small.concurrency, small.readers), (2, 1, 0));
         assert!(small.time <= Span::from_secs(9), "{}", small.time);
         assert!(tried < 20, "{tried}");
+    }
+
+    #[test]
+    fn likely_cause_is_tried_alone_first() {
+        let mut shrink = Shrink::of(many(), &[1, 2, 3, 4, 5]);
+        shrink.suspect(3, None);
+        shrink.without_stop();
+        let (_, first) = shrink.next(&Targets::default()).unwrap();
+        assert_eq!(faults(&first), ["isolate n3"]);
+        let mut shrink = Shrink::of(
+            Draft::default()
+                .validate(&Targets::default(), || 7)
+                .unwrap(),
+            &[],
+        );
+        shrink.suspect(0, Some(2));
+        shrink.without_stop();
+        let next = |_| {
+            shrink
+                .next(&Targets::default())
+                .unwrap()
+                .1
+                .episodes
+                .rounds()
+        };
+        assert_eq!([0, 1].map(next), [1, 2]);
     }
 
     #[test]

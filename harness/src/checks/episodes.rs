@@ -2,7 +2,7 @@
 
 use super::survey::Survey;
 use crate::evidence::Evidence;
-use crate::facts::{EpisodeOutage, EpisodeRef, FaultRef, Outages};
+use crate::facts::{EpisodeOutage, EpisodeRef, FaultRef, Group, Outages};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
@@ -44,41 +44,20 @@ pub(super) fn outages(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> 
     Some(finding)
 }
 
-/// Returns the episode in which the violation of `verdict` happened, if it has one.
+/// Returns the episode in which the first group of anomalies came about, if there is a violation.
 pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeRef> {
     let episodes = &evidence.record.episodes;
     let end_ns = episodes.last()?.end_ns;
     if !matches!(verdict.exit(), Exit::Violated | Exit::NoProgress) {
         return None;
     }
-    let findings = verdict.all_axes().filter(|(axis, _)| *axis != "coverage");
-    let findings = findings.flat_map(|(_, axis)| &axis.findings);
-    let findings = findings.filter(|finding| finding.validity == Validity::Invalid);
-    let times = findings
-        .flat_map(|finding| &finding.anomalies)
-        .map(|anomaly| {
-            // Only the first few anomalies have their operations, but every lost element has these.
-            let (seen, missed) = (
-                &anomaly.details["presence"],
-                &anomaly.details["missing_from"],
-            );
-            if let (Some(seen), Some(missed)) = (seen["time"].as_u64(), missed["invoked"].as_u64())
-            {
-                return vec![seen, missed];
-            }
-            let invoked = anomaly
-                .operations
-                .iter()
-                .map(|operation| operation.invoked.0);
-            Vec::from_iter(invoked.chain(anomaly.details["time"].as_u64()))
-        });
-    let times = Vec::from_iter(times);
-    // The first anomaly that showed during the episodes may have caused the later ones. A loss that
-    // only the final reads show happened after the last write that it took.
-    let shown = times.iter().filter_map(|times| times.iter().max());
-    let shown = shown.filter(|time| **time <= end_ns).min();
-    let written = times.iter().flatten().filter(|time| **time <= end_ns).max();
-    let time = *shown.or(written).unwrap_or(&end_ns);
+    let began = |group: &Group| {
+        let mut faults = evidence.record.faults.iter();
+        let cause = faults.find(|it| Some(it.planned.id) == group.cause.map(|it| it.fault));
+        let began = cause.and_then(|it| it.window_ns).map(|(start, _)| start);
+        began.or(group.time.map(|time| time.0))
+    };
+    let time = verdict.groups.first().and_then(began).unwrap_or(end_ns);
     let episode = episodes
         .iter()
         .rfind(|it| it.start_ns <= time)

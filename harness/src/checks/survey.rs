@@ -5,9 +5,10 @@ use super::coverage::Coverage;
 use super::exercised::Exercised;
 use super::recovery::{Recovery, RecoveryObserver};
 use crate::evidence::Evidence;
-use crate::facts::FinalReads;
+use crate::facts::{FinalReads, Outcomes};
 use crate::failure::Failure;
 use crate::maelstrom::Measurements;
+use crate::outcomes::Tally;
 use crate::plan::Capabilities;
 use crate::verdict::{NotExercised, OperationCounts};
 use ordeal_checker::finding::{Finding, Validity};
@@ -20,6 +21,7 @@ pub(super) struct Survey<'a> {
     pub(super) evidence: &'a Evidence,
     pub(super) capabilities: Capabilities,
     pub(super) outcomes: OutcomeCounts,
+    pub(super) by_operation: Outcomes,
     pub(super) coverage: Coverage<'a>,
     pub(super) recovery: Recovery,
     /// The measurements, if the plan asks for any.
@@ -30,7 +32,7 @@ pub(super) struct Survey<'a> {
 impl<'a> Survey<'a> {
     pub(super) fn of(input: &'a Input<'a>) -> Result<Self, Failure> {
         let evidence = input.evidence;
-        let mut outcomes = OutcomeCounts::default();
+        let (mut outcomes, mut tally) = (OutcomeCounts::default(), Tally::default());
         let mut coverage = Coverage::new(evidence, input.workload);
         let mut recovery = RecoveryObserver::new(evidence, &input.probe);
         let mut exercised = Exercised::new(evidence, input.workload);
@@ -44,6 +46,7 @@ impl<'a> Survey<'a> {
         for event in (input.history)()? {
             let event = event?;
             outcomes.count(&event);
+            tally.count(&event);
             if let Some(operation) = pairing.observe(event) {
                 record(&operation);
                 measurements.iter_mut().for_each(|it| it.record(&operation));
@@ -55,6 +58,7 @@ impl<'a> Survey<'a> {
             evidence,
             capabilities: evidence.plan.capabilities(),
             outcomes,
+            by_operation: tally.finish(),
             coverage,
             recovery: recovery.finish(),
             measurements,

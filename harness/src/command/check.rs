@@ -144,7 +144,12 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
         printed = printed.and_then(|()| print(&text::table(&outcomes)));
     }
     let worst = outcomes.iter().map(FileOutcome::exit).reduce(Exit::worse);
-    exit_after_printing(printed, worst.unwrap_or(Exit::Usage))
+    let exit = exit_after_printing(printed, worst.unwrap_or(Exit::Usage));
+    let written = args
+        .dot
+        .iter()
+        .try_for_each(|path| text::write_dot(&outcomes, path));
+    written.map_or_else(|failure| exit.worse(failure.report()), |()| exit)
 }
 
 /// The worker count assumed for a history without a plan. It does not affect the checks.

@@ -1,13 +1,15 @@
 //! Publishes the result of a run: the report files and the terminal verdict.
 
 use crate::args::{RESULTS, RunArgs};
+use crate::checks::{Symptom, groups};
 use crate::console::{print, print_error_line};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
+use crate::fault_view::FaultView;
 use crate::plan::Plan;
 use crate::printable;
-use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
-use crate::store::{HistoryError, RunDirectory, StoreError};
+use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
+use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::history::Event;
 use ordeal_nemesis::Node;
@@ -65,12 +67,15 @@ pub(super) fn with_report<T>(
     render: impl FnOnce(&Report<'_>) -> T,
 ) -> Result<T, HistoryError> {
     let (record, mut names) = (&evidence.record, evidence.plan.node_names());
+    let mut verdict = verdict.clone();
+    if verdict.groups.is_empty() {
+        verdict.groups = groups(&verdict, evidence, || evidence.history.events(), None)?;
+    }
     let verdict = &verdict.with_names(&mut names);
     let (observations, steps) = (names.apply(&evidence.cluster), names.apply(&evidence.steps));
     let clocks = names.apply(&evidence.clocks);
-    let faults = record.faults.iter();
-    let faults = faults.map(|fault| FaultView::of(fault, record.phases.main).with_names(&names));
-    let faults: Vec<FaultView> = faults.collect();
+    let faults = FaultView::all(record).into_iter();
+    let faults = Vec::from_iter(faults.map(|fault| fault.with_names(&names)));
     let topology = evidence.plan.topology();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
         .map(|node| node_view((node, names.of(node)), &topology, dir, record))
@@ -101,6 +106,8 @@ pub(super) fn with_report<T>(
         observations: &observations,
         clocks: &clocks,
         nodes: &nodes,
+        names: &names,
+        logs: &NodeLogs::open(dir.path()),
         plan: &evidence.plan.to_toml(),
         facts: &record.facts,
         directory: &path,
@@ -124,7 +131,9 @@ pub(super) fn store(
         dir.write("summary.md", report::markdown(view).as_bytes()),
         dir.write("report.html", report::html(view).as_bytes()),
     ];
-    files.into_iter().collect()
+    let graphs = report::graphs(view).map(|(name, dot)| dir.write(&name, dot.as_bytes()));
+    let graphs = Vec::from_iter(graphs);
+    files.into_iter().chain(graphs).collect()
 }
 
 /// Returns the program name and the flags needed to repeat this run.
@@ -177,13 +186,15 @@ fn node_view(
     dir: &RunDirectory,
     record: &RunRecord,
 ) -> NodeView {
-    let deaths = record.deaths.iter();
+    let deaths = record.deaths.iter().filter(|it| it.death.node == node);
+    let exits = deaths.map(|it| NodeExit {
+        time: it.time,
+        how: describe_exit(&it.death),
+        is_excused: Symptom::Exit(&it.death).is_excused(&record.faults, it.time),
+    });
     NodeView {
         restarts: restarts(node, record),
-        unplanned_deaths: deaths
-            .filter(|ended| ended.death.node == node)
-            .map(|ended| (ended.time, describe_exit(&ended.death)))
-            .collect(),
+        exits: exits.collect(),
         log_tail: dir.node_log_tail(node, LOG_LINES),
         name,
         role: (topology.roles.len() > 1).then(|| topology.role_of(node).name.clone()),

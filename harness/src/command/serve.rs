@@ -4,7 +4,7 @@
 //!   /                     the list of runs; ?verdict=violated&target=raft filters it
 //!   /compare?run=A&run=B  two runs side by side
 //!   /archive/RUN          a run as .tar.gz, without the nodes' data directories
-//!   /results/PATH         a file of a run or a campaign, such as its report
+//!   /results/PATH         a file of a run or a campaign, or a list of a run's files
 //! ```
 
 mod archive;
@@ -14,7 +14,7 @@ use crate::args::ServeArgs;
 use crate::console::{print, print_error_line};
 use crate::failure::Failure;
 use crate::printable;
-use crate::report::{Filter, comparison, run_list_page};
+use crate::report::{Filter, comparison, listing_page, run_list_page};
 use crate::verdict::Exit;
 use axum::Router;
 use axum::body::Body;
@@ -23,7 +23,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
-use results::ResultsDir;
+use results::{ResultsDir, is_below_run};
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -162,9 +162,14 @@ async fn file(
     State(results): State<Arc<ResultsDir>>,
     At(path): At<String>,
 ) -> Result<Response, HttpError> {
+    let (listed, name) = (results.clone(), path.clone());
+    if let Some(listing) = run_blocking(move || Ok(listed.listing(&name))).await? {
+        return Ok(Html(listing_page(&listing)).into_response());
+    }
     let (path, file) = run_blocking(move || results.file(&path)).await?;
     let kind = match path.extension().and_then(|end| end.to_str()) {
-        Some("html") => "text/html; charset=utf-8",
+        // A page that a node wrote must not run its scripts here.
+        Some("html") if !is_below_run(&path) => "text/html; charset=utf-8",
         Some("json") => "application/json",
         _ => "text/plain; charset=utf-8",
     };

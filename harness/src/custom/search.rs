@@ -10,6 +10,7 @@ use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Anomaly, Details, Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, History, HistoryBuilder};
 use ordeal_checker::history::{Outcome, Process, Processes, Reason, Time};
+use ordeal_checker::internal::report_with_cycles;
 use ordeal_checker::linearizability::{Linearizability, OperationSummary, check};
 use ordeal_workloads::Kind;
 use ordeal_workloads::check::CheckResult;
@@ -206,25 +207,34 @@ impl Search {
         let rank =
             |at: Position| Time(order.partition_point(|it| *it < (at.time, at.number)) as u64);
         let result = ProgramModel::search(definition, &self.tables, |model| {
-            let by_position = || self.check(model, &rank, budget);
+            let report = |time: &dyn Fn(Position) -> Time| {
+                self.located(model, time, &self.check(model, time, budget), has_clock)
+            };
             if !has_clock {
-                return Some(by_position());
+                return Some(report(&rank));
             }
             // Equal times are concurrent, which may lose the order of a process's own operations.
-            let result = self.check(model, &|at| at.time, budget);
-            let is_doubtful = self.is_coarse && result.validity() == Validity::Valid;
-            (!is_doubtful || by_position().validity() == Validity::Valid).then_some(result)
+            let result = report(&|at| at.time);
+            let is_doubtful = self.is_coarse && result.finding.validity == Validity::Valid;
+            let is_confirmed = || self.check(model, &rank, budget).validity() == Validity::Valid;
+            (!is_doubtful || is_confirmed()).then_some(result)
         })?;
         let unknown = |why| Finding::new("linearizability", Validity::Unknown, &why).into();
         Ok(match result {
             _ if self.tables.outputs.is_empty() => unknown(NoResult::NoSuccess),
             None => unknown(NoResult::CoarseClock),
-            Some(result) => self.located(&result, has_clock),
+            Some(result) => result,
         })
     }
 
     /// Converts `result` to a finding that refers to the events and lines of the history.
-    fn located(&self, result: &Linearizability, has_clock: bool) -> CheckResult {
+    fn located(
+        &self,
+        model: &ProgramModel<'_>,
+        time: &dyn Fn(Position) -> Time,
+        result: &Linearizability,
+        has_clock: bool,
+    ) -> CheckResult {
         let interval = |operation: &OperationSummary| {
             let (call, place) = (&self.calls[operation.operation.0], |at: Position| {
                 (at.line, at.time)
@@ -236,13 +246,15 @@ impl Search {
                 has_clock,
             )
         };
-        let mut finding = result.to_finding_by(&interval);
+        let keys = self.calls.iter().map(|call| call.op.key).collect();
+        let history = self.history(&keys, time);
+        let (mut finding, explanation) = report_with_cycles(model, &history, result, &interval);
         finding
             .anomalies
             .iter_mut()
             .for_each(|one| self.locate(one));
         let mut located = CheckResult::from(finding);
-        located.explanation = result.explain_by(&interval);
+        located.explanation = explanation;
         located
     }
 

@@ -5,6 +5,7 @@
 
 use super::datagram::{self, Reassembly};
 use super::facts::{MESSAGES_FILE, MessageCounts};
+use super::journal::Journal;
 use super::link::{FROM_CLIENT, FROM_SERVICE, LINE_BYTES_MAX, Lines, Outbox, PORT, excerpt};
 use super::network::{Network, Party};
 use crate::console::print_error_line;
@@ -123,6 +124,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
         delayed: BTreeMap::new(),
         sequence: u64::from(std::process::id()) << 32,
         counts: counts.unwrap_or_default(),
+        journal: Journal::open(),
     };
     Ok((adapter, hub, peers))
 }
@@ -163,6 +165,7 @@ struct Adapter {
     /// itself sends one first.
     greetings_left: usize,
     counts: MessageCounts,
+    journal: Journal,
 }
 
 impl Adapter {
@@ -246,6 +249,7 @@ impl Adapter {
             Some(_) => line.to_vec(),
             None => [format!("{{\"id\":{id},").as_bytes(), &line[1..]].concat(),
         };
+        self.journal.record(&line, true);
         self.schedule(receiver, line, !has_client);
         Ok(())
     }
@@ -297,6 +301,7 @@ impl Adapter {
         if self.network.settings.log_net_recv {
             print_error_line(format_args!("recv {}", String::from_utf8_lossy(&line)));
         }
+        self.journal.record(&line, false);
         if let Some(stdin) = &self.stdin {
             stdin.send(line);
         }

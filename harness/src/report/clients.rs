@@ -2,14 +2,16 @@
 //!
 //! The history is read twice: first for process lifetimes and totals, then to draw the operations.
 
-use super::anomaly::EXPLAINED_MAX;
+use super::anomaly::examples;
 use super::figure::millis;
 use super::lane::Lane;
-use super::loss::{LostWrite, lost_write_invocations};
 use super::plot::Series;
 use super::record::{RecordedOperations, Selection};
 use super::sentence::anomalies;
 use crate::checks::restore_values;
+use crate::facts::Outcomes;
+use crate::latencies::Latencies;
+use crate::outcomes::Tally;
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
@@ -22,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const OPERATIONS_KEPT_MAX: u64 = 25_000;
 /// The maximum number of lanes. Additional lanes are drawn on top of the first ones.
 const LANES_MAX: usize = 64;
+/// The maximum number of functions whose latencies are shown.
+const FUNCTIONS_MAX: usize = 64;
 /// The number of boxes that fit across one lane.
 const LANE_BOXES_MAX: f64 = 1_500.0;
 
@@ -42,8 +46,9 @@ pub(crate) struct HistoryView {
     /// The operations in order of invocation. In a long history, only the operations of the
     /// explained anomalies and the other operations on their keys.
     pub(super) operations: Vec<Operation>,
-    /// The acknowledged writes that were lost.
-    pub(super) lost_writes: Vec<LostWrite>,
+    pub(super) outcomes: Outcomes,
+    /// The latencies of each function, by outcome.
+    pub(super) latencies: BTreeMap<String, [Latencies; 3]>,
     /// The sample of operations that the page embeds individually.
     pub(super) selection: Selection,
     /// The lane of each process.
@@ -85,6 +90,7 @@ impl HistoryView {
             .sort_by_key(|(name, start)| (*start, name.clone()));
         view.operations
             .sort_by_key(|one| (one.invoked(), one.invocation.index));
+        view.outcomes = statistics.tally.finish();
         Ok(view)
     }
 
@@ -99,7 +105,8 @@ impl HistoryView {
             lanes: (0..lanes.min(LANES_MAX)).map(|_| Lane::default()).collect(),
             series: Series::new(span(end)),
             operations: Vec::new(),
-            lost_writes: Vec::new(),
+            outcomes: Outcomes::default(),
+            latencies: BTreeMap::new(),
             selection: Selection::of(statistics.invocations, statistics.succeeded),
             lane_of,
         }
@@ -128,8 +135,12 @@ impl HistoryView {
         if self.selection.select(operation.status(), is_witness) {
             lane.lines.add(&operation, is_witness);
         }
-        if statistics.lost_writes.contains(&index) {
-            self.lost_writes.extend(LostWrite::of(&operation));
+        lane.name(operation.process(), statistics.explained.contains(&index));
+        let f = &operation.invocation.f;
+        if let Some(latency) = operation.latency()
+            && (self.latencies.len() < FUNCTIONS_MAX || self.latencies.contains_key(f))
+        {
+            self.latencies.entry(f.clone()).or_default()[operation.status() as usize].add(latency);
         }
         if self.are_all_kept() || statistics.is_explained(&operation.invocation) {
             self.operations.push(operation);
@@ -171,8 +182,7 @@ struct HistoryStatistics {
     explained: BTreeSet<u64>,
     /// The keys of the operations in `explained`.
     objects: BTreeSet<String>,
-    /// The invocation indices of the lost writes.
-    lost_writes: BTreeSet<u64>,
+    tally: Tally,
 }
 
 impl HistoryStatistics {
@@ -180,11 +190,9 @@ impl HistoryStatistics {
     fn of(verdict: &Verdict) -> Self {
         let anomalies = anomalies(verdict);
         let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
-        let explained = anomalies.iter().take(EXPLAINED_MAX);
         HistoryStatistics {
             witnesses: anomalies.iter().flat_map(events).collect(),
-            explained: explained.flat_map(events).collect(),
-            lost_writes: lost_write_invocations(verdict),
+            explained: examples(verdict).flat_map(|it| it.events.clone()).collect(),
             ..HistoryStatistics::default()
         }
     }
@@ -196,6 +204,7 @@ impl HistoryStatistics {
     }
 
     fn record(&mut self, event: &Event) {
+        self.tally.count(event);
         self.end = self.end.max(event.time);
         self.succeeded += u64::from(event.kind == EventKind::Ok);
         if event.kind == EventKind::Invoke {

@@ -3,15 +3,17 @@
 //! The verdict comes first, then the anomalies, the timeline and the details of the run. Scripts
 //! add zoom, search and tooltips, but the page is complete without them.
 
-use super::Report;
-use super::anomaly::anomalies_section;
+use super::anomaly_box::anomalies_section;
+use super::outcomes::outcomes_section;
 use super::sentence::{outcomes, title};
 use super::summary::{Summary, status};
 use super::table::{
     TableRow, facts_section, faults_section, figure, nodes_section, steps_section, table,
 };
 use super::timeline::timeline_section;
+use super::{Report, RunView};
 use crate::facts::CrashPointCoverage;
+use crate::fault_view::FaultView;
 use crate::printable;
 use crate::verdict::{CRASH_POINTS, Verdict};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -24,6 +26,8 @@ const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = concat!(
     include_str!("lanes.js"),
     include_str!("search.js"),
+    include_str!("layers.js"),
+    include_str!("logs.js"),
     include_str!("page.js"),
 );
 
@@ -38,10 +42,11 @@ pub(crate) fn html(report: &Report<'_>) -> String {
         main {
             (anomalies_section(report))
             (timeline_section(run, &report.anomalies))
+            (outcomes_section(run.clients))
             (checks_section(verdict))
             (steps_section(run.steps))
             (faults_section(run.faults))
-            (crash_points_section(verdict))
+            (crash_points_section(run))
             (nodes_section(run))
             (facts_section(run))
         }
@@ -93,7 +98,11 @@ fn verdict_section(report: &Report<'_>) -> Markup {
             }
             h1 { span.word { (title(summary.exit)) } " " span.sentence { (summary.headline) } }
             @if let Some(lead) = summary.lead() { p.lead { (lead) } }
-            @for (label, note) in &summary.notes { p.defects { strong { (label) } " " (note) } }
+            @if !summary.notes.is_empty() {
+                p.defects {
+                    @for (label, note) in &summary.notes { strong { (label) } " " (note) br; }
+                }
+            }
             (results(summary))
             div.reproduce {
                 span { "Reproduce:" }
@@ -132,14 +141,15 @@ fn badge(validity: Validity) -> Markup {
 }
 
 /// Renders the crash points that the nodes passed, if the run watched them.
-fn crash_points_section(verdict: &Verdict) -> Markup {
-    let mut findings = verdict.coverage.findings.iter();
+fn crash_points_section(run: &RunView<'_>) -> Markup {
+    let mut findings = run.verdict.coverage.findings.iter();
     let finding = findings.find(|finding| finding.check == CRASH_POINTS);
     let Some(seen) = finding.and_then(|it| it.details.get::<CrashPointCoverage>()) else {
         return html! {};
     };
     let rows = seen.points.iter().map(|one| {
-        let faults = Vec::from_iter(one.faults.iter().map(u32::to_string));
+        let faults = run.faults.iter().filter(|it| one.faults.contains(&it.id));
+        let faults = Vec::from_iter(faults.map(FaultView::label));
         TableRow::from(vec![
             html! { code { (one.point) } },
             figure(grouped(one.passes)),
@@ -227,8 +237,9 @@ mod tests {
         let mut sample = Sample::violated();
         let anomalies = &mut sample.verdict.consistency.findings[0].anomalies;
         anomalies.resize(EXPLAINED_MAX + 1, anomalies[0].clone());
-        // An anomaly without operations has a box but no timeline mark.
-        anomalies[1].events.clear();
+        for (number, anomaly) in anomalies.iter_mut().enumerate() {
+            anomaly.kind = number.to_string();
+        }
         let page = sample.render(html);
         let has = |attribute: &str, number| page.contains(&format!("{attribute}{number}\""));
         assert!(has("href=\"#anomaly-", EXPLAINED_MAX) && has("id=\"anomaly-", EXPLAINED_MAX));

@@ -56,14 +56,20 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
 /// Lists every anomaly of `axis`, followed by the command that repeats the run.
 fn details(report: &Report<'_>, axis: &str) -> String {
     let explained = &report.summary.anomalies;
-    let others = anomalies(report.run.verdict)
-        .into_iter()
-        .skip(explained.len());
+    let is_example = |anomaly| {
+        report
+            .anomalies
+            .iter()
+            .any(|it| std::ptr::eq(it.anomaly, anomaly))
+    };
+    let others = anomalies(report.run.verdict).into_iter();
+    let others = others.filter(|(.., anomaly)| !is_example(*anomaly));
     let others = others.map(|(axis, _, anomaly)| AnomalyText::titled(axis, anomaly));
     let all = explained.iter().cloned().chain(others);
     let mut text = String::from("\n");
     for anomaly in all.filter(|anomaly| anomaly.axis == axis) {
-        let lines = [vec![anomaly.sentence], anomaly.context, anomaly.details].concat();
+        let steps = anomaly.steps().collect();
+        let lines = [vec![anomaly.sentence], steps, anomaly.details].concat();
         let _ = write!(text, "{}\n\n", lines.join("\n"));
     }
     let _ = writeln!(text, "reproduce: {}", report.run.reproduce);

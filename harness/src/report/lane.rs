@@ -6,15 +6,18 @@
 use super::record::RecordedOperations;
 use super::row::row;
 use maud::{Markup, html};
+use ordeal_checker::history::Process;
 use ordeal_workloads::pairing::OperationStatus;
 use std::fmt::Write as _;
+
+/// The number of clients that the label of a lane names.
+const NAMES_MAX: usize = 2;
 
 /// Renders one timeline row per lane, and highlights the operations of anomalies.
 pub(super) fn client_rows(lanes: &[Lane], span: f64) -> Markup {
     html! {
         @for (number, lane) in lanes.iter().enumerate() {
-            @let name = format!("client {}", number + 1);
-            (row("client", &name, 14, &lane.render(number, span)))
+            (row("client", &lane.label(), 14, &lane.render(number, span)))
         }
     }
 }
@@ -24,6 +27,8 @@ pub(super) fn client_rows(lanes: &[Lane], span: f64) -> Markup {
 pub(super) struct Lane {
     outcomes: [MergedIntervals; 3],
     witnesses: MergedIntervals,
+    /// The clients in this lane, starting with those that an explained anomaly names.
+    clients: Vec<Process>,
     /// The operations that the page embeds individually.
     pub(super) lines: RecordedOperations,
 }
@@ -42,6 +47,23 @@ impl Lane {
         if is_witness {
             self.witnesses.add(from, to, gap);
         }
+    }
+
+    /// Records that the lane has `client`, which `is_named` by an explained anomaly or not.
+    pub(super) fn name(&mut self, client: Process, is_named: bool) {
+        if is_named {
+            self.clients.retain(|it| *it != client);
+            self.clients.insert(0, client);
+        } else if self.clients.len() <= NAMES_MAX && !self.clients.contains(&client) {
+            self.clients.push(client);
+        }
+    }
+
+    /// Returns the names of the first clients: `p6 p46 …`.
+    pub(super) fn label(&self) -> String {
+        let names = self.clients.iter().take(NAMES_MAX).map(ToString::to_string);
+        let more = (self.clients.len() > NAMES_MAX).then(|| "…".to_owned());
+        Vec::from_iter(names.chain(more)).join(" ")
     }
 
     fn render(&self, number: usize, span: f64) -> Markup {

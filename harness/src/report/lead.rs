@@ -19,9 +19,6 @@ pub(super) struct Claim<'a> {
     pub(super) observer: &'a Operation,
     /// The operation that `observer` contradicts, if there is a single one.
     pub(super) contradicted: Option<&'a Operation>,
-    /// True if `contradicted` is a write that the cluster lost. The report then describes the
-    /// faults on the node that acknowledged the write, not on the node of `observer`.
-    pub(super) is_loss: bool,
 }
 
 /// What the `node` of an operation is known to be.
@@ -92,7 +89,6 @@ pub(super) fn claim<'a>(
         sentence: format!("{name}: {statement}{clause}."),
         observer,
         contradicted: None,
-        is_loss: false,
     })
 }
 
@@ -113,7 +109,6 @@ pub(super) fn custom_claim<'a>(
         ),
         observer,
         contradicted: None,
-        is_loss: false,
     })
 }
 
@@ -180,7 +175,6 @@ fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>, voice: Voice
         sentence,
         observer,
         contradicted,
-        is_loss: false,
     }
 }
 
@@ -226,7 +220,6 @@ fn missing_write<'a>(
         sentence: format!("{name}: {text}."),
         observer,
         contradicted: Some(write),
-        is_loss,
     })
 }
 

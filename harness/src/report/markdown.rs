@@ -38,8 +38,8 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
             let _ = writeln!(out, "\n{}", escaped(paragraph.trim()));
         }
     }
-    if summary.anomaly_count > ANOMALIES_MAX {
-        let more = grouped(summary.anomaly_count - ANOMALIES_MAX);
+    if let more @ 1.. = summary.anomalies_after(ANOMALIES_MAX) {
+        let more = grouped(more);
         let _ = writeln!(out, "\n… and {more} more in `verdict.json`.");
     }
     let fence = fence(run.reproduce);

@@ -55,7 +55,11 @@ pub(super) fn completion_text(operation: &Operation) -> String {
         return "no response".into();
     };
     let error = completion.error.as_ref();
-    let code = error.map_or(String::new(), |error| format!(": {}", error.code));
+    // A client that has no codes of its own repeats the outcome.
+    let code = error.map_or(String::new(), |error| match error.code.as_str() {
+        "FAIL" | "INFO" => format!(": {:.VALUE_CHARS_MAX$}", error.message),
+        code => format!(": {code}"),
+    });
     match operation.status() {
         OperationStatus::Ok => result_text(operation).unwrap_or_else(|| "ok".into()),
         OperationStatus::Fail => format!("fail{code}"),

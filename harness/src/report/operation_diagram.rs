@@ -5,16 +5,20 @@
 //! axis. Each operation is labeled with its exact time.
 
 use super::RunView;
-use super::fault::{Band, bands, levels};
 use super::figure::{at, float};
 use super::operation::{timing, with_result};
+use crate::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
+use ordeal_checker::render::counted;
 use ordeal_workloads::pairing::{Operation, OperationStatus};
 use std::collections::BTreeMap;
 
 /// The maximum number of operations in a diagram.
 const DIAGRAM_OPERATIONS_MAX: usize = 16;
+
+/// The maximum number of faults in a diagram.
+const FAULTS_MAX: usize = 3;
 
 /// An operation and its role in the anomaly.
 #[derive(Clone, Copy)]
@@ -92,18 +96,23 @@ fn width(nanos: u64) -> f64 {
     1.0 + (1.0 + float(nanos) / 100_000.0).log10()
 }
 
-/// Renders `operations` as one lane each, below the faults that were active at the time.
-pub(super) fn diagram(run: &RunView<'_>, operations: &[DiagramOperation<'_>]) -> Markup {
+/// Renders `operations` as one lane each, below their `cause` and the faults nearest to it.
+pub(super) fn diagram(
+    run: &RunView<'_>,
+    operations: &[DiagramOperation<'_>],
+    cause: Option<&FaultView>,
+) -> Markup {
     let shown = &operations[..operations.len().min(DIAGRAM_OPERATIONS_MAX)];
     let times = shown.iter().flat_map(|DiagramOperation { operation, .. }| {
         [Some(operation.invoked()), operation.completed()]
     });
-    let moments = CompressedAxis::of(times.flatten());
+    let ends = cause.into_iter().flat_map(|it| [it.installed, it.healed]);
+    let moments = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {
             div.drawing {
-                (faults(run, &moments))
-                @for member in shown { (lane(&moments, member)) }
+                (faults(run, &moments, cause))
+                @for member in shown { (operation_lane(&moments, member)) }
                 div.lane.moments {
                     div.name {}
                     div.track {
@@ -124,24 +133,59 @@ fn percent(position: f64) -> String {
     format!("{position:.2}%")
 }
 
-/// Renders the faults that were active within the range of the axis.
-fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
-    let mut times = moments.positions.keys();
-    let Some(first) = times.next() else {
-        return html! {};
-    };
+/// Renders `cause`, and the faults within the range of the axis that began nearest to it.
+fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>) -> Markup {
+    let mut times = moments.positions.keys().copied();
+    let first = times.next().unwrap_or_default();
     let last = times.next_back().unwrap_or(first);
+    let effective = run
+        .faults
+        .iter()
+        .filter(|it| it.status != FaultStatus::NoEffect);
+    let windows = effective.filter_map(|it| Some((it.window(run.clients.end)?, it)));
+    let mut all = Vec::from_iter(windows.filter(|((from, to), _)| *from <= last && *to >= first));
+    let center = cause.and_then(|it| it.installed).unwrap_or(first);
+    all.sort_by_key(|((from, _), it)| (Some(*it) != cause, from.0.abs_diff(center.0)));
+    let more = all.len().saturating_sub(FAULTS_MAX);
+    all.truncate(FAULTS_MAX);
     html! {
-        @for (class, bands) in bands(run.faults, (*first, *last)) {
-            div.lane.fault {
-                div.name { (class) }
-                div.track style={ "height:" (levels(&bands) * 22 + 2) "px" } {
-                    @for Band { fault, window: (from, to), level } in bands {
-                        @let (left, right) = (moments.position(from), moments.position(to));
-                        div class={ "bar " (class) } title=(fault.label())
-                            style={ "left:" (percent(left)) ";width:" (percent(right - left))
-                                ";top:" (level * 22 + 3) "px" } { (fault.label()) }
-                    }
+        @for ((from, to), fault) in all {
+            @let is_cause = Some(fault) == cause;
+            @let bar = format!("fault {}", fault.what.class());
+            (lane(
+                if is_cause { "witness" } else { "around" },
+                if is_cause { "likely cause" } else { "fault" },
+                (&bar, moments.position(from), moments.position(to)),
+                [fault.label(), format!("{} – {}", at(from), at(to))],
+            ))
+        }
+        @if more > 0 {
+            div.lane { div {} div.note { "… and " (counted(more, "other fault")) } }
+        }
+    }
+}
+
+/// Renders a lane of the CSS `class`: its `name`, a bar with a class and two ends, and two labels.
+fn lane(
+    class: &str,
+    name: &str,
+    (bar, left, right): (&str, f64, f64),
+    labels: [String; 2],
+) -> Markup {
+    // Anchor the labels at the end of the bar that leaves them more space.
+    let (side, position) = if left <= 100.0 - right || left < 40.0 {
+        ("left", left)
+    } else {
+        ("right", 100.0 - right)
+    };
+    html! {
+        div class={ "lane " (class) } {
+            div.name { (name) }
+            div.track {
+                div class={ "bar " (bar) }
+                    style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
+                div.words style={ (side) ":" (percent(position)) } {
+                    strong { (labels[0]) } " " span.note { (labels[1]) }
                 }
             }
         }
@@ -152,7 +196,7 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
 ///
 /// An indeterminate operation can take effect at any time after its invocation, even after the
 /// client timed out, so its bar has no end.
-fn lane(
+fn operation_lane(
     moments: &CompressedAxis,
     DiagramOperation { operation, role }: &DiagramOperation<'_>,
 ) -> Markup {
@@ -163,31 +207,19 @@ fn lane(
         .filter(|_| !is_indeterminate)
         .unwrap_or(Time(u64::MAX));
     let (left, right) = (moments.position(from), moments.position(to));
-    // Anchor the label at the end of the bar that leaves it more space.
-    let side = if is_indeterminate || left <= 100.0 - right {
-        "left"
-    } else {
-        "right"
-    };
-    let position = if side == "left" { left } else { 100.0 - right };
-    html! {
-        div class={ "lane " (role.word()) } {
-            div.name {
-                (operation.process()) @if let Some(node) = operation.node() { " at " (node) }
-            }
-            div.track {
-                div class={ "bar " (operation.status().as_str()) }
-                    style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
-                div.words style={ (side) ":" (percent(position)) } {
-                    strong { (with_result(operation)) }
-                    " " span.note {
-                        (timing(operation))
-                        @if let Some(term) = operation.term() { " · term " (term) }
-                    }
-                }
-            }
-        }
-    }
+    let node = operation.node().map(|node| format!(" at {node}"));
+    let name = format!("{}{}", operation.process(), node.unwrap_or_default());
+    let term = operation.term().map(|term| format!(" · term {term}"));
+    let labels = [
+        with_result(operation),
+        timing(operation) + &term.unwrap_or_default(),
+    ];
+    lane(
+        role.word(),
+        &name,
+        (operation.status().as_str(), left, right),
+        labels,
+    )
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@
   const track = line.querySelector(".track");
   // The part of the run that is looked at: everything is placed by --t0 and --w.
   const view = { from: 0, width: span };
-  let lanes = [], pens = [], colours = {}, frame = 0, glide = 0;
+  let lanes = [], pens = [], dots = null, colours = {}, frame = 0, glide = 0;
 
   function ticks() {
     const least = view.width / Math.max(2, track.clientWidth / 90);
@@ -38,6 +38,7 @@
   }
   function drawLanes() {
     pens.forEach((pen, lane) => lanes[lane].draw(pen, view, colours));
+    if (dots) drawLatencies(dots, lanes, view, colours);
   }
   function paint() {
     frame = 0;
@@ -46,6 +47,7 @@
     for (const svg of line.querySelectorAll("svg")) {
       svg.setAttribute("viewBox", `${view.from} 0 ${view.width} ${svg.viewBox.baseVal.height}`);
     }
+    placeLabels(line, view, track.clientWidth);
     ticks();
     drawLanes();
   }
@@ -93,7 +95,14 @@
   for (const button of document.querySelectorAll("[data-from]")) {
     button.hidden = false;
     const [start, end] = [Number(button.dataset.from), Number(button.dataset.to)];
-    button.onclick = () => show(start, end - start);
+    button.onclick = () => {
+      for (const old of line.querySelectorAll(".focus")) old.remove();
+      for (const [from, to] of JSON.parse(button.dataset.marks)) {
+        const mark = element("i", { className: "focus", style: `--a:${from};--b:${to}` });
+        line.querySelector(".under").append(mark);
+      }
+      show(start, end - start);
+    };
   }
 
   // Where on the time axis that is.
@@ -209,9 +218,14 @@
       svg.replaceWith(canvas);
       return canvas.getContext("2d");
     });
+    const plot = document.getElementById("latencies");
+    if (!plot) return;
+    dots = document.createElement("canvas").getContext("2d");
+    dots.canvas.dataset.decades = plot.dataset.decades;
+    plot.closest(".track").prepend(dots.canvas);
   }
   function fit() {
-    for (const { canvas } of pens) {
+    for (const { canvas } of dots ? [...pens, dots] : pens) {
       canvas.width = Math.round(canvas.clientWidth * (devicePixelRatio || 1));
       canvas.height = Math.round(canvas.clientHeight * (devicePixelRatio || 1));
     }

@@ -22,6 +22,8 @@ pub(super) struct Series {
     counts: Vec<[u64; 3]>,
     /// The latencies of the `ok` operations in each step.
     histograms: Vec<Latencies>,
+    /// The highest latency of any operation, in nanoseconds.
+    slowest: u64,
 }
 
 impl Series {
@@ -33,10 +35,12 @@ impl Series {
             step,
             counts: vec![[0; 3]; steps],
             histograms: vec![Latencies::default(); steps],
+            slowest: 0,
         }
     }
 
     pub(super) fn add(&mut self, operation: &Operation) {
+        self.slowest = self.slowest.max(operation.latency().unwrap_or(0));
         // Exclude the burst of recovery probes and final reads, which would dwarf the workload.
         let is_excluded = matches!(operation.phase(), Some("recovery" | "final"));
         let Some(completed) = operation.completed().filter(|_| !is_excluded) else {
@@ -149,11 +153,10 @@ fn throughput(series: &Series, span: f64) -> Markup {
 /// The bottom of the logarithmic latency scale, in nanoseconds.
 const LATENCY_MIN: u64 = 100_000;
 
-/// Plots the median and 99th percentile latency of the `ok` operations.
+/// Plots the median and 99th percentile latency of the `ok` operations. The page's script adds a
+/// dot for each operation.
 fn latency(series: &Series, span: f64) -> Markup {
-    let all = series.latencies().flatten();
-    let worst = all.map(|[_, p99]| p99).max().unwrap_or(0);
-    let decades = decades_above(worst).ceil().max(1.0);
+    let decades = decades_above(series.slowest).ceil().max(1.0);
     let height = |nanos: u64| HEIGHT * (1.0 - decades_above(nanos) / decades);
     let levels = (0..).map_while(|power| LATENCY_MIN.checked_mul(10_u64.pow(power)));
     let levels: Vec<(f64, String)> = levels
@@ -161,7 +164,8 @@ fn latency(series: &Series, span: f64) -> Markup {
         .take_while(|(height, _)| *height > -1.0)
         .collect();
     let legend = html! {
-        "latency of ok operations: " i.key.p50 {} " median " i.key.p99 {} " 99th percentile"
+        span #latencies data-decades=(decades) { "latency" } " of ok operations: "
+        i.key.p50 {} " median " i.key.p99 {} " 99th percentile"
     };
     let shapes = html! {
         path.line.p99 d=(stairs(series, |[_, p99]| height(p99), span)) {}

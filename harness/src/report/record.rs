@@ -97,6 +97,7 @@ struct RecordedOperation {
     /// The outcome's discriminant, plus 4 if the operation belongs to an anomaly.
     how: u8,
     process: u64,
+    f: String,
     key: String,
     /// The invocation and the result as text, with a tab in place of the key.
     text: String,
@@ -119,6 +120,7 @@ impl RecordedOperations {
             how: operation.status() as u8 + if is_witness { 4 } else { 0 },
             process: operation.process().0,
             text: format!("{invocation} → {}", fit(&completion_text(operation))),
+            f: fit(&operation.invocation.f),
             key,
             responder: (fit(operation.node().unwrap_or_default()), operation.term()),
         });
@@ -148,6 +150,7 @@ impl RecordedOperations {
             "took": lines.iter().map(took).collect::<Vec<_>>(),
             "how": lines.iter().map(|line| char::from(b'0' + line.how)).collect::<String>(),
             "process": lines.iter().map(|line| line.process).collect::<Vec<_>>(),
+            "f": lines.iter().map(|line| line.f.as_str()).collect::<Vec<_>>(),
             "key": lines.iter().map(|line| line.key.as_str()).collect::<Vec<_>>(),
             "text": lines.iter().map(|line| line.text.as_str()).collect::<Vec<_>>(),
             "place": responder,

@@ -1,9 +1,11 @@
-//! The pages of `ordeal serve`: a filterable list of runs, and a comparison of two runs. Neither
-//! needs scripts.
+//! The pages of `ordeal serve`: a filterable list of runs, a comparison of two runs, and the files
+//! of a run. None needs scripts.
 
 mod comparison;
+mod listing;
 
 pub(crate) use comparison::comparison;
+pub(crate) use listing::{Listing, listing_page};
 
 use super::Summary;
 use super::html::document;
@@ -234,7 +236,11 @@ fn list(runs: &[&ListedRun]) -> Markup {
         let defects = verdict.iter().flat_map(|verdict| &verdict.defects);
         TableRow::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
-            html! { (title(run)) br; a.note href=(archive) { "archive" } },
+            html! {
+                (title(run)) br;
+                a.note href={ "/results/" (encode_path(&run.id)) } { "files" }
+                " " a.note href=(archive) { "archive" }
+            },
             html! { span.answer.(run.validity()) { (run.word()) } },
             html! { (cell(|verdict| verdict.target.clone()))
             @for defect in defects { br; code { (defect) } } },

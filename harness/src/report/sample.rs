@@ -4,8 +4,12 @@ mod markup;
 
 pub(super) use markup::assert_well_formed;
 
-use super::{FaultStatus, FaultView, HistoryView, NodeView, Report, RunView, last_instant};
+use super::{HistoryView, NodeView, Report, RunView, last_instant};
+use crate::cause::{Course, Witnesses, groups};
 use crate::evidence::{ClockReading, Observation};
+use crate::fault_view::FaultView;
+use crate::node_names::NodeNames;
+use crate::store::NodeLogs;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
 use ordeal_checker::finding::{Anomaly, Details, Finding};
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
@@ -94,20 +98,40 @@ pub(super) struct Sample {
     pub(super) facts: Vec<(String, String)>,
     pub(super) plan: String,
     pub(super) steps: Vec<StepEvent>,
+    pub(super) logs: NodeLogs,
 }
 
 impl Sample {
+    fn events(&self) -> impl Iterator<Item = Result<Event, Infallible>> {
+        self.history.iter().cloned().map(Ok)
+    }
+
+    /// Returns the verdict with its groups.
+    fn grouped(&self) -> Verdict {
+        let Ok(witnesses) = Witnesses::of(&self.verdict, || Ok(self.events()), &|_| None);
+        let course = Course {
+            faults: &self.faults,
+            observations: &self.observations,
+            nodes: self.nodes.len(),
+        };
+        Verdict {
+            groups: groups(&self.verdict, &witnesses, &course),
+            ..self.verdict.clone()
+        }
+    }
+
     pub(super) fn clients(&self) -> HistoryView {
         let until = last_instant(&self.faults, &self.observations);
-        let events = || Ok::<_, Infallible>(self.history.iter().cloned().map(Ok));
-        let Ok(clients) = HistoryView::of(&self.verdict, until, events);
+        let Ok(clients) = HistoryView::of(&self.grouped(), until, || Ok(self.events()));
         clients
     }
 
     /// Builds the report of this run and passes it to `renderer`.
     pub(super) fn render<T>(&self, renderer: impl Fn(&Report<'_>) -> T) -> T {
         renderer(&Report::new(RunView {
-            verdict: &self.verdict,
+            verdict: &self.grouped(),
+            names: &NodeNames::default(),
+            logs: &self.logs,
             has_built_in_operations: true,
             clients: &self.clients(),
             faults: &self.faults,
@@ -199,6 +223,8 @@ impl Sample {
                 assertions: None,
                 coverage: axis(coverage),
                 operations: OperationCounts::default(),
+                outcomes: None,
+                groups: Vec::new(),
                 episode: None,
                 interrupted: None,
                 signal: None,
@@ -221,6 +247,7 @@ impl Sample {
             facts: vec![("kernel".into(), "Linux 6.1".into())],
             plan: "seed = 7\ntarget = \"raft\"\n".into(),
             steps: Vec::new(),
+            logs: NodeLogs::default(),
         }
     }
 }
@@ -302,16 +329,15 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
 }
 
 fn faults(ms: u64) -> Vec<FaultView> {
-    let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| FaultView {
-        what: what.parse().unwrap(),
-        notation: what.to_owned(),
-        restarted: Vec::from_iter(what.starts_with("kill").then(|| nodes[0].to_owned())),
-        nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
-        planned: Time(ms * MS * from / 100),
-        installed: Some(Time(ms * MS * from / 100 + 2 * MS)),
-        healed: Some(Time(ms * MS * to / 100)),
-        status: FaultStatus::Confirmed,
-        evidence: evidence.into(),
+    let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| {
+        let window = (
+            Time(ms * MS * from / 100 + 2 * MS),
+            Time(ms * MS * to / 100),
+        );
+        FaultView {
+            evidence: evidence.into(),
+            ..FaultView::sample(what, nodes, window)
+        }
     };
     let gone = "n1 pid 41 gone, pid 77 serving";
     vec![
@@ -357,7 +383,7 @@ fn nodes() -> Vec<NodeView> {
         role: None,
         name: format!("n{number}"),
         restarts: u64::from(number == 1),
-        unplanned_deaths: Vec::new(),
+        exits: Vec::new(),
         log_tail: format!("n{number}: listening\nn{number}: term 1"),
     };
     (1..=5).map(node).collect()

@@ -8,6 +8,7 @@ function matcher(wanted) {
   const text = wanted.text.trim().toLowerCase(), key = wanted.key.trim().toLowerCase();
   const tests = [
     wanted.client && ((lane) => lane.number === Number(wanted.client)),
+    wanted.type && ((lane, at) => lane.f[at] === wanted.type),
     wanted.outcome && ((lane, at) => lane.outcome(at) === wanted.outcome),
     wanted.node && ((lane, at) => lane.node(at) === wanted.node),
     key && ((lane, at) => [key, `k${key}`].includes(lane.key[at].toLowerCase())),
@@ -52,7 +53,7 @@ function list(place, found, total, show) {
     const word = lane.outcome(at);
     const cells = [
       look,
-      `${lane.number + 1} (p${lane.process[at]})`,
+      `p${lane.process[at]}`,
       lane.words(at),
       element("span", { className: `outcome ${word}` }, word),
       lane.where(at),

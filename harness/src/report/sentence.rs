@@ -129,36 +129,26 @@ fn undecided_reason(verdict: &Verdict) -> &'static str {
 /// An anomaly with the name of its axis and the result of its finding.
 pub(super) type RankedAnomaly<'a> = (&'static str, Validity, &'a Anomaly);
 
-/// Returns the anomalies of `verdict` in reporting order; see [`rank`].
+/// Returns the anomalies of `verdict`; see [`rank`].
 pub(super) fn anomalies(verdict: &Verdict) -> Vec<RankedAnomaly<'_>> {
-    rank(verdict.all_axes(), verdict.exit())
+    rank(verdict.all_axes())
 }
 
-/// Sorts the anomalies of `axes` for reporting.
+/// Sorts the anomalies of `axes` for a list without groups.
 ///
 /// Violations come before undecided results. The first anomaly of each kind comes before all
-/// repetitions, so that a hundred stale reads do not hide one lost write, and the axes that
-/// determine `exit` come before the others. The anomalies of valid findings, such as a single fault
-/// without effect, are omitted.
+/// repetitions, so that a hundred stale reads do not hide one lost write. The anomalies of valid
+/// findings, such as a single fault without effect, are omitted.
 pub(super) fn rank<'a>(
     axes: impl IntoIterator<Item = (&'static str, &'a AxisVerdict)>,
-    exit: Exit,
 ) -> Vec<RankedAnomaly<'a>> {
     let (mut ranked, mut kinds) = (Vec::new(), BTreeSet::new());
     for (name, axis) in axes {
-        let is_secondary = name == "coverage" || name == "progress" && exit == Exit::Violated;
         let findings = axis.findings.iter();
         for finding in findings.filter(|finding| finding.validity > Validity::Valid) {
-            // A failure to recover is a symptom, so a crash that explains it comes first.
-            let is_symptom = finding.check == RECOVERY;
             for anomaly in &finding.anomalies {
                 let is_repeated = !kinds.insert((name, &anomaly.kind));
-                let order = (
-                    Reverse(finding.validity),
-                    is_repeated,
-                    is_secondary,
-                    is_symptom,
-                );
+                let order = (Reverse(finding.validity), is_repeated);
                 ranked.push((order, (name, finding.validity, anomaly)));
             }
         }
@@ -175,9 +165,9 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
     format!("{ok} ok ({under_faults} under faults), {fail} failed, {info} indeterminate")
 }
 
-/// Lists what a run did not exercise: `faults: all except kill; workloads: lock, queue`. Returns
-/// `None` if it exercised everything.
-pub(super) fn not_exercised(missing: &NotExercised) -> Option<String> {
+/// Returns the labeled notes that limit what a run exercised. Of the tested and the untested fault
+/// classes, they list the fewer.
+pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String)> {
     // Few targets declare the added classes, so these are named only if they are missing.
     let is_named =
         |class: &&FaultKind| class.released().is_some() || missing.fault_classes.contains(class);
@@ -186,18 +176,20 @@ pub(super) fn not_exercised(missing: &NotExercised) -> Option<String> {
         classes.partition(|class| missing.fault_classes.contains(class));
     let names =
         |classes: &[&FaultKind]| Vec::from_iter(classes.iter().map(ToString::to_string)).join(", ");
-    let faults = match (absent.len(), present.len()) {
-        (0, _) => None,
-        (_, 0) => Some("faults: all built-in classes".to_owned()),
-        (more, fewer) if more > fewer => Some(format!("faults: all except {}", names(&present))),
-        _ => Some(format!("faults: {}", names(&absent))),
+    let (tested, faults) = match (absent.len(), present.len()) {
+        (0, _) => (None, None),
+        (_, 0) => (Some("without faults".to_owned()), None),
+        (more, fewer) if more > fewer => (Some(format!("faults: only {}", names(&present))), None),
+        _ => (None, Some(format!("faults: {}", names(&absent)))),
     };
     let workloads = &missing.workloads;
     let workloads = (!workloads.is_empty()).then(|| format!("workloads: {}", workloads.join(", ")));
-    faults
-        .into_iter()
-        .chain(workloads)
-        .reduce(|all, part| format!("{all}; {part}"))
+    let untested = faults.into_iter().chain(workloads);
+    let untested = untested.reduce(|all, part| format!("{all}; {part}"));
+    let notes = [("tested", tested), ("not tested", untested)].into_iter();
+    notes
+        .filter_map(|(label, text)| Some((label, text?)))
+        .collect()
 }
 
 #[cfg(test)]

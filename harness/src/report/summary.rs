@@ -5,10 +5,11 @@
 
 mod coverage;
 
-use super::lost_files::lost_files;
+use super::figure::at;
 use super::sentence::{anomalies, headline, history_headline, not_exercised, rank};
+use super::story::Entry;
 use super::term::term;
-use crate::facts::EpisodeRef;
+use crate::facts::{Cause, EpisodeRef};
 use crate::verdict::{AxisVerdict, Exit, NO_HISTORY, Verdict};
 use coverage::coverage_line;
 use ordeal_checker::finding::{Anomaly, Counts, Finding};
@@ -40,9 +41,11 @@ pub(crate) struct Summary {
 
 /// The result of the consistency check of one workload or model.
 pub(super) struct Row {
-    name: String,
-    property: String,
-    operations: Option<u64>,
+    pub(super) name: String,
+    pub(super) property: String,
+    pub(super) operations: Option<u64>,
+    /// Whether `detail` only has counts, which a short verdict can omit.
+    pub(super) is_plain: bool,
     pub(super) validity: Validity,
     pub(super) detail: Option<String>,
 }
@@ -60,8 +63,12 @@ pub(super) struct AnomalyText {
     pub(super) axis: &'static str,
     /// A statement of the anomaly that stands alone.
     pub(super) sentence: String,
-    /// The state of the cluster at the time, one sentence per moment.
-    pub(super) context: Vec<String>,
+    /// A shorter statement, without the example.
+    pub(super) brief: String,
+    /// The number of anomalies that this one stands for.
+    pub(super) count: usize,
+    /// The moments that led to it.
+    pub(super) sequence: Vec<Entry>,
     /// Further explanation, one paragraph per element.
     pub(super) details: Vec<String>,
     /// True if `sentence` restates the checker's message, so that short formats can omit `details`.
@@ -76,7 +83,9 @@ impl AnomalyText {
         AnomalyText {
             axis,
             sentence: lines.next().unwrap_or_default(),
-            context: Vec::new(),
+            brief: String::new(),
+            count: 1,
+            sequence: Vec::new(),
             details: lines.collect(),
             is_complete: false,
         }
@@ -87,6 +96,12 @@ impl AnomalyText {
         let text = AnomalyText::verbatim(axis, anomaly);
         let sentence = format!("{}: {}", term(axis, &anomaly.kind), text.sentence);
         AnomalyText { sentence, ..text }
+    }
+
+    /// Returns the lines of the sequence.
+    pub(super) fn steps(&self) -> impl Iterator<Item = String> {
+        let steps = self.sequence.iter();
+        steps.map(|it| format!("{}  {}", at(it.time), it.text))
     }
 }
 
@@ -139,9 +154,14 @@ impl Summary {
                 .map(|text| ("documented", text)),
         );
         notes.extend(verdict.convergence.map(|it| ("converged", it.to_string())));
-        notes.extend(lost_files(verdict).map(|text| ("lost files", text)));
-        let missing = verdict.not_exercised.as_ref().and_then(not_exercised);
-        notes.extend(missing.map(|text| ("not tested", text)));
+        let mut causes = verdict.groups.iter().filter_map(|group| group.cause);
+        let has_lost = |cause: Cause| verdict.lost_files.iter().any(|it| it.fault == cause.fault);
+        if verdict.sync_ignored && causes.any(has_lost) {
+            let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so \
+                           confirm this with `ordeal replay --disk ext4`";
+            notes.push(("disks", warning.to_owned()));
+        }
+        notes.extend(verdict.not_exercised.iter().flat_map(not_exercised));
         let mut lines = Vec::new();
         let has_history = consistency.findings.iter().any(|it| it.check != NO_HISTORY);
         if !has_history {
@@ -174,10 +194,7 @@ impl Summary {
         durability: Option<&AxisVerdict>,
     ) -> Self {
         let axes = [("consistency", consistency)].into_iter();
-        let ranked = rank(
-            axes.chain(durability.map(|axis| ("durability", axis))),
-            exit,
-        );
+        let ranked = rank(axes.chain(durability.map(|axis| ("durability", axis))));
         let listed = ranked.iter().take(HISTORY_ANOMALIES_MAX);
         let texts = listed.map(|(axis, _, anomaly)| AnomalyText::verbatim(axis, anomaly));
         Summary {
@@ -203,26 +220,25 @@ impl Summary {
         Some(&first.sentence)
     }
 
+    /// Returns the number of anomalies that the first `shown` descriptions do not stand for.
+    pub(super) fn anomalies_after(&self, shown: usize) -> usize {
+        let counts = self.anomalies.iter().take(shown).map(|it| it.count);
+        counts.fold(self.anomaly_count, usize::saturating_sub)
+    }
+
     /// Returns the number and the paragraphs of each of the first `max` anomalies. The first
     /// anomaly's sentence already opens the verdict and is not repeated, so that anomaly is omitted
     /// if it has no details.
-    pub(super) fn anomaly_paragraphs(&self, max: usize) -> Vec<(usize, Vec<&str>)> {
+    pub(super) fn anomaly_paragraphs(&self, max: usize) -> Vec<(usize, Vec<String>)> {
         let numbered = (1..).zip(&self.anomalies).take(max).map(|(number, text)| {
             let is_lead = number == 1 && self.lead().is_some();
-            let details = text
-                .details
-                .iter()
-                .filter(|_| number == 1 || !text.is_complete);
-            let all = [&text.sentence]
-                .into_iter()
-                .chain(&text.context)
-                .chain(details);
-            let paragraphs = all.skip(usize::from(is_lead)).map(String::as_str);
-            (number, paragraphs.collect::<Vec<_>>())
+            let details = text.details.iter().cloned();
+            let details = details.filter(|_| number == 1 || !text.is_complete);
+            let sentence = Some(text.sentence.clone()).filter(|_| !is_lead);
+            let paragraphs = sentence.into_iter().chain(text.steps()).chain(details);
+            (number, Vec::from_iter(paragraphs))
         });
-        numbered
-            .filter(|(_, paragraphs)| !paragraphs.is_empty())
-            .collect()
+        numbered.filter(|(_, it)| !it.is_empty()).collect()
     }
 
     /// Returns the column headings of the table.
@@ -277,6 +293,7 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
                 .clone()
                 .unwrap_or_else(|| finding.check.replace('_', " ")),
             operations: finding.counts.operations.or_else(stored),
+            is_plain: !needs_summary && !has_losses(finding) && level_detail(finding).is_none(),
             validity: if has_losses(finding) {
                 Validity::Invalid
             } else {

@@ -1,8 +1,8 @@
 //! The HTML tables of scenario steps, faults, nodes and run parameters.
 
-use super::fault::count_confirmed;
 use super::figure::{at, length, length_ms};
-use super::{FaultStatus, FaultView, NodeView, RunView};
+use super::{NodeView, RunView};
+use crate::fault_view::{FaultStatus, FaultView};
 use maud::{Markup, Render, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::grouped;
@@ -79,6 +79,9 @@ fn outcome(what: StepStatus) -> Markup {
 
 /// Renders each planned fault with its outcome and evidence.
 pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
+    let confirmed = faults
+        .iter()
+        .filter(|it| it.status == FaultStatus::Confirmed);
     html! {
         section #faults {
             h2 { "Faults" }
@@ -86,11 +89,11 @@ pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
                 p { "No faults were planned, so this run does not test fault tolerance." }
             } @else {
                 p.note {
-                    (count_confirmed(faults)) " of " (faults.len()) " confirmed. "
+                    (confirmed.count()) " of " (faults.len()) " confirmed. "
                     "A fault counts only if there is evidence that it took effect."
                 }
                 (table(
-                    &["planned", "fault", "started", "duration", "status", "evidence"],
+                    &["id", "planned", "fault", "started", "duration", "status", "evidence"],
                     faults.iter().map(fault_row),
                 ))
             }
@@ -109,6 +112,7 @@ fn fault_row(fault: &FaultView) -> TableRow {
         _ => "unknown",
     };
     TableRow::from(vec![
+        figure(fault.id),
         figure(at(fault.planned)),
         html! { span class={ "swatch " (fault.what.class()) } {} (fault.label()) },
         figure(fault.installed.map_or("–".into(), at)),
@@ -148,10 +152,8 @@ fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
         html! { (node.label()) },
         figure(grouped(node.restarts)),
         html! {
-            @if node.unplanned_deaths.is_empty() { "none" }
-            @for (time, how) in &node.unplanned_deaths {
-                p.death { (at(*time)) ": " (how) }
-            }
+            @if node.exits.is_empty() { "none" }
+            @for exit in &node.exits { p.death[!exit.is_excused] { (at(exit.time)) ": " (exit) } }
         },
         html! {
             @if let Some(seen) = last {

@@ -1,201 +1,19 @@
-//! Snapshots of every rendering of a few fixed verdicts, and a check of the format reference.
+//! Snapshots of every rendering of a few fixed verdicts.
 
-use super::sample::{Sample, completion, consistency, valid};
+mod reference;
+
+use super::sample::{Sample, assert_well_formed, completion, consistency, invocation, valid};
 use super::{html, junit, markdown, text};
-use crate::facts::{FaultCoverage, FaultOutcome, ShortTime};
+use crate::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
+use crate::fault_view::FaultView;
+use crate::store::NodeLogs;
 use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
 use ordeal_checker::finding::{Anomaly, Finding};
-use ordeal_checker::history::EventKind;
+use ordeal_checker::history::{Event, EventKind, Time};
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::injector::FaultPhase;
-use ordeal_nemesis::internal::{Confirmation, FaultKind, FaultUpdate};
-use ordeal_nemesis::proof::{
-    CrashLooped, Damaged, DamagedNode, DiskHits, Dropped, Killed, Lost, Paused, PowerLost, Slowed,
-    StartKilled, Starved, Stopped, Successor,
-};
-use ordeal_nemesis::scenario::{StepEvent, StepStatus};
-use ordeal_nemesis::{Edge, Node};
-use serde_json::{Value, json};
-use std::collections::BTreeSet;
-
-fn keys(value: &Value, found: &mut BTreeSet<String>) {
-    match value {
-        Value::Object(fields) => {
-            found.extend(fields.keys().cloned());
-            // The keys of these maps are data, not part of the format.
-            let closed = fields
-                .iter()
-                .filter(|(key, _)| !["statistics", "packets", "details"].contains(&key.as_str()));
-            closed.for_each(|(_, value)| keys(value, found));
-        }
-        Value::Array(list) => list.iter().for_each(|value| keys(value, found)),
-        _ => {}
-    }
-}
-
-fn disk_events(killed: Killed) -> [FaultUpdate; 3] {
-    let lost = PowerLost {
-        killed: killed.clone(),
-        lost: Lost::default(),
-    };
-    let met = DiskHits {
-        node: Node(1),
-        requests: 1,
-        successor: killed.successor.clone(),
-    };
-    let damaged = DamagedNode {
-        killed,
-        damaged: Damaged::default(),
-        refused: true,
-    };
-    [
-        Confirmation::PowerLost { nodes: vec![lost] },
-        Confirmation::DiskMet { nodes: vec![met] },
-        Confirmation::Damaged {
-            nodes: vec![damaged],
-        },
-    ]
-    .map(fault_event)
-}
-
-fn process_events(successor: Option<Successor>) -> [FaultUpdate; 5] {
-    let (node, pid) = (Node(1), 1);
-    let stopped = Stopped {
-        node,
-        pid,
-        status: String::new(),
-        in_order: true,
-        gone_after_us: 1,
-        successor: successor.clone(),
-    };
-    let looped = CrashLooped {
-        node,
-        pids: vec![1, 2],
-        successor: successor.clone(),
-    };
-    let start = StartKilled {
-        node,
-        pid,
-        killed_after_us: 1,
-        was_up: false,
-        successor: successor.clone(),
-    };
-    let slowed = Slowed {
-        node,
-        pid,
-        stops: 1,
-        stopped_us: 1,
-        lasted_us: 1,
-        cpu_us: 1,
-    };
-    let starved = Starved {
-        node,
-        pid,
-        limit: 1,
-        had: 1,
-        most: 1,
-        ended: Some(String::new()),
-        successor,
-    };
-    let proofs = [
-        Confirmation::Stopped {
-            processes: vec![stopped],
-        },
-        Confirmation::CrashLooped {
-            nodes: vec![looped],
-        },
-        Confirmation::StartKilled {
-            processes: vec![start],
-        },
-        Confirmation::Slowed {
-            processes: vec![slowed],
-        },
-        Confirmation::Starved {
-            processes: vec![starved],
-        },
-    ];
-    proofs.map(fault_event)
-}
-
-fn fault_event(proof: Confirmation) -> FaultUpdate {
-    FaultUpdate {
-        time_ns: 1,
-        fault: 1,
-        class: FaultKind::Kill,
-        what: FaultPhase::Healed,
-        nodes: vec![Node(1)],
-        edges: vec![Edge::new(Node(1), Node(2))],
-        proof: Some(proof),
-        message: String::new(),
-    }
-}
-
-fn step_event() -> StepEvent {
-    StepEvent {
-        time_ns: 1,
-        step: 1,
-        what: StepStatus::Met,
-        text: String::new(),
-        message: String::new(),
-    }
-}
-
-#[test]
-fn reference_documents_every_stored_key() {
-    let (node, pid) = (Node(1), 1);
-    let successor = Some(Successor {
-        pid,
-        serving_after_ms: 1,
-    });
-    let killed = Killed {
-        node,
-        pid,
-        gone_after_us: 1,
-        successor,
-    };
-    let paused = Paused {
-        node,
-        pid,
-        processes: 1,
-        threads: 1,
-        stopped_after_us: 1,
-    };
-    let mut sample = Sample::violated();
-    sample.verdict.not_exercised = Some(NotExercised::default());
-    let mut event = completion(0, 1, EventKind::Info, 1);
-    (event.key, event.term, event.log_index) = (Some(json!(1)), Some(1), Some(1));
-    event.phase = Some("final".into());
-    let lines = json!([
-        event,
-        sample.verdict,
-        sample.observations,
-        disk_events(killed.clone()),
-        process_events(killed.successor.clone()),
-        fault_event(Confirmation::Killed {
-            processes: vec![killed]
-        }),
-        fault_event(Confirmation::Paused {
-            processes: vec![paused]
-        }),
-        fault_event(Confirmation::Cut(Dropped::default())),
-        step_event(),
-    ]);
-    let mut found = BTreeSet::new();
-    keys(&lines, &mut found);
-    assert!(
-        found.contains("serving_after_ms") && found.contains("log_index"),
-        "{found:?}"
-    );
-    let format = include_str!("../../../docs/reference/run-directory.md");
-    let missing: Vec<&String> = found
-        .iter()
-        .filter(|key| !format.contains(&format!("`{key}`")))
-        .collect();
-    assert!(
-        missing.is_empty(),
-        "docs/reference/run-directory.md does not document {missing:?}"
-    );
-}
+use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::FaultKind;
+use serde_json::json;
 
 /// Returns a valid run of three workloads, with a trace and a fault that was not confirmed.
 fn mixed() -> Sample {
@@ -296,6 +114,88 @@ fn terminal_verdicts() {
     let all = render_all(|sample| sample.render(text));
     assert!(all.lines().all(|line| line.chars().count() <= 100), "{all}");
     insta::assert_snapshot!(all);
+}
+
+#[test]
+fn worst_verdict_fits_in_thirty_lines() {
+    let mut sample = routed();
+    let long = Finding::new("", Validity::Valid, &"many words ".repeat(200)).details;
+    let mut finding = sample.verdict.consistency.findings[0].clone();
+    (finding.details, finding.anomalies[0].details) = (long.clone(), long);
+    for count in [1, 3, 12, 40] {
+        let findings = (0..count).map(|number| {
+            finding.anomalies[0].kind = number.to_string();
+            finding.clone()
+        });
+        sample.verdict.consistency = AxisVerdict::of(findings.collect());
+        let text = sample.render(text);
+        assert!(
+            text.lines().count() <= 30 && text.contains("Likely cause"),
+            "{text}"
+        );
+        assert!(text.lines().all(|it| it.chars().count() <= 100), "{text}");
+    }
+}
+
+#[test]
+fn dominant_errors_and_lost_files_are_named() {
+    let mut sample = routed();
+    sample.faults[2] = FaultView::sample(
+        "power-loss all",
+        &["n2"],
+        (Time(4_500_000_000), Time(4_600_000_000)),
+    );
+    let lost = |node| LostFiles {
+        fault: 4_500,
+        node: Node(node),
+        files: vec!["wal".into()],
+    };
+    (sample.verdict.lost_files, sample.faults[1].installed) = (vec![lost(1), lost(2)], None);
+    for index in [6, 8, 10] {
+        let request = invocation(index, index, "add", 1);
+        let failure = completion(index + 1, index, EventKind::Fail, 2);
+        sample.history.extend([
+            request,
+            Event {
+                f: "add".into(),
+                ..failure
+            },
+        ]);
+    }
+    insta::assert_snapshot!(sample.render(text));
+}
+
+#[test]
+fn message_diagram_shows_arrivals_and_losses() {
+    let run = tempfile::tempdir().unwrap();
+    let record = |ms: u64, sent: bool, kind: &str| {
+        let time = 7 + ms * 1_000_000;
+        json!({ "time": time, "sent": sent, "src": "n1", "dest": "n2", "type": kind, "text": kind })
+    };
+    let sent = format!(
+        "{}\n{}\n",
+        record(4_001, true, "<a>"),
+        record(4_002, true, "b")
+    );
+    for (name, text) in [
+        ("log-times.jsonl", json!({ "origin_ns": 7 }).to_string()),
+        ("nodes/n1/log.txt", String::new()),
+        ("nodes/n2/log.txt", String::new()),
+        ("nodes/n1/trace/messages.jsonl", sent),
+        (
+            "nodes/n2/trace/messages.jsonl",
+            record(7_000, false, "b").to_string(),
+        ),
+    ] {
+        std::fs::create_dir_all(run.path().join(name).parent().unwrap()).unwrap();
+        std::fs::write(run.path().join(name), text).unwrap();
+    }
+    let mut sample = Sample::violated();
+    sample.logs = NodeLogs::open(run.path());
+    let page = sample.render(html);
+    assert_well_formed(&page);
+    assert!(page.contains("<g class=\"lost\"><title>&lt;a&gt;</title>"));
+    assert_eq!(page.matches("<circle").count(), 1);
 }
 
 #[test]

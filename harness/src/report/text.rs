@@ -1,8 +1,9 @@
 //! Renders a verdict for the terminal.
 
 use super::Report;
+use super::figure::at;
 use super::sentence::{outcomes, title};
-use super::summary::{Summary, status};
+use super::summary::{Row, StatusLine, Summary, status};
 use crate::printable;
 use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
@@ -12,110 +13,248 @@ use std::fmt::Write as _;
 const COLUMNS: usize = 100;
 /// The width of the label column.
 const INDENT: usize = 12;
-/// The number of anomalies of a run that are printed. The HTML report has more.
-const ANOMALIES_MAX: usize = 3;
+/// The number of lines of the verdict of a run.
+const LINES_MAX: usize = 30;
 
-/// Renders the verdict of a run. The last line is the command that repeats the run.
+/// How much of a verdict is printed. The report has everything.
+#[derive(Clone, Copy)]
+struct Layout {
+    /// The number of anomalies.
+    anomalies: usize,
+    /// Whether the anomalies after the first have one sentence, and the first no repetition.
+    is_brief: bool,
+    /// Whether workloads that passed share one line.
+    merges_rows: bool,
+    /// Whether checks that passed are left out, except for those that say what was tested.
+    hides_passed: bool,
+    /// Whether the notes on what a failed run left out are left out too.
+    hides_limits: bool,
+    /// The number of lines of each paragraph about an anomaly, and of its paragraphs of details.
+    anomaly_lines: usize,
+    /// The number of lines of each other paragraph.
+    lines: usize,
+    /// The number of characters of a word about an anomaly, such as a path in a node's output.
+    word_chars: usize,
+}
+
+const FULL: Layout = Layout {
+    anomalies: 3,
+    is_brief: false,
+    merges_rows: false,
+    hides_passed: false,
+    hides_limits: false,
+    anomaly_lines: usize::MAX,
+    lines: usize::MAX,
+    word_chars: usize::MAX,
+};
+
+/// Renders the verdict of a run in at most [`LINES_MAX`] lines. The last is the command that
+/// repeats the run.
 pub(crate) fn text(report: &Report<'_>) -> String {
-    let (run, verdict) = (&report.run, report.run.verdict);
+    let (run, summary) = (&report.run, &report.summary);
     let (directory, program) = (run.directory, run.program);
     let mut footer = vec![
-        ("operations", outcomes(verdict)),
+        ("operations", outcomes(run.verdict)),
         ("report", format!("{directory}/report.html")),
     ];
-    let mut findings = verdict.consistency.findings.iter();
-    if findings.any(|one| one.check == "linearizability" && one.validity == Validity::Invalid) {
-        footer.push(("explain", format!("{program} check {directory} --explain")));
+    let time = run.verdict.groups.first().and_then(|group| group.time);
+    if let Some(time) = time.filter(|_| summary.lead().is_some() && run.logs.has_times()) {
+        let time = at(time).replace(' ', "");
+        footer.push((
+            "logs",
+            format!("{program} logs {directory} --around {time}"),
+        ));
     }
     footer.push(("reproduce", run.reproduce.to_owned()));
-    summary_text(
-        &report.summary,
-        (ANOMALIES_MAX, "the report and verdict.json"),
-        &footer,
-    )
+    let footer = footer_lines(&footer);
+    let room = LINES_MAX - 1 - footer.lines().count();
+    let cuts: [fn(&mut Layout); 10] = [
+        |it| it.word_chars = COLUMNS - INDENT - 2,
+        |it| it.merges_rows = true,
+        |it| it.is_brief = true,
+        |it| it.hides_passed = true,
+        |it| it.hides_limits = true,
+        |it| it.lines = 2,
+        |it| it.lines = 1,
+        |it| (it.anomalies, it.anomaly_lines) = (2, 4),
+        |it| (it.anomalies, it.anomaly_lines) = (1, 3),
+        |it| it.anomaly_lines = 1,
+    ];
+    let (mut layout, mut text) = (FULL, String::new());
+    for cut in cuts {
+        cut(&mut layout);
+        text = body(summary, layout, "the report and verdict.json");
+        if text.lines().count() <= room {
+            break;
+        }
+    }
+    clip(&text, room) + "\n" + &footer
 }
 
 /// Renders `summary` with at most `max` anomalies, and refers to `source` for the others.
-///
-/// The labeled lines of `footer` are never wrapped, so that paths and commands can be copied.
 pub(crate) fn summary_text(
     summary: &Summary,
-    (max, source): (usize, &str),
+    (anomalies, source): (usize, &str),
     footer: &[(&str, String)],
 ) -> String {
-    let word = title(summary.exit).to_uppercase();
-    let exit = summary
-        .exit_code
-        .map_or(String::new(), |code| format!(" (exit {code})"));
-    let notes = summary.notes.iter();
-    let mut blocks = vec![
-        wrap("", &format!("{word}: {}{exit}", summary.headline)),
-        summary.lead().map_or(String::new(), |lead| wrap("", lead)),
-        notes
-            .map(|(label, note)| wrap(&margin(label), note))
-            .collect(),
-        table(summary),
-        status_lines(summary),
-    ];
-    for (number, paragraphs) in summary.anomaly_paragraphs(max) {
-        let labels = [format!("anomaly {number}")]
-            .into_iter()
-            .chain(std::iter::repeat(String::new()));
-        blocks.push(
-            labels
-                .zip(paragraphs)
-                .map(|(label, text)| wrap(&margin(&label), text))
-                .collect(),
-        );
-    }
-    let shown = summary.anomalies.len().min(max);
-    if shown > 0 && summary.anomaly_count > shown {
-        let more = grouped(summary.anomaly_count - shown);
-        blocks.push(wrap(&margin(""), &format!("… and {more} more in {source}")));
-    }
-    let mut lines = String::new();
-    for (label, text) in footer {
-        let _ = writeln!(lines, "{}{}", margin(label), printable::line(text));
-    }
-    blocks.push(lines);
+    let body = body(summary, Layout { anomalies, ..FULL }, source);
+    joined(vec![body, footer_lines(footer)])
+}
+
+/// Renders labeled lines. They are never wrapped, so that paths and commands can be copied.
+fn footer_lines(footer: &[(&str, String)]) -> String {
+    let line = |(label, text): &(&str, String)| margin(label) + &printable::line(text) + "\n";
+    footer.iter().map(line).collect()
+}
+
+fn joined(mut blocks: Vec<String>) -> String {
     blocks.retain(|block| !block.is_empty());
     blocks.join("\n")
 }
 
-fn table(summary: &Summary) -> String {
-    if summary.rows.is_empty() {
+fn body(summary: &Summary, layout: Layout, source: &str) -> String {
+    let word = title(summary.exit).to_uppercase();
+    let exit = summary.exit_code.map(|code| format!(" (exit {code})"));
+    let mut blocks = vec![
+        wrap(
+            "",
+            &format!("{word}: {}{}", summary.headline, exit.unwrap_or_default()),
+        ),
+        clip(
+            &summary.lead().map_or(String::new(), |it| wrap("", it)),
+            layout.anomaly_lines.max(5),
+        ),
+    ];
+    let mut anomalies = anomaly_blocks(summary, layout, source);
+    // The sequence of a violation continues its lead.
+    if summary.lead().is_some() && !summary.anomalies[0].sequence.is_empty() {
+        blocks.append(&mut anomalies);
+    }
+    let hides_limits = layout.hides_limits && summary.lead().is_some();
+    let is_limit = |label| hides_limits && ["early stop", "tested", "not tested"].contains(&label);
+    let notes = summary.notes.iter().filter(|it| !is_limit(it.0));
+    let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines));
+    blocks.push(notes.collect());
+    let is_merged = |row: &&Row| layout.merges_rows && row.is_plain && summary.rows.len() > 1;
+    let (merged, rows): (Vec<_>, Vec<_>) = summary.rows.iter().partition(is_merged);
+    blocks.push(table(summary, &rows, layout.lines));
+    let merged = merged_rows(&merged);
+    let lines = merged.iter().chain(&summary.lines).filter(|line| {
+        let is_essential = ["workloads", "faults"].contains(&line.label);
+        match line.validity {
+            Validity::Valid => !layout.hides_passed || is_essential,
+            Validity::Unknown => !hides_limits || is_essential,
+            Validity::Invalid => true,
+        }
+    });
+    blocks.push(status_lines(&Vec::from_iter(lines), layout.lines));
+    blocks.extend(anomalies);
+    joined(blocks)
+}
+
+/// Renders the first anomalies, and refers to `source` for the others.
+fn anomaly_blocks(summary: &Summary, layout: Layout, source: &str) -> Vec<String> {
+    let paragraph = |label: &str, text: &str| {
+        let words = text
+            .split(' ')
+            .map(|it| printable::excerpt(it, layout.word_chars));
+        let text = wrap(&margin(label), &Vec::from_iter(words).join(" "));
+        clip(&text, layout.anomaly_lines)
+    };
+    let mut anomalies = Vec::new();
+    for (number, mut paragraphs) in summary.anomaly_paragraphs(layout.anomalies) {
+        let text = &summary.anomalies[number - 1];
+        if layout.is_brief && number > 1 {
+            paragraphs = vec![text.brief.clone()];
+        } else if layout.is_brief {
+            let details = text.details.len();
+            let kept = if text.is_complete {
+                0
+            } else {
+                layout.anomaly_lines
+            };
+            paragraphs.truncate(paragraphs.len() - details.saturating_sub(kept));
+        }
+        let labels = [format!("anomaly {number}")].into_iter();
+        let labeled = labels
+            .chain(std::iter::repeat(String::new()))
+            .zip(paragraphs);
+        anomalies.push(
+            labeled
+                .map(|(label, text)| paragraph(&label, &text))
+                .collect(),
+        );
+    }
+    let more = summary.anomalies_after(layout.anomalies);
+    if more > 0 && more < summary.anomaly_count {
+        anomalies.push(paragraph(
+            "",
+            &format!("… and {} more in {source}", grouped(more)),
+        ));
+    }
+    if layout.is_brief {
+        anomalies = vec![anomalies.concat()];
+    }
+    anomalies
+}
+
+/// Returns the first `max` lines of `text`, and marks the last if there were more.
+fn clip(text: &str, max: usize) -> String {
+    let mut lines = text.split_inclusive('\n');
+    let kept: String = lines.by_ref().take(max).collect();
+    if lines.next().is_none() {
+        return kept;
+    }
+    let start = kept.trim_end().rfind('\n').map_or(0, |index| index + 1);
+    let (full, last) = kept.trim_end().split_at(start);
+    format!("{full}{last:.width$}…\n", width = COLUMNS - 1)
+}
+
+/// Names the workloads of `rows`, which passed, by the property that they were checked for.
+fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
+    let mut properties = Vec::from_iter(rows.iter().map(|row| &row.property));
+    properties.sort();
+    properties.dedup();
+    let parts = properties.into_iter().map(|property| {
+        let names = rows.iter().filter(|row| row.property == *property);
+        let names = Vec::from_iter(names.map(|row| row.name.as_str()));
+        format!("{} for {property}", names.join(", "))
+    });
+    Some(StatusLine {
+        label: "workloads",
+        validity: Validity::Valid,
+        text: parts.reduce(|all, part| format!("{all}; {part}"))?,
+    })
+}
+
+fn table(summary: &Summary, rows: &[&Row], lines_max: usize) -> String {
+    if rows.is_empty() {
         return String::new();
     }
-    let rows = summary
-        .rows
+    let rows = rows
         .iter()
         .map(|row| row.cells().map(|cell| printable::line(&cell).into_owned()));
-    let rows: Vec<[String; 4]> = [summary.headings().map(str::to_owned)]
-        .into_iter()
-        .chain(rows)
-        .collect();
+    let headings = summary.headings().map(str::to_owned);
+    let rows = Vec::from_iter([headings].into_iter().chain(rows));
     let width = |column: usize| {
-        rows.iter()
-            .map(|row| row[column].chars().count())
-            .max()
-            .unwrap_or(0)
+        let widths = rows.iter().map(|row| row[column].chars().count());
+        widths.max().unwrap_or(0)
     };
     let (first, second, third) = (INDENT.max(width(0) + 2), width(1), width(2));
     let lines = rows.iter().map(|[name, property, operations, result]| {
-        wrap(
-            &format!("{name:<first$}{property:<second$}   {operations:>third$}   "),
-            result,
-        )
+        let cells = format!("{name:<first$}{property:<second$}   {operations:>third$}   ");
+        clip(&wrap(&cells, result), lines_max)
     });
     lines.collect()
 }
 
-fn status_lines(summary: &Summary) -> String {
-    let widths = summary.lines.iter().map(|line| status(line.validity).len());
+fn status_lines(lines: &[&StatusLine], lines_max: usize) -> String {
+    let widths = lines.iter().map(|line| status(line.validity).len());
     let width = widths.max().unwrap_or(0);
-    let lines = summary.lines.iter().map(|line| {
+    let lines = lines.iter().map(|line| {
         let (label, status) = (margin(line.label), status(line.validity));
-        wrap(&format!("{label}{status:<width$}   "), &line.text)
+        let text = wrap(&format!("{label}{status:<width$}   "), &line.text);
+        clip(&text, lines_max)
     });
     lines.collect()
 }

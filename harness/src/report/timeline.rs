@@ -14,22 +14,21 @@
 //! Boxes are SVG paths in milliseconds, one per lane and outcome, which the browser scales to the
 //! visible window. Labels are HTML and keep their size.
 
+use super::RunView;
 use super::anomaly::ExplainedAnomaly;
+use super::bands::{BAND, fault_rows, interval_style, tooltip};
 use super::clients::HistoryView;
 use super::clock::clock_row;
-use super::fault::{Band, TimeInterval, bands, levels};
 use super::figure::{at, millis, nice};
 use super::lane::client_rows;
 use super::plot::plot_rows;
 use super::record::record;
 use super::row::row;
-use super::{FaultView, RunView};
+use crate::fault_view::TimeInterval;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::OperationStatus;
-
-/// The height of a fault band, in pixels.
-const BAND: usize = 20;
+use std::collections::BTreeSet;
 
 /// Renders the timeline with its legend and search form, and a mark for each of `anomalies`.
 pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
@@ -41,7 +40,7 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
             @if clients.count == 0 {
                 p { "No operations were recorded." }
             } @else {
-                (legend(clients))
+                (legend(run))
                 (search(run))
             }
             @if end > Time(0) {
@@ -66,14 +65,25 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
     }
 }
 
-fn legend(clients: &HistoryView) -> Markup {
+fn legend(run: &RunView<'_>) -> Markup {
+    let injected = run.faults.iter().filter(|fault| fault.installed.is_some());
+    let (clients, classes) = (
+        run.clients,
+        BTreeSet::from_iter(injected.map(|it| it.what.class())),
+    );
     html! {
         p.legend {
             span.item { span.swatch.ok {} "ok: succeeded" }
             span.item { span.swatch.fail {} "fail: had no effect" }
             span.item { span.swatch.info {} "info: indeterminate" }
+            span.item { span.swatch.witness {} "part of an anomaly" }
             span.item { span.swatch.leads {} "leader" }
+            span.item { span.swatch.stands {} "candidate" }
+            span.item { span.swatch.follows {} "follower" }
             span.item { span.swatch.silent {} "unreachable" }
+            span.item { span.death { "✕" } " crash, " span.note { "✕" } " exit under a fault" }
+            @for class in classes { span.item { span class={ "swatch " (class) } {} (class) } }
+            span.item { span.swatch.unconfirmed {} "unconfirmed fault" }
             span.zoom hidden {
                 button type="button" data-zoom="in" { "zoom in" }
                 button type="button" data-zoom="out" { "zoom out" }
@@ -83,6 +93,10 @@ fn legend(clients: &HistoryView) -> Markup {
                 span.note { "or drag to select a time range" }
             }
         }
+        p.note {
+            "A client stops after an indeterminate operation, and another continues in its row. "
+            "The latency plot has a dot for each operation that the search leaves."
+        }
         @if let Some(selected) = clients.selection.omission_note(clients.count) {
             p.note { (selected) " All of them are in " code { "history.jsonl" } "." }
         }
@@ -91,7 +105,7 @@ fn legend(clients: &HistoryView) -> Markup {
 
 /// Renders the search form, which stays hidden until the page's script enables it.
 fn search(run: &RunView<'_>) -> Markup {
-    let lanes = 1..=run.clients.lanes.len();
+    let lanes = run.clients.lanes.iter().enumerate();
     let choice = |name: &str, options: Vec<(String, String)>| {
         html! {
             label {
@@ -103,7 +117,8 @@ fn search(run: &RunView<'_>) -> Markup {
             }
         }
     };
-    let lanes = lanes.map(|lane| ((lane - 1).to_string(), lane.to_string()));
+    let lanes = lanes.map(|(index, lane)| (index.to_string(), lane.label()));
+    let types = run.clients.latencies.keys().map(|f| (f.clone(), f.clone()));
     let nodes = run
         .nodes
         .iter()
@@ -114,17 +129,13 @@ fn search(run: &RunView<'_>) -> Markup {
         form #search hidden {
             label { "find " input type="search" name="text" placeholder="write 17003" size="14"; }
             label { "key " input type="search" name="key" placeholder="k3" size="6"; }
+            (choice("type", types.collect()))
             (choice("client", lanes.collect()))
             (choice("node", nodes.collect()))
             (choice("outcome", statuses.to_vec()))
             button type="reset" { "clear" }
         }
     }
-}
-
-/// Returns the CSS variables that position an interval on the axis.
-fn interval_style((from, to): TimeInterval) -> String {
-    format!("--a:{};--b:{}", millis(from), millis(to))
 }
 
 /// Renders the background: grid lines, and a tint for each interval in which a fault was active.
@@ -182,12 +193,13 @@ fn phase_row(clients: &HistoryView) -> Markup {
     )
 }
 
-/// Renders a link to each anomaly at the time when its last operation completed.
+/// Renders a link to each anomaly at its last operation before the final reads.
 fn anomaly_row(anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
     let marks = (1_usize..).zip(anomalies).filter_map(|(number, anomaly)| {
-        let witnesses = anomaly.witnesses.iter();
-        let ends = witnesses.map(|one| one.completed().unwrap_or(one.invoked()));
-        Some((number, anomaly, ends.max()?))
+        let steps = anomaly.steps.iter().rev().filter(|it| !it.is_final());
+        let end = steps.filter_map(|it| it.completed()).max();
+        let last = anomaly.text.sequence.last()?;
+        Some((number, anomaly, end.unwrap_or(last.time)))
     });
     let marks: Vec<_> = marks.collect();
     if marks.is_empty() {
@@ -200,32 +212,6 @@ fn anomaly_row(anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
         }
     };
     row("anomalies", "anomalies", BAND, &marks)
-}
-
-/// Renders one row per fault class, tall enough for its overlapping faults.
-fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
-    html! {
-        @for (class, bands) in bands(faults, (Time(0), end)) {
-            (row("fault", &class, levels(&bands) * BAND, &html! {
-                @for Band { fault, window, level } in bands {
-                    div class={ "band " (fault.what.class()) " " (fault.status.word()) }
-                        style={ (interval_style(window)) ";--level:" (level) }
-                        title=(tooltip(fault, window)) tabindex="0" { (fault.label()) }
-                }
-            }))
-        }
-    }
-}
-
-fn tooltip(fault: &FaultView, (from, to): TimeInterval) -> String {
-    format!(
-        "{}\n{} – {}\n{}: {}",
-        fault.label(),
-        at(from),
-        at(to),
-        fault.status.word(),
-        fault.evidence
-    )
 }
 
 /// Renders one row per node with its reported roles, its faults and its unplanned exits.
@@ -245,9 +231,9 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
                             title=(tooltip(fault, window)) {}
                     }
                 }
-                @for (time, how) in &node.unplanned_deaths {
-                    i.died style={ "--a:" (millis(*time)) }
-                        title={ (node.name) " exited at " (at(*time)) ": " (how) } { "✕" }
+                @for exit in &node.exits {
+                    i.died.note[exit.is_excused] style={ "--a:" (millis(exit.time)) }
+                        title={ (at(exit.time)) ": " (node.name) " " (exit) } { "✕" }
                 }
             }))
         }

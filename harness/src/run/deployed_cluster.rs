@@ -218,13 +218,12 @@ fn exit_handler(
     let (cluster, topology) = (cluster.clone(), plan.topology());
     Box::new(move |death| {
         if roster.get(death.node).is_none() {
-            live.print_death(&death);
             let (time, node) = (clock.now(), death.node);
             let death = NodeDeath { time, death };
             deaths.lock().push(death.clone());
-            if cluster.record_exit(&death, &topology)
-                && let Some(violation) = &violation
-            {
+            let is_crash = cluster.record_exit(&death, &topology);
+            live.print_death(&death.death, is_crash);
+            if is_crash && let Some(violation) = &violation {
                 drop(violation.set(format!("{node} crashed")));
             }
         }

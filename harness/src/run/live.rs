@@ -1,12 +1,12 @@
 //! The live log, which shows the progress of a run on stderr.
 //!
-//! Each event, such as a fault or a crash, gets a permanent line. On a terminal, a status line
-//! below the events is redrawn continuously. Otherwise it is printed every few seconds, which keeps
-//! CI logs readable.
+//! Each episode and each crash gets a permanent line, and so does each fault of a detailed log. On
+//! a terminal, a progress bar with a status line is redrawn below them. Elsewhere, a detailed log
+//! prints the status every few seconds.
 
 use super::cluster_view::ClusterView;
 use super::recorder::Counters;
-use crate::clock::RunClock;
+use crate::clock::{RunClock, millis};
 use crate::console::{self, print_error_line};
 use crate::facts::NodeOutput;
 use crate::node_names::NodeNames;
@@ -36,8 +36,8 @@ pub(super) struct Live {
     cluster: Arc<ClusterView>,
     bar: ProgressBar,
     terminal: bool,
-    /// Whether each fault gets its own lines.
-    pub(super) shows_faults: bool,
+    /// Whether each fault, and each exit that a fault explains, gets its own lines.
+    pub(super) is_detailed: bool,
     pub(super) names: Mutex<NodeNames>,
     state: Mutex<LiveState>,
 }
@@ -56,7 +56,7 @@ impl Live {
     pub(super) fn new(clock: RunClock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
         // The bar is hidden if stderr is not a terminal.
         let bar = ProgressBar::no_length();
-        let style = ProgressStyle::with_template("{spinner} {wide_msg}");
+        let style = ProgressStyle::with_template("{bar:12} {wide_msg}");
         bar.set_style(style.expect("the template is valid"));
         let now = Instant::now();
         let state = LiveState {
@@ -73,14 +73,17 @@ impl Live {
             cluster,
             bar,
             terminal: console::is_terminal(),
-            shows_faults: true,
+            is_detailed: true,
             names: Mutex::default(),
             state: Mutex::new(state),
         }
     }
 
-    /// Starts showing the status line. `planned` is the time for which the workers will run.
-    pub(super) fn begin(self: &Arc<Self>, planned: Duration) {
+    /// Starts showing the status line. The workers will run for the `planned` time or, if that is
+    /// zero, for a number of `episodes`.
+    pub(super) fn begin(self: &Arc<Self>, planned: Duration, episodes: usize) {
+        let length = Some(millis(planned)).filter(|ms| *ms > 0);
+        self.bar.set_length(length.unwrap_or(episodes as u64));
         {
             let mut state = self.state.lock();
             state.start = Instant::now();
@@ -92,15 +95,17 @@ impl Live {
         } else {
             PLAIN_INTERVAL
         };
-        let live = self.clone();
+        let (live, start) = (self.clone(), Instant::now());
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(interval).await;
                 let Some(line) = live.line() else { return };
                 if live.terminal {
                     live.bar.set_message(line);
-                    live.bar.tick();
-                } else {
+                    if !planned.is_zero() {
+                        live.bar.set_position(millis(start.elapsed()));
+                    }
+                } else if live.is_detailed {
                     print_error_line(&line);
                 }
             }
@@ -125,7 +130,7 @@ impl Live {
                 .insert(event.fault, fault.to_owned()),
             _ => self.state.lock().faults.remove(&event.fault),
         };
-        if let Some(line) = fault_line(event, fault).filter(|_| self.shows_faults) {
+        if let Some(line) = fault_line(event, fault).filter(|_| self.is_detailed) {
             self.print(line);
         }
     }
@@ -144,26 +149,31 @@ impl Live {
             rounds.iter().map(|it| it.faults.len()).sum::<usize>(),
             "fault",
         );
-        let outcome = match record.halt {
-            Some(Halt::Stopped | Halt::Silent) => ", stopped",
-            Some(Halt::Unhealed) => ", a fault was not healed",
-            Some(Halt::Unrecovered) => ", the cluster did not recover",
-            None if record.outage.is_some() => ", ended by an outage",
-            None => "",
+        let result = match record.halt {
+            Some(Halt::Stopped | Halt::Silent) => "stopped",
+            Some(Halt::Unhealed) => "a fault was not healed",
+            Some(Halt::Unrecovered) => "the cluster did not recover",
+            None if record.outage.is_some() => "ended by an outage",
+            None => "recovered",
         };
+        if self.state.lock().planned.is_zero() {
+            self.bar.inc(1);
+        }
         let rounds = counted(rounds.len(), "round");
         self.log(
             "episode",
-            format!("{number} of {count}: {theme}, {rounds}, {faults}{outcome}"),
+            format!("{number} of {count}: {theme}, {rounds}, {faults}: {result}"),
         );
     }
 
-    /// Logs an unexpected node exit.
-    pub(super) fn print_death(&self, death: &UnexpectedExit) {
+    /// Logs the exit of a node, which `is_crash` unless a fault may excuse it.
+    pub(super) fn print_death(&self, death: &UnexpectedExit, is_crash: bool) {
         self.names
             .lock()
             .quote(death.exit_message().unwrap_or_default());
-        self.print(death_line(death));
+        if is_crash || self.is_detailed {
+            self.print(death_line(death, is_crash));
+        }
     }
 
     /// Shows a line of the output of `node`.
@@ -293,12 +303,14 @@ fn step_line(event: &StepEvent) -> Option<String> {
     Some(event_line(&format!("step {}", event.step), message))
 }
 
-fn death_line(death: &UnexpectedExit) -> String {
+fn death_line(death: &UnexpectedExit, is_crash: bool) -> String {
     let (node, status, output) = (death.node, &death.status, NodeOutput::from(death));
-    event_line(
-        "CRASH",
-        format!("{node} exited unexpectedly ({status}); {output}"),
-    )
+    let (label, how) = if is_crash {
+        ("CRASH", "unexpectedly")
+    } else {
+        ("exit", "under a fault")
+    };
+    event_line(label, format!("{node} exited {how} ({status}); {output}"))
 }
 
 #[cfg(test)]
@@ -343,13 +355,14 @@ mod tests {
                 message: "OBSERVATION".into(),
             }));
         }
-        lines.push(death_line(&UnexpectedExit {
+        let death = UnexpectedExit {
             node: Node(2),
             pid: 7,
             status: "exit status: 2".into(),
             panic: Some("panic: the log is corrupt".into()),
             log_tail: vec!["\t/src/main.go:8 +0x1d".into()],
-        }));
+        };
+        lines.extend([true, false].map(|is_crash| death_line(&death, is_crash)));
         insta::assert_snapshot!(lines.join("\n"));
     }
 

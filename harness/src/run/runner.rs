@@ -20,6 +20,7 @@ use super::error::RunError;
 use super::events::{EventStream, OutputMonitor, Subscriber};
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
+use super::log_times::LogTimes;
 use super::observer::ClusterObservers;
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
@@ -54,6 +55,8 @@ pub(super) struct Runner<'a> {
     is_set_up: Arc<AtomicBool>,
     /// The reader of the nodes' output, if the target has a description or a fault waits for it.
     output: Option<OutputMonitor>,
+    /// The recorder of when the nodes' output arrives, if they run on this machine.
+    log_times: Option<LogTimes>,
     load_monitor: LoadMonitor,
     live: Arc<Live>,
     context: WorkerContext,
@@ -87,7 +90,7 @@ impl<'a> Runner<'a> {
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         live.names = plan.node_names().into();
-        live.shows_faults = setting.is_verbose || plan.episodes.is_empty();
+        live.is_detailed = setting.is_verbose || plan.episodes.is_empty();
         let live = Arc::new(live);
         let (is_set_up, setup) = setup_watcher();
         let stopper = stopper(&plan, setting, cluster.clone());
@@ -96,6 +99,7 @@ impl<'a> Runner<'a> {
         let output = OutputMonitor::is_needed(&plan)
             .then(|| OutputMonitor::start(&plan, setting, stream.clone(), &cluster, &live))
             .transpose()?;
+        let log_times = LogTimes::start(&plan, setting)?;
         let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
         let audit = Audit::start(setting, &plan, stream.clone());
         let record = RunRecord {
@@ -129,6 +133,7 @@ impl<'a> Runner<'a> {
             stream,
             is_set_up,
             output,
+            log_times,
             load_monitor,
             live,
             context,
@@ -194,7 +199,7 @@ impl<'a> Runner<'a> {
         let deaths = tokio::task::spawn_blocking(move || {
             let digests = observers.stop();
             let stopped = deployed.stop();
-            drop(self.output);
+            drop((self.output, self.log_times));
             stopped.map(|()| (deployed.deaths(), digests))
         });
         // This includes nodes that crashed during shutdown.

@@ -170,6 +170,12 @@ fn violation_exits_1_and_is_explained() {
     files.check(&[bad], 1);
     files.check(&["--explain", bad], 1);
     files.check(&["--explain", queue], 1);
+    files.json(&["--dot", "cycle.dot", queue], 1);
+    let dot = fs::read_to_string(files.dir.path().join("cycle.dot")).unwrap();
+    assert!(
+        dot.starts_with("digraph") && dot.contains("real time"),
+        "{dot}"
+    );
     insta::assert_snapshot!(files.transcript());
 }
 

@@ -121,6 +121,11 @@ fn defects_are_reported_as_their_anomalies() {
         };
         let (results, output) = run_steps(workload, flags, &[&format!("wait = 'ok {count}'")], 1);
         assert!(has_anomaly(&results, kind), "{kind}: {}", stdout(&output));
+        let page = results.read("report.html");
+        assert!(
+            page.contains("nearest messages") && page.contains("<circle"),
+            "{kind}"
+        );
     }
 }
 

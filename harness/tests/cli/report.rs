@@ -1,9 +1,9 @@
 //! The HTML report of a violation, in a real browser if one is installed.
 
 use crate::browser::Page;
-use crate::script::assert_contains;
+use crate::script::{assert_contains, assert_error};
 use crate::serve::assert_browser_filters_and_compares;
-use crate::{Finish, copy_files, ordeal};
+use crate::{Finish, copy_files, ordeal, stdout};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::fs;
@@ -15,6 +15,7 @@ tests! {
     pages_work_in_a_browser: Waiting(20),
     large_report_opens_and_zooms_quickly: Benchmark(),
     report_names_the_stale_read_and_its_fault,
+    logs_are_merged_on_the_clock_of_the_run,
 }
 
 /// The maximum CPU time to open a report.
@@ -45,6 +46,24 @@ impl Run {
         }
         fs::write(history, lines).unwrap();
         Run(copy)
+    }
+
+    /// Gives each node a log with a line of about `width` bytes for every 10 ms of `seconds`.
+    fn with_logs(self, seconds: u64, width: usize) -> Self {
+        let mut times = json!({ "origin_ns": 0 }).to_string() + "\n";
+        for node in ["n1", "n2", "n3"] {
+            let mut log = String::new();
+            for tick in 0..seconds * 100 {
+                writeln!(log, "tick {tick} of {node} <img src=x> {:.<width$}", "").unwrap();
+                let mark = json!({ "time": tick * 10_000_000, "node": node, "bytes": log.len() });
+                writeln!(times, "{mark}").unwrap();
+            }
+            let home = self.0.path().join("nodes").join(node);
+            fs::create_dir_all(&home).unwrap();
+            fs::write(home.join("log.txt"), log).unwrap();
+        }
+        fs::write(self.0.path().join("log-times.jsonl"), times).unwrap();
+        self
     }
 
     /// Generates the report and returns its path.
@@ -119,9 +138,11 @@ const BOXES: &str = "(lane) => new Promise((done) => {
 })";
 
 fn large_report_opens_and_zooms_quickly() {
-    let (mut page, run) = (Page::open(), Run::with(100_000));
+    let (mut page, run) = (Page::open(), Run::with(100_000).with_logs(600, 560));
     page.reset(1280, 900);
     let took = page.visit(&run.report());
+    let bytes = run.0.path().join("report.html").metadata().unwrap().len();
+    assert!(bytes < 10_000_000, "{bytes} bytes");
     assert!(took < OPEN_MAX, "open after {took:?}");
     let shown = page.run("Number(document.querySelector('.timeline').dataset.operations)");
     assert!(shown.as_u64() > Some(100_000), "{shown}");
@@ -129,7 +150,7 @@ fn large_report_opens_and_zooms_quickly() {
     page.run(&format!("({ZOOM})({FRAMES})"));
     let frame = (page.cpu_time() - before) / FRAMES;
     assert!(frame < FRAME_MAX, "{frame:?} a frame");
-    println!("open after {took:?} of work, {frame:?} a frame");
+    println!("{bytes} bytes, open after {took:?} of work, {frame:?} a frame");
 }
 
 /// Tests all pages in one browser, which is slow to start.
@@ -137,7 +158,60 @@ fn pages_work_in_a_browser() {
     let mut page = Page::open();
     assert_large_report_has_every_operation(&mut page);
     assert_narrow_screen_needs_no_horizontal_scrolling(&mut page);
+    assert_anomaly_has_its_logs_and_marks(&mut page);
     assert_browser_filters_and_compares(&mut page);
+}
+
+fn assert_anomaly_has_its_logs_and_marks(page: &mut Page) {
+    let run = Run::with(0).with_logs(20, 100);
+    let file = run.report();
+    page.reset(1280, 900);
+    page.visit(&file);
+    let shown = page.run(
+        "{ const form = document.querySelector('.logs form');
+           form.elements.text.value = 'TICK 810 ';
+           form.querySelector('[value=n2]').click();
+           [...document.querySelectorAll('.lines > div:not([hidden], .event, .gap)')]
+             .map((line) => line.textContent.slice(0, 37)) }",
+    );
+    let line = |node| format!("8.100 s {node} tick 810 of {node} <img src=x>");
+    assert_eq!(shown, json!([line("n1"), line("n3")]));
+    let note = page.run("document.querySelector('.logs .note').textContent");
+    assert_contains(note.as_str().unwrap(), &["trimmed"]);
+    let state = page.run(
+        "new Promise((done) => {
+           document.querySelector('[data-marks]').click();
+           const line = document.querySelector('.timeline');
+           const dots = document.querySelector('canvas[data-decades]');
+           const pixels = dots.getContext('2d').getImageData(0, 0, dots.width, dots.height).data;
+           const look = () => line.style.getPropertyValue('--w') > line.dataset.span / 2
+             ? requestAnimationFrame(look)
+             : done([line.querySelectorAll('.focus').length, pixels.some(Boolean)]);
+           look();
+         })",
+    );
+    assert_eq!(state, json!([2, true]));
+    page.assert_quiet(&file);
+}
+
+fn logs_are_merged_on_the_clock_of_the_run() {
+    let logs = |run: &Run, flags: &str, code| {
+        let mut command = ordeal(&["logs"]);
+        command
+            .arg(run.0.path())
+            .args(flags.split_whitespace())
+            .exits(code)
+    };
+    let run = Run::with(0).with_logs(20, 0);
+    let all = stdout(&logs(&run, "", 0));
+    assert_eq!(all.matches(" tick ").count(), 6_000);
+    assert_contains(&all, &[">>  isolate leader"]);
+    let near = logs(&run, "--around 8.162 --within 10ms --node 3 --node n1", 0);
+    insta::assert_snapshot!(stdout(&near));
+    assert_error(&logs(&run, "--node n9", 64), 64, &["n9", "n1 n2 n3"]);
+    fs::remove_file(run.0.path().join("log-times.jsonl")).unwrap();
+    assert_eq!(stdout(&logs(&run, "", 0)).matches(" tick ").count(), 6_000);
+    assert_error(&logs(&run, "--around 8s", 64), 64, &["no times"]);
 }
 
 fn assert_large_report_has_every_operation(page: &mut Page) {
@@ -189,9 +263,12 @@ fn search_operations(page: &mut Page) -> String {
         count(|number| number == 1_100)
     );
     assert_eq!(found(&[("text", "no such words")]), 0);
+    assert_eq!(found(&[("key", "k1005"), ("type", "read")]), 0);
     // The result list shows the operation's client.
     found(&[("text", "write k1005 = 1100 ")]);
-    let client = "parseInt(document.querySelector('#found td[data-head=client]').textContent) - 1";
+    let client = "{ const name = document.querySelector('#found td[data-head=client]').textContent;
+      [...document.querySelectorAll('.row.client .name')]
+        .findIndex((row) => row.textContent.split(' ').includes(name)) }";
     let client = page.run(client).to_string();
     let of_client = page.run(&format!(
         "document.forms.search.reset(); document.forms.search.elements.key.value = 'k1005';
@@ -210,7 +287,7 @@ const SIDEWAYS: &str = "[document.documentElement, ...document.querySelectorAll(
 
 fn assert_narrow_screen_needs_no_horizontal_scrolling(page: &mut Page) {
     page.reset(360, 740);
-    let run = Run::with(0);
+    let run = Run::with(0).with_logs(9, 100);
     let file = run.report();
     page.visit(&file);
     let open = "document.querySelectorAll('details').forEach((one) => { one.open = true; })";

@@ -20,7 +20,7 @@ tests! {
 struct Server {
     process: Child,
     address: String,
-    _results: Results,
+    results: Results,
 }
 
 const RUNS: [&str; 2] = ["20260101T000000Z-one", "20260102T000000Z-other"];
@@ -50,7 +50,7 @@ impl Server {
         Server {
             address: address.trim_end_matches('/').to_owned(),
             process,
-            _results: results,
+            results,
         }
     }
 
@@ -100,6 +100,31 @@ fn runs_are_listed_filtered_compared_and_archived() {
 
     let report = format!("/results/runs/{}/report.html", RUNS[0]);
     assert!(server.get(&report).1.contains("<header class=\"invalid\">"));
+    let files = format!("/results/runs/{}", RUNS[0]);
+    assert!(all.contains(&format!("href=\"{files}\"")), "{all}");
+    let home = server
+        .results
+        .path()
+        .join("runs")
+        .join(RUNS[0])
+        .join("nodes/n1");
+    fs::create_dir_all(&home).unwrap();
+    fs::write(home.join("a b.html"), "<script>").unwrap();
+    std::os::unix::fs::symlink("/", home.join("root")).unwrap();
+    assert_contains(&server.get(&files).1, &[&report, "nodes/"]);
+    let (_, listed) = server.get(&format!("{files}/nodes/n1"));
+    assert!(listed.contains("n1/a%20b.html") && !listed.contains("n1/root"));
+    assert_contains(
+        &server.get(&format!("{files}/nodes/n1/a%20b.html")).0,
+        &["text/plain"],
+    );
+    for outside in [
+        "/results/runs".to_owned(),
+        format!("{files}/nodes/n1/root"),
+        files + "/..",
+    ] {
+        assert_contains(&server.get(&outside).0, &["HTTP/1.1 404"]);
+    }
     let archive = format!("GET /archive/runs/{}", RUNS[0]);
     let (head, body) = server.send(&archive, &server.address);
     assert!(head.contains("application/gzip"), "{head}");

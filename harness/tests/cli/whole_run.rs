@@ -79,6 +79,15 @@ fn bundled_defects_are_found_in_history_and_trace() {
         let mut findings = verdict[axis]["findings"].as_array().unwrap().iter();
         let failed = findings.find(|one| one["validity"] == "invalid").unwrap();
         assert!(failed["anomalies"][0]["nodes"][0].is_string(), "{failed}");
+        assert!(verdict["groups"][0]["cause"].is_object(), "{text}");
+        let time = verdict["groups"][0]["time"].as_u64().unwrap();
+        let mut logs = ordeal(&["logs", "--within=1h", &format!("--around={time}ns")]);
+        let logs = stdout(&logs.arg(results.path()).exits(0));
+        // The node that leads first has logged that before any fault began.
+        assert!(
+            logs.find("became leader").unwrap() < logs.find(" begins").unwrap(),
+            "{logs}"
+        );
         if axis == "durability" {
             assert_eq!(verdict["trace"]["validity"], "invalid", "{text}");
         }

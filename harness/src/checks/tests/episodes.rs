@@ -129,11 +129,12 @@ fn outage_is_a_violation_only_with_declared_availability() {
 }
 
 #[test]
-fn violation_names_the_episode_in_which_it_showed() {
-    // These events are the results of the reads at 2.25 s and 4.25 s.
-    for (event, number) in [(91, 1), (171, 2)] {
+fn violation_names_the_episode_of_its_cause() {
+    // These events are the results of the reads at 2.25 s and 4.25 s. 1800 was overwritten before
+    // the first episode, and 7 was never written.
+    for (event, value, number) in [(91, 1800, 1), (171, 1800, 1), (171, 7, 2)] {
         let verdict = play("1 consistency.*! coverage.episodes", ["", ""], |run| {
-            (run.own, run.events[event].value) = (None, json!(1800));
+            (run.own, run.events[event].value) = (None, json!(value));
         });
         assert_eq!(verdict.episode.unwrap().number, number);
     }

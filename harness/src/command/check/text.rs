@@ -1,14 +1,18 @@
 //! Renders the results of `ordeal check` for the terminal.
 
 use super::{CheckedFile, FileOutcome, truncated_line_warning};
+use crate::console::print_error_line;
+use crate::failure::Failure;
 use crate::printable;
 use crate::report::{Summary, summary_text};
 use crate::verdict::{AxisVerdict, Exit};
 use ordeal_checker::finding::Finding;
+use ordeal_checker::internal::Cycle;
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use ordeal_workloads::Axis;
 use std::fmt::Write as _;
+use std::path::Path;
 
 /// The statuses in the list of several files, in the order in which they are counted.
 const STATUSES: [&str; 4] = ["valid", "undecided", "failed", "rejected"];
@@ -50,6 +54,23 @@ impl FileOutcome {
             _ => undecided,
         }
     }
+}
+
+/// Writes the first cycle in the anomalies of `outcomes` to `path`, or says that there is none.
+pub(super) fn write_dot(outcomes: &[FileOutcome], path: &Path) -> Result<(), Failure> {
+    let findings = outcomes.iter().flat_map(|outcome| match outcome {
+        FileOutcome::Checked(file) => &file.findings[..],
+        FileOutcome::Rejected { .. } => &[],
+    });
+    let shown = printable::path(path);
+    let Some(cycle) = findings.flat_map(|it| &it.anomalies).find_map(Cycle::of) else {
+        print_error_line(format_args!(
+            "ordeal: no anomaly has a cycle, so {shown} is not written"
+        ));
+        return Ok(());
+    };
+    let written = std::fs::write(path, cycle.to_dot());
+    written.map_err(|error| Failure::harness(format!("cannot write --dot {shown}: {error}")))
 }
 
 impl CheckedFile {

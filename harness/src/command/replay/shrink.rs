@@ -14,7 +14,7 @@ use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::internal::{EpisodeRecord, FaultReport};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -24,8 +24,14 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let evidence = &opened.evidence;
     let at = campaign::violated_at(&verdict, evidence)?;
     let first = evidence.plan.clone();
-    let start = |plan| {
+    let cause = verdict.groups.first().and_then(|group| group.cause);
+    let start = |plan, episodes: &[EpisodeRecord]| {
         let mut shrink = Shrink::of(plan, &before(evidence, at.0));
+        if let Some(cause) = cause {
+            let mut rounds = episodes.iter().flat_map(|episode| &episode.rounds);
+            let round = rounds.position(|round| round.faults.contains(&cause.fault));
+            shrink.suspect(cause.fault, round);
+        }
         if !can_stop(&verdict, &signature.axis) {
             shrink.without_stop();
         }
@@ -35,10 +41,15 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         .episode
         .as_ref()
         .filter(|_| first.episodes.list().len() > 1);
-    let episode = episode
-        .and_then(|it| first.with_only_episode(it.number))
-        .map(start);
-    let shrink = start(first.clone());
+    let played = &evidence.record.episodes;
+    let episode = episode.and_then(|it| {
+        let record = played.iter().find(|record| record.number == it.number)?;
+        Some(start(
+            first.with_only_episode(it.number)?,
+            std::slice::from_ref(record),
+        ))
+    });
+    let shrink = start(first.clone(), played);
     let pool = RunPool::new(None);
     let (replays, _held) = replays(&args.rerun, "shrinks", &opened, signature, &pool)?;
     let mut search = Search {

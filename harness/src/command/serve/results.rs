@@ -2,7 +2,7 @@
 
 use super::HttpError;
 use crate::evidence::RECORD_FILE;
-use crate::report::ListedRun;
+use crate::report::{ListedRun, Listing};
 use crate::store::confined;
 use axum::http::StatusCode;
 use serde::Deserialize;
@@ -41,6 +41,17 @@ fn subdirectories(path: &Path) -> Vec<PathBuf> {
 
 fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     serde_json::from_slice(&confined::read(path).ok()?).ok()
+}
+
+/// Returns true if `directory` is that of a run, which is in a directory named `runs`.
+fn is_run(directory: &Path) -> bool {
+    directory.parent().is_some_and(|it| it.ends_with("runs"))
+        && directory.join("plan.toml").is_file()
+}
+
+/// Returns true if the file `path` is in a subdirectory of a run, where its nodes can write.
+pub(super) fn is_below_run(path: &Path) -> bool {
+    path.ancestors().skip(2).any(is_run)
 }
 
 impl ResultsDir {
@@ -95,6 +106,27 @@ impl ResultsDir {
         let path = self.resolve(id)?;
         let is_run = path.join("plan.toml").is_file();
         is_run.then_some(path).ok_or_else(|| not_found("run"))
+    }
+
+    /// Lists the directory `name` if it is that of a run, or inside one. Links are left out,
+    /// because they could lead elsewhere.
+    pub(super) fn listing(&self, name: &str) -> Option<Listing> {
+        let path = self.resolve(name).ok()?;
+        let run = path.ancestors().filter(|it| it.starts_with(&self.path));
+        let run = run.filter(|it| is_run(it)).last()?;
+        let entries = fs::read_dir(&path).ok()?.flatten().filter_map(|entry| {
+            let metadata = entry
+                .metadata()
+                .ok()
+                .filter(|it| it.is_file() || it.is_dir())?;
+            let bytes = metadata.is_file().then_some(metadata.len());
+            Some((entry.file_name().into_string().ok()?, bytes))
+        });
+        Some(Listing {
+            run: run.strip_prefix(&self.path).ok()?.to_str()?.to_owned(),
+            path: path.strip_prefix(run).ok()?.to_str()?.to_owned(),
+            entries: entries.collect(),
+        })
     }
 
     /// Opens the regular file `name` inside the results directory, or returns a 404 error.

@@ -32,8 +32,8 @@ impl Runner<'_> {
             self.workers.spawn(work(session, generator, pace, control));
         }
         let is_timed = self.plan.episodes.is_empty() || self.plan.episodes.fills_time();
-        self.live
-            .begin((self.plan.time.0 + self.plan.warm_up.0) * is_timed.into());
+        let planned = (self.plan.time.0 + self.plan.warm_up.0) * is_timed.into();
+        self.live.begin(planned, self.plan.episodes.list().len());
         tokio::select! {
             _ = async { tokio::join!(sleep(self.plan.warm_up.0), self.use_each_workload()) } => {}
             () = self.setting.interrupt.requested() => {}

@@ -1,13 +1,15 @@
 //! The view of one fault, from its plan to its heal.
 
+use crate::evidence::RunRecord;
 use crate::node_names::NodeNames;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::{Confirmation, FaultAction, FaultEffect, FaultReport, FaultSpec};
+use ordeal_nemesis::proof::Lost;
 use ordeal_nemesis::{Edge, Endpoint, Node, Packets, Scope, Shape, Targets};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// A start time and an end time.
-pub(super) type TimeInterval = (Time, Time);
+pub(crate) type TimeInterval = (Time, Time);
 
 /// Whether a fault took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +26,7 @@ pub(crate) enum FaultStatus {
 
 impl FaultStatus {
     /// Returns the status as the report displays it.
-    pub(super) fn word(self) -> &'static str {
+    pub(crate) fn word(self) -> &'static str {
         match self {
             FaultStatus::Confirmed => "confirmed",
             FaultStatus::NoEffect => "no effect",
@@ -37,6 +39,8 @@ impl FaultStatus {
 /// A planned fault with its outcome and evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FaultView {
+    /// The id in the plan and in `faults.jsonl`.
+    pub(crate) id: u32,
     /// The fault as planned, such as `isolate leader`.
     pub(crate) what: FaultSpec,
     /// The text of `what`.
@@ -46,6 +50,8 @@ pub(crate) struct FaultView {
     pub(crate) nodes: Vec<String>,
     /// The nodes that the fault terminated, and that were restarted by the time it was healed.
     pub(crate) restarted: Vec<String>,
+    /// The nodes on whose disks the fault destroyed data.
+    pub(crate) lost_data: Vec<String>,
     /// The planned start time.
     pub(crate) planned: Time,
     /// The time of injection, if the fault was injected.
@@ -59,8 +65,14 @@ pub(crate) struct FaultView {
 }
 
 impl FaultView {
+    /// Returns the views of all faults of a run.
+    pub(crate) fn all(run: &RunRecord) -> Vec<Self> {
+        let view = |fault| FaultView::of(fault, run.phases.main);
+        run.faults.iter().map(view).collect()
+    }
+
     /// Creates the view of `record`. `main` is the start time of the run's main phase.
-    pub(crate) fn of(record: &FaultReport, main: Time) -> Self {
+    fn of(record: &FaultReport, main: Time) -> Self {
         let planned = &record.planned;
         let (status, evidence) = match &record.effect {
             FaultEffect::Installed(proof) => (FaultStatus::Confirmed, proof.to_string()),
@@ -78,7 +90,17 @@ impl FaultView {
             Some(proof) => proof.restarted(),
             None => Vec::new(),
         };
+        let lost_data = match record.effect.proof() {
+            Some(Confirmation::PowerLost { nodes }) => {
+                let changed = nodes.iter().filter(|it| it.lost != Lost::default());
+                changed.map(|it| it.killed.node).collect()
+            }
+            Some(Confirmation::Damaged { .. }) => record.nodes.clone(),
+            _ => Vec::new(),
+        };
         FaultView {
+            id: planned.id,
+            lost_data: lost_data.iter().map(ToString::to_string).collect(),
             what: record.fault_as_injected(),
             notation: record.fault_as_injected().to_string(),
             restarted: restarted.iter().map(ToString::to_string).collect(),
@@ -103,6 +125,7 @@ impl FaultView {
     /// Returns the view in which the nodes have their `names`.
     pub(crate) fn with_names(mut self, names: &NodeNames) -> Self {
         let nodes = self.nodes.iter_mut().chain(&mut self.restarted);
+        let nodes = nodes.chain(&mut self.lost_data);
         for text in nodes.chain([&mut self.notation, &mut self.evidence]) {
             *text = names.rename(text);
         }
@@ -110,65 +133,22 @@ impl FaultView {
     }
 
     /// Returns the interval in which the fault was active. An unhealed fault lasts until `end`.
-    pub(super) fn window(&self, end: Time) -> Option<TimeInterval> {
+    pub(crate) fn window(&self, end: Time) -> Option<TimeInterval> {
         let installed = self.installed?;
         Some((installed, self.healed.unwrap_or(end).max(installed)))
     }
 
     /// Returns the fault's notation, followed by the affected nodes unless it names them all.
-    pub(super) fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         let what = self.notation.clone();
         let tokens: Vec<&str> = what.split(|c: char| !c.is_alphanumeric()).collect();
-        if self
-            .nodes
-            .iter()
-            .all(|node| tokens.contains(&node.as_str()))
-        {
+        let is_named = |node: &String| tokens.contains(&node.as_str());
+        if tokens.contains(&"all") || self.nodes.iter().all(is_named) {
             what
         } else {
             format!("{what} ({})", self.nodes.join(" "))
         }
     }
-}
-
-/// A fault drawn as a band in the timeline row of its class.
-pub(super) struct Band<'a> {
-    pub(super) fault: &'a FaultView,
-    pub(super) window: TimeInterval,
-    /// The vertical position within the row, chosen so that bands do not overlap.
-    pub(super) level: usize,
-}
-
-/// Lays out the faults that were active at some time in `during`, grouped by class name.
-pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<String, Vec<Band<'_>>> {
-    let windows = faults
-        .iter()
-        .filter_map(|fault| Some((fault.window(during.1)?, fault)));
-    let mut windows: Vec<_> = windows
-        .filter(|((from, to), _)| *from <= during.1 && *to >= during.0)
-        .collect();
-    windows.sort_by_key(|(window, _)| *window);
-    let mut classes: BTreeMap<String, Vec<Band<'_>>> = BTreeMap::new();
-    for (window, fault) in windows {
-        let class = classes.entry(fault.what.class().to_string()).or_default();
-        let busy = |level: &usize| {
-            class
-                .iter()
-                .any(|band| band.level == *level && band.window.1 > window.0)
-        };
-        let level = (0..).find(|level| !busy(level)).unwrap_or(0);
-        class.push(Band {
-            fault,
-            window,
-            level,
-        });
-    }
-    classes
-}
-
-/// Returns the height of a row of `bands`, in levels.
-pub(super) fn levels(bands: &[Band<'_>]) -> usize {
-    bands.iter().map(|band| band.level + 1).max().unwrap_or(0)
 }
 
 /// Returns the nodes that a fault affected. For a partition, these are the nodes on its smaller
@@ -228,10 +208,27 @@ fn common_endpoints(record: &FaultReport, edges: &[&Edge]) -> Vec<Node> {
     record.nodes.iter().copied().filter(is_end).collect()
 }
 
-/// Counts the confirmed faults.
-pub(super) fn count_confirmed(faults: &[FaultView]) -> usize {
-    let is_confirmed = |fault: &&FaultView| fault.status == FaultStatus::Confirmed;
-    faults.iter().filter(is_confirmed).count()
+#[cfg(test)]
+impl FaultView {
+    /// Returns a confirmed fault whose id is its start in milliseconds.
+    pub(crate) fn sample(what: &str, nodes: &[&str], (from, to): TimeInterval) -> Self {
+        let nodes = Vec::from_iter(nodes.iter().map(|node| (*node).to_owned()));
+        let nodes_of = |is_so| if is_so { nodes.clone() } else { Vec::new() };
+        let is_power_loss = what.starts_with("power-loss");
+        FaultView {
+            id: u32::try_from(from.0 / 1_000_000).unwrap(),
+            what: what.parse().unwrap(),
+            notation: what.to_owned(),
+            restarted: nodes_of(is_power_loss || what.starts_with("kill")),
+            lost_data: nodes_of(is_power_loss),
+            nodes,
+            planned: from,
+            installed: Some(from),
+            healed: Some(to),
+            status: FaultStatus::Confirmed,
+            evidence: String::new(),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -243,15 +240,8 @@ mod tests {
 
     fn fault(what: &str, nodes: &[&str]) -> FaultView {
         FaultView {
-            restarted: Vec::new(),
-            what: what.parse().unwrap(),
-            notation: what.to_owned(),
-            nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
-            planned: Time(1),
-            installed: Some(Time(2)),
             healed: None,
-            status: FaultStatus::Confirmed,
-            evidence: String::new(),
+            ..FaultView::sample(what, nodes, (Time(2), Time(2)))
         }
     }
 
@@ -354,19 +344,6 @@ mod tests {
             label(record("packets n1: loss 5%", &edges[..2], &[1, 2])),
             "packets n1: loss 5%"
         );
-    }
-
-    #[test]
-    fn bands_of_one_class_do_not_overlap() {
-        let at = |from: u64, to: u64| FaultView {
-            installed: Some(Time(from)),
-            healed: Some(Time(to)),
-            ..fault("kill n1", &["n1"])
-        };
-        let faults = [at(0, 10), at(5, 15), at(10, 20), at(30, 40)];
-        let classes = bands(&faults, (Time(0), Time(25)));
-        let levels: Vec<usize> = classes["kill"].iter().map(|band| band.level).collect();
-        assert_eq!(levels, [0, 1, 0], "the last fault is outside the interval");
     }
 
     #[test]

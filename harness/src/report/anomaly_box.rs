@@ -1,0 +1,221 @@
+//! Renders the explained anomalies of a run as HTML.
+
+use super::Report;
+use super::anomaly::ExplainedAnomaly;
+use super::cycle::cycle;
+use super::figure::{at, millis};
+use super::logs::logs;
+use super::messages::messages;
+use super::operation::{completion_text, invocation_text, key_text};
+use super::operation_diagram::{AnomalyRole, DiagramOperation, diagram};
+use super::story::Entry;
+use super::table::{TableRow, figure, table};
+use maud::{Markup, html};
+use ordeal_checker::history::Time;
+use ordeal_checker::render::{counted, grouped};
+use ordeal_workloads::pairing::{Operation, OperationStatus};
+
+/// The number of groups that the page shows expanded, and with their messages.
+const OPEN_MAX: usize = 3;
+/// The number of other operations on the same key that a diagram shows for context.
+const AROUND_MAX: usize = 6;
+
+/// Renders the explained anomalies, or nothing if there are none.
+pub(super) fn anomalies_section(report: &Report<'_>) -> Markup {
+    let (events, numbered) = (report.events(), (1..).zip(&report.anomalies));
+    let boxes =
+        Vec::from_iter(numbered.map(|(number, it)| anomaly_box(report, number, it, &events)));
+    let (open, collapsed) = boxes.split_at(boxes.len().min(OPEN_MAX));
+    let more = report.summary.anomalies_after(boxes.len());
+    html! {
+        @if !boxes.is_empty() {
+            section #anomalies {
+                @for one in open { (one) }
+                @if !collapsed.is_empty() {
+                    details {
+                        summary { (counted(collapsed.len(), "more group")) }
+                        @for one in collapsed { (one) }
+                    }
+                }
+                @if more > 0 {
+                    p.note { "… and " (grouped(more)) " more in " code { "verdict.json" } "." }
+                }
+            }
+        }
+    }
+}
+
+/// The explanation of the diagram.
+const LEGEND: &str = "Below the faults, each bar is one operation, from its invocation to its \
+    completion. A green one succeeded, and took effect at one instant within its bar. The red one \
+    has the impossible result. A striped one is indeterminate, and may have taken effect at any \
+    later time or never. Pale ones are only context. If two bars do not overlap, the left one \
+    happened first. The time axis is compressed; labels are exact.";
+
+fn anomaly_box(
+    report: &Report<'_>,
+    number: usize,
+    explained: &ExplainedAnomaly<'_>,
+    events: &[Entry],
+) -> Markup {
+    let ExplainedAnomaly {
+        validity,
+        text,
+        witnesses,
+        ..
+    } = explained;
+    let (run, observer) = (&report.run, explained.observer);
+    let mut shown = context(witnesses, &report.run.clients.operations);
+    shown.extend(witnesses.iter().map(|operation| DiagramOperation {
+        operation,
+        role: if Some(*operation) == observer {
+            AnomalyRole::Impossible
+        } else {
+            AnomalyRole::Witness
+        },
+    }));
+    shown.sort_by_key(|one| (one.operation.invoked(), one.operation.invocation.index));
+    let is_lead = number == 1 && report.summary.lead().is_some();
+    let nodes = run.nodes.iter().map(|node| node.name.as_str()).collect();
+    let ends = explained
+        .steps
+        .iter()
+        .flat_map(|it| [Some(it.invoked()), it.completed()]);
+    let mut moments: Vec<Time> = ends.flatten().collect();
+    moments.extend(text.sequence.last().map(|entry| entry.time));
+    html! {
+        article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
+            h3 {
+                "Anomaly " (number)
+                @if text.count > 1 { " and " (grouped(text.count - 1)) " like it" }
+                " " span class={ "badge " (validity) } { (text.axis) }
+            }
+            @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
+            @if !text.sequence.is_empty() {
+                dl.sequence { @for it in &text.sequence { dt { (at(it.time)) } dd { (it.text) } } }
+            }
+            @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause)) }
+            (timeline_buttons(explained))
+            @if let Some(found) = &explained.cycle { (cycle(found, number)) }
+            @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
+            (logs(report, number, &text.sequence, events))
+            @if number <= OPEN_MAX { (messages(run.logs, &nodes, &moments)) }
+            @if let Some(prefix) = &explained.prefix {
+                details { summary { "Longest linearizable prefix" } (prefix.render()) }
+            }
+            @if !witnesses.is_empty() {
+                (as_table(&shown))
+                details { summary { "How to read the diagram" } p.note { (LEGEND) } }
+            }
+        }
+    }
+}
+
+/// Returns the last other operations on the same key before the last of `witnesses` completed.
+fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<DiagramOperation<'a>> {
+    let Some(last) = witnesses
+        .last()
+        .filter(|last| last.invocation.key.is_some())
+    else {
+        return Vec::new();
+    };
+    let end = last.completed().unwrap_or(last.invoked());
+    let is_witness = |operation: &Operation| {
+        let index = operation.invocation.index;
+        witnesses
+            .iter()
+            .any(|witness| witness.invocation.index == index)
+    };
+    let near = operations.iter().rev().filter(|operation| {
+        operation.invocation.key == last.invocation.key
+            && operation.invoked() <= end
+            && operation.status() != OperationStatus::Fail
+            && !is_witness(operation)
+    });
+    let near = near.take(AROUND_MAX);
+    near.map(|operation| DiagramOperation {
+        operation,
+        role: AnomalyRole::Around,
+    })
+    .collect()
+}
+
+/// Renders the buttons that zoom the timeline to an anomaly and mark it, and search for its key.
+///
+/// The final reads may come long after the loss that they show, so the zoom leaves them out.
+fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
+    let Some(last) = explained.text.sequence.last() else {
+        return html! {};
+    };
+    let interval = |it: &&Operation| [it.invoked(), it.completed().unwrap_or(it.invoked())];
+    let steps = explained.steps.iter();
+    let mut marks = Vec::from_iter(steps.clone().map(interval));
+    if marks.is_empty() {
+        marks.push([last.time; 2]);
+    }
+    let early = steps
+        .clone()
+        .filter(|it| !it.is_final())
+        .flat_map(|it| interval(it));
+    let cause = explained.cause.and_then(|fault| fault.installed);
+    let times = early.chain(marks[0]).chain(cause).map(millis);
+    let (first, last) = (
+        times.clone().fold(f64::MAX, f64::min),
+        times.fold(0.0, f64::max),
+    );
+    let margin = ((last - first) / 4.0).max(100.0);
+    let marks = serde_json::json!(Vec::from_iter(marks.iter().map(|it| it.map(millis))));
+    html! {
+        p.look {
+            button type="button" hidden data-from=(first - margin) data-to=(last + margin)
+                data-marks=(marks) { "show in the timeline" }
+            @if let Some(key) = explained.steps.iter().find_map(|it| key_text(it)) {
+                " " button type="button" hidden data-key=(key) { "all operations on " (key) }
+            }
+        }
+    }
+}
+
+/// Renders the operations of the diagram as a table, for screen readers and for copying.
+fn as_table(operations: &[DiagramOperation<'_>]) -> Markup {
+    let heads = [
+        "line",
+        "client",
+        "operation",
+        "result",
+        "invoked",
+        "completed",
+        "node",
+        "term",
+    ];
+    let rows = operations
+        .iter()
+        .map(|DiagramOperation { operation, role }| TableRow {
+            class: role.word(),
+            cells: vec![
+                figure(line(operation)),
+                html! { (operation.process()) },
+                html! { (invocation_text(operation)) },
+                html! { (completion_text(operation)) },
+                figure(operation.invoked().to_string()),
+                figure(
+                    operation
+                        .completed()
+                        .map_or("–".into(), |to| to.to_string()),
+                ),
+                html! { (operation.node().unwrap_or("–")) },
+                figure(operation.term().map_or("–".into(), |term| term.to_string())),
+            ],
+        });
+    html! {
+        details {
+            summary { (counted(operations.len(), "operation")) " as a table" }
+            (table(&heads, rows))
+        }
+    }
+}
+
+/// Returns the line number of the invocation in `history.jsonl`.
+fn line(operation: &Operation) -> u64 {
+    operation.invocation.index + 1
+}

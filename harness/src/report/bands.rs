@@ -1,0 +1,60 @@
+//! The timeline rows of the faults.
+
+use super::figure::{at, millis};
+use super::row::row;
+use crate::fault_view::{FaultView, TimeInterval};
+use maud::{Markup, html};
+use ordeal_checker::history::Time;
+use std::collections::BTreeMap;
+
+/// The height of a band, in pixels.
+pub(super) const BAND: usize = 20;
+
+/// Returns the CSS variables that position an interval on the axis.
+pub(super) fn interval_style((from, to): TimeInterval) -> String {
+    format!("--a:{};--b:{}", millis(from), millis(to))
+}
+
+/// Renders one row per fault class, tall enough for its overlapping faults. The page's script
+/// stacks them again to make room for their labels.
+pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
+    let mut windows = Vec::from_iter(faults.iter().filter_map(|it| Some((it.window(end)?, it))));
+    windows.sort_by_key(|(window, _)| *window);
+    // For each class, the end of the last band on each level, and the bands.
+    let mut classes: BTreeMap<String, (Vec<Time>, Vec<Markup>)> = BTreeMap::new();
+    for (window, fault) in windows {
+        let (ends, bands) = classes.entry(fault.what.class().to_string()).or_default();
+        let level = ends.iter().position(|end| *end <= window.0);
+        let level = level.unwrap_or(ends.len());
+        ends.resize(ends.len().max(level + 1), window.1);
+        ends[level] = window.1;
+        bands.push(html! {
+            div class={ "band " (fault.what.class()) " " (fault.status.word()) }
+                style={ (interval_style(window)) ";--level:" (level) }
+                title=(tooltip(fault, window)) tabindex="0" { (fault.label()) }
+        });
+    }
+    html! {
+        @for (class, (ends, bands)) in classes {
+            (row("fault", &class, ends.len() * BAND, &html! { @for band in bands { (band) } }))
+        }
+    }
+}
+
+pub(super) fn tooltip(fault: &FaultView, (from, to): TimeInterval) -> String {
+    let (label, status, evidence) = (fault.label(), fault.status.word(), &fault.evidence);
+    format!("{label}\n{} – {}\n{status}: {evidence}", at(from), at(to))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bands_of_one_class_do_not_overlap() {
+        let kill = |(from, to)| FaultView::sample("kill n1", &["n1"], (Time(from), Time(to)));
+        let rows = fault_rows(&[(0, 10), (5, 15), (10, 20)].map(kill), Time(25)).0;
+        let levels = rows.split("--level:").skip(1).map(|it| &it[..1]);
+        assert_eq!(levels.collect::<String>(), "010");
+    }
+}

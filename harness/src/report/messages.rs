@@ -1,0 +1,103 @@
+//! Draws the messages of Maelstrom nodes around an anomaly, with time running downward.
+
+use super::figure::at;
+use crate::store::{MessageRecord, NodeLogs};
+use maud::{Markup, html};
+use ordeal_checker::history::Time;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of messages in a diagram.
+const MESSAGES_MAX: usize = 48;
+/// The layout, in pixels.
+const MARGIN: usize = 70;
+const COLUMN: usize = 130;
+const ROW: usize = 15;
+
+/// A message, and the time at which it arrived unless it was lost.
+struct Arrow {
+    message: MessageRecord,
+    arrived: Option<Time>,
+}
+
+/// Returns the messages that are nearest to `moments`, in order of time.
+///
+/// Only nodes have a journal, so a message from or to another party has one time for both ends.
+fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arrow> {
+    let distance = |it: &MessageRecord| moments.iter().map(|at| at.0.abs_diff(it.time.0)).min();
+    let mut nearest = BTreeMap::new();
+    let firsts = logs
+        .messages()
+        .filter(|it| it.sent || !nodes.contains(&*it.src));
+    for (number, message) in firsts.enumerate() {
+        nearest.insert((distance(&message), number), message);
+        if nearest.len() > MESSAGES_MAX {
+            nearest.pop_last();
+        }
+    }
+    let arrow = |message: MessageRecord| Arrow {
+        arrived: Some(message.time).filter(|_| !message.sent || !nodes.contains(&*message.dest)),
+        message,
+    };
+    let mut arrows = Vec::from_iter(nearest.into_values().map(arrow));
+    arrows.sort_by_key(|it| it.message.time);
+    for receipt in logs.messages().filter(|it| !it.sent) {
+        let open = arrows.iter_mut().filter(|it| it.arrived.is_none());
+        let mut sent = open.filter(|it| it.message.time <= receipt.time);
+        if let Some(arrow) = sent.find(|it| it.message.text == receipt.text) {
+            arrow.arrived = Some(receipt.time);
+        }
+    }
+    arrows
+}
+
+/// Renders the messages nearest to `moments`, or nothing if the `nodes` have no journals.
+pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Markup {
+    let arrows = nearest(logs, nodes, moments);
+    if arrows.is_empty() || moments.is_empty() {
+        return html! {};
+    }
+    // All clients share one column.
+    let party = |id: &str| match nodes.contains(id) {
+        true => (1, id.len(), id.to_owned()),
+        false if id.starts_with('c') => (0, 0, "clients".to_owned()),
+        false => (2, 0, id.to_owned()),
+    };
+    let ends = arrows
+        .iter()
+        .flat_map(|it| [&it.message.src, &it.message.dest]);
+    let parties = BTreeSet::from_iter(ends.map(|id| party(id)));
+    let times = arrows
+        .iter()
+        .flat_map(|it| [Some(it.message.time), it.arrived]);
+    let times = BTreeSet::from_iter(times.flatten());
+    let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..party(id)).count() * COLUMN;
+    let y = |time: Time| (3 + times.range(..time).count()) * ROW;
+    let (width, height) = (MARGIN + parties.len() * COLUMN, (times.len() + 4) * ROW);
+    html! {
+        details.messages {
+            summary { "The " (arrows.len()) " nearest messages" }
+            p.note { "Each arrow ends in a dot where it arrived, or in ✕ if it was lost. "
+                "Its tooltip has the message." }
+            svg viewBox={ "0 0 " (width) " " (height) } style={ "max-width:" (width) "px" } {
+                @for (index, (.., name)) in parties.iter().enumerate() {
+                    @let x = MARGIN + COLUMN / 4 + index * COLUMN;
+                    text.party x=(x) y=(ROW) { (name) }
+                    path.life d={ "M" (x) " " (2 * ROW) "V" (height) } {}
+                }
+                @for Arrow { message, arrived } in &arrows {
+                    @let (x1, y1) = (x(&message.src), y(message.time));
+                    @let (x2, y2) = (x(&message.dest), arrived.map_or(y1 + ROW / 2, y));
+                    @let x2 = if arrived.is_some() { x2 } else { x1.midpoint(x2) };
+                    g.lost[arrived.is_none()] {
+                        title { (message.text) }
+                        text.time x="0" y=(y1) { (at(message.time)) }
+                        path d={ "M" (x1) " " (y1) "L" (x2) " " (y2) } {}
+                        text.back[x2 < x1] x=(x1) y=(y1 - 3) { (format!("{:.20}", message.kind)) }
+                        @if arrived.is_some() { circle cx=(x2) cy=(y2) r="3" {} }
+                        @else { text.party x=(x2) y=(y2 + 4) { "✕" } }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Tells what happened on one clock: faults, elections, operations and the output of the nodes.
+
+use super::RunView;
+use super::figure::at;
+use super::operation::with_result;
+use crate::facts::{Cause, Link};
+use crate::fault_view::{FaultStatus, FaultView};
+use crate::node_names::NodeNames;
+use crate::store::LogLine;
+use ordeal_checker::history::Time;
+use ordeal_checker::render::counted;
+use ordeal_workloads::pairing::Operation;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The number of files that are named per node of a power loss. `verdict.json` has all of them.
+const FILES_MAX: usize = 3;
+/// The number of elections in a sequence.
+const ELECTIONS_MAX: usize = 2;
+
+/// The time by which a status poll may trail a new leader's first response, in nanoseconds.
+const POLL_LAG_NS: u64 = 300_000_000;
+
+/// One moment of a run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Entry {
+    pub(crate) time: Time,
+    pub(super) source: Source,
+    pub(super) text: String,
+}
+
+/// The origin of an [`Entry`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    Fault,
+    /// The output of this node.
+    Node(String),
+    /// The cluster's status: an election or an exit.
+    Status,
+    /// An operation or an observation that is part of an anomaly.
+    Anomaly,
+}
+
+impl Entry {
+    pub(super) fn new(time: Time, source: Source, text: String) -> Self {
+        Entry { time, source, text }
+    }
+
+    /// Returns the completion of `operation`.
+    pub(super) fn of(operation: &Operation) -> Self {
+        let node = operation.node().map(|node| format!(" at {node}"));
+        let term = operation.term().map(|term| format!(" (term {term})"));
+        let [node, term] = [node, term].map(Option::unwrap_or_default);
+        let text = format!(
+            "{}{node}: {}{term}",
+            operation.process(),
+            with_result(operation)
+        );
+        let time = operation.completed().unwrap_or(operation.invoked());
+        Entry::new(time, Source::Anomaly, text)
+    }
+
+    /// Returns the node that printed this line, if one did.
+    pub(crate) fn node(&self) -> Option<&str> {
+        match &self.source {
+            Source::Node(node) => Some(node),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (time, source) = (at(self.time), self.node().unwrap_or(">>"));
+        write!(f, "{time:>10}  {source:<3} {}", self.text)
+    }
+}
+
+/// Interleaves the nodes' `lines` with `events`.
+pub(crate) fn merged(
+    lines: Vec<LogLine>,
+    names: &NodeNames,
+    events: impl Iterator<Item = Entry>,
+) -> Vec<Entry> {
+    let entry = |it: LogLine| Entry::new(it.time, Source::Node(names.of(it.node)), it.text);
+    let mut all = Vec::from_iter(events.chain(lines.into_iter().map(entry)));
+    all.sort_by_key(|entry| entry.time);
+    all
+}
+
+/// Returns the faults, elections and exits of `run`.
+pub(super) fn events(run: &RunView<'_>) -> Vec<Entry> {
+    let faults = run
+        .faults
+        .iter()
+        .flat_map(|fault| fault_entries(run, fault));
+    let exits = run.nodes.iter().flat_map(|node| {
+        let text = |exit| format!("{} {exit}", node.name);
+        (node.exits.iter()).map(move |exit| Entry::new(exit.time, Source::Status, text(exit)))
+    });
+    faults.chain(elections(run)).chain(exits).collect()
+}
+
+/// Returns the start of `fault`, with the files in which it destroyed data, and its end.
+fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = Entry> + use<> {
+    let mut nodes_by_files: BTreeMap<&[String], Vec<String>> = BTreeMap::new();
+    for lost in run
+        .verdict
+        .lost_files
+        .iter()
+        .filter(|it| it.fault == fault.id)
+    {
+        let nodes = nodes_by_files.entry(&lost.files).or_default();
+        nodes.push(run.names.of(lost.node));
+    }
+    let losses = nodes_by_files.into_iter().map(|(files, nodes)| {
+        let (named, others) = files.split_at(files.len().min(FILES_MAX));
+        let others = (!others.is_empty()).then(|| counted(others.len(), "other file"));
+        let files = Vec::from_iter(named.iter().cloned().chain(others));
+        format!("; {} lost data in {}", listed(&nodes), listed(&files))
+    });
+    let outcome = match fault.status {
+        FaultStatus::Confirmed => losses.collect(),
+        status => format!(" ({})", status.word()),
+    };
+    let moments = [
+        (
+            fault.installed,
+            format!("{} begins{outcome}", fault.label()),
+        ),
+        (fault.healed, format!("{} ends", fault.label())),
+    ];
+    let entry = |(time, text): (Option<Time>, _)| Some(Entry::new(time?, Source::Fault, text));
+    moments.into_iter().filter_map(entry)
+}
+
+/// Returns the moments at which a node was first seen as the leader of a term. One that only missed
+/// some polls was not elected again.
+fn elections(run: &RunView<'_>) -> Vec<Entry> {
+    let mut last = BTreeMap::new();
+    let answers = run.observations.iter().filter(|seen| seen.role != "silent");
+    let changes = answers.filter(|seen| {
+        let status = (&seen.role, seen.term);
+        last.insert(&seen.node, status) != Some(status) && seen.role == "leader"
+    });
+    let entries = changes.map(|seen| {
+        let term = seen.term.filter(|term| *term > 0);
+        let term = term.map_or(String::new(), |term| format!(" of term {term}"));
+        let text = format!("{} is seen as the leader{term}", seen.node);
+        Entry::new(seen.time, Source::Status, text)
+    });
+    entries.collect()
+}
+
+/// Returns the short sequence of an anomaly: its own `moments`, its `cause`, and the first
+/// elections after the cause.
+pub(super) fn sequence(
+    run: &RunView<'_>,
+    mut moments: Vec<Entry>,
+    cause: Option<&FaultView>,
+) -> Vec<Entry> {
+    let times = moments.iter().map(|entry| entry.time);
+    let Some((first, last)) = times.clone().min().zip(times.max()) else {
+        return moments;
+    };
+    let faults = cause.into_iter().flat_map(|it| fault_entries(run, it));
+    moments.extend(faults.filter(|entry| entry.time <= last));
+    let from = cause.and_then(|fault| fault.installed).unwrap_or(first);
+    let mut between = elections(run);
+    between.retain(|entry| (from.0..=last.0.saturating_add(POLL_LAG_NS)).contains(&entry.time.0));
+    let more = between.len().saturating_sub(ELECTIONS_MAX);
+    between.truncate(ELECTIONS_MAX);
+    if let Some(entry) = between.last_mut().filter(|_| more > 0) {
+        entry.text += &format!(", before {}", counted(more, "more election"));
+    }
+    moments.extend(between);
+    moments.sort();
+    moments
+}
+
+/// States the `cause` of a group of anomalies, or that no fault stands out.
+pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView)>) -> String {
+    let Some((Cause { link, .. }, fault)) = cause else {
+        let has_faults = run.faults.iter().any(|fault| fault.installed.is_some());
+        let text = if has_faults {
+            "No fault stands out as the cause."
+        } else {
+            "No fault was injected."
+        };
+        return text.to_owned();
+    };
+    let nodes = listed(&fault.nodes);
+    let evidence = match link {
+        Link::AnsweredAlone => format!(", which cut {nodes} off from the majority"),
+        Link::Destroyed => format!(", which destroyed data on {}", listed(&fault.lost_data)),
+        Link::StoppedMajority => ", which stopped a majority".to_owned(),
+        Link::Removed | Link::Active => String::new(),
+        Link::Preceded => ", which had just ended".to_owned(),
+        Link::Elsewhere => ", the only fault at the time".to_owned(),
+    };
+    let time = at(fault.installed.unwrap_or(fault.planned));
+    format!("Likely cause: {} at {time}{evidence}.", fault.label())
+}
+
+/// Joins `items`: `n2, n3 and n4`.
+fn listed(items: &[String]) -> String {
+    match items.split_last() {
+        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
+        _ => items.concat(),
+    }
+}

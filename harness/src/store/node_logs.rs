@@ -1,0 +1,263 @@
+//! Reads the output and the message journals of a run's nodes, by time.
+//!
+//! `log-times.jsonl` has the length of each log whenever it changed. A line arrived at the first
+//! time at which the log included its end, so any interval can be read without reading the rest.
+
+use super::confined;
+use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::network::NODES_MAX;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+/// The name of the file of [`LogMark`]s in a run directory.
+pub(crate) const LOG_TIMES_FILE: &str = "log-times.jsonl";
+/// The path of the file of [`MessageRecord`]s in the directory of a Maelstrom node.
+pub(crate) const JOURNAL_FILE: &str = "trace/messages.jsonl";
+/// The number of bytes that are read of one line.
+const LINE_BYTES_MAX: u64 = 16 << 10;
+
+/// One line of [`LOG_TIMES_FILE`].
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum LogMark {
+    /// The log of `node` had this many bytes at `time`.
+    Length { time: Time, node: Node, bytes: u64 },
+    /// The machine's monotonic time at which the run's clock was zero.
+    Origin { origin_ns: u64 },
+}
+
+/// A message that a Maelstrom node sent or received.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MessageRecord {
+    /// The machine's monotonic time in the file, and the run's time once it has been read.
+    pub(crate) time: Time,
+    pub(crate) sent: bool,
+    pub(crate) src: String,
+    pub(crate) dest: String,
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    /// The start of the message, which includes its id.
+    pub(crate) text: String,
+}
+
+/// A line of a node's output.
+pub(crate) struct LogLine {
+    pub(crate) time: Time,
+    pub(crate) node: Node,
+    pub(crate) text: String,
+}
+
+/// The index of the logs of one run.
+#[derive(Debug, Default)]
+pub(crate) struct NodeLogs {
+    run: PathBuf,
+    origin_ns: Option<u64>,
+    /// The times and lengths of each log. Both increase, and the last length is that of the file.
+    marks: BTreeMap<Node, Vec<(Time, u64)>>,
+}
+
+impl NodeLogs {
+    /// Reads the index of the run in the directory `run`. Unreadable files count as empty.
+    pub(crate) fn open(run: &Path) -> Self {
+        let mut logs = NodeLogs::default();
+        run.clone_into(&mut logs.run);
+        let mut recorded: BTreeMap<Node, Vec<(Time, u64)>> = BTreeMap::new();
+        for mark in logs.records(LOG_TIMES_FILE) {
+            match mark {
+                LogMark::Origin { origin_ns } => logs.origin_ns = Some(origin_ns),
+                LogMark::Length { time, node, bytes } => {
+                    let marks = recorded.entry(node).or_default();
+                    // A node may truncate its output.
+                    while marks
+                        .pop_if(|last| last.0 > time || last.1 >= bytes)
+                        .is_some()
+                    {}
+                    marks.push((time, bytes));
+                }
+            }
+        }
+        for node in Node::first(NODES_MAX) {
+            let Ok(length) = logs.log(node).and_then(|it| Ok(it.metadata()?.len())) else {
+                continue;
+            };
+            let mut marks = recorded.remove(&node).unwrap_or_default();
+            let before = marks.partition_point(|mark| mark.1 < length);
+            let last = marks.get(before).or(marks.last()).map(|mark| mark.0);
+            marks.truncate(before);
+            marks.push((last.unwrap_or_default(), length));
+            logs.marks.insert(node, marks);
+        }
+        logs
+    }
+
+    /// Returns false if the run did not record the times of its lines, which are then all zero.
+    pub(crate) fn has_times(&self) -> bool {
+        self.origin_ns.is_some()
+    }
+
+    /// Returns the nodes that have a log.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = Node> {
+        self.marks.keys().copied()
+    }
+
+    /// Returns the first time from `from` on at which output arrived.
+    pub(crate) fn next_arrival(&self, from: Time) -> Option<Time> {
+        let next = |marks: &Vec<(Time, u64)>| {
+            let index = marks.partition_point(|mark| mark.0 < from);
+            Some(marks.get(index)?.0)
+        };
+        self.marks.values().filter_map(next).min()
+    }
+
+    /// Returns the number of bytes that arrived `during` an interval.
+    pub(crate) fn bytes(&self, during: &Range<Time>) -> u64 {
+        let ranges = self.marks.values().map(|marks| offsets(marks, during));
+        ranges.map(|range| range.end - range.start).sum()
+    }
+
+    /// Returns the lines that arrived `during` an interval, in order of time. Of each log, at most
+    /// the first `bytes_max` bytes in that interval are read.
+    pub(crate) fn lines(&self, during: &Range<Time>, bytes_max: u64) -> Vec<LogLine> {
+        let mut lines = Vec::new();
+        for (&node, marks) in &self.marks {
+            let range = offsets(marks, during);
+            let range = range.start..range.end.min(range.start.saturating_add(bytes_max));
+            let visit = |end, text| {
+                let mark = marks.get(marks.partition_point(|mark| mark.1 < end));
+                lines.extend(mark.map(|&(time, _)| LogLine { time, node, text }));
+            };
+            drop(
+                self.log(node)
+                    .and_then(|log| read_lines(&log, range, visit)),
+            );
+        }
+        lines.sort_by_key(|line| line.time);
+        lines
+    }
+
+    /// Returns the journals of all nodes, one after another.
+    pub(crate) fn messages(&self) -> impl Iterator<Item = MessageRecord> {
+        let journal = |node| self.records(&format!("nodes/{node}/{JOURNAL_FILE}"));
+        let records = self.nodes().flat_map(journal);
+        records.filter_map(|record: MessageRecord| {
+            let time = Time(record.time.0.checked_sub(self.origin_ns?)?);
+            Some(MessageRecord { time, ..record })
+        })
+    }
+
+    fn log(&self, node: Node) -> io::Result<File> {
+        File::open(confined::inside(
+            &self.run,
+            format!("nodes/{node}/log.txt"),
+        )?)
+    }
+
+    /// Returns the well-formed lines of the JSON Lines file `name`.
+    fn records<T: DeserializeOwned>(&self, name: &str) -> impl Iterator<Item = T> + use<T> {
+        let path = confined::inside(&self.run, name).ok();
+        let file = path.and_then(|path| File::open(path).ok());
+        let lines = file.map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
+        let lines = lines.into_iter().flatten();
+        lines.filter_map(|line| serde_json::from_slice(&line).ok())
+    }
+}
+
+/// Returns the positions of the bytes that arrived `during` an interval.
+fn offsets(marks: &[(Time, u64)], during: &Range<Time>) -> Range<u64> {
+    let before = |time| {
+        let earlier = &marks[..marks.partition_point(|mark| mark.0 < time)];
+        earlier.last().map_or(0, |mark| mark.1)
+    };
+    before(during.start)..before(during.end.max(during.start))
+}
+
+/// Passes the end and the text of each line of `log` that ends in `range` to `visit`.
+fn read_lines(
+    mut log: &File,
+    range: Range<u64>,
+    mut visit: impl FnMut(u64, String),
+) -> io::Result<()> {
+    if range.is_empty() {
+        return Ok(());
+    }
+    // The first line may have begun earlier.
+    let back = range.start.min(LINE_BYTES_MAX);
+    let mut line = vec![0; usize::try_from(back).unwrap_or_default()];
+    log.read_exact_at(&mut line, range.start - back)?;
+    let begun = line.iter().rev().take_while(|byte| **byte != b'\n').count();
+    let mut end = log.seek(SeekFrom::Start(range.start - begun as u64))?;
+    let is_end_of_log = range.end >= log.metadata()?.len();
+    let mut reader = BufReader::new(log.take(range.end - end));
+    while end < range.end {
+        line.clear();
+        let mut count = (&mut reader)
+            .take(LINE_BYTES_MAX)
+            .read_until(b'\n', &mut line)?;
+        let mut is_complete = line.ends_with(b"\n");
+        if !is_complete {
+            count += reader.skip_until(b'\n')?;
+            let mut last = [0];
+            reader
+                .get_ref()
+                .get_ref()
+                .read_exact_at(&mut last, (end + count as u64).max(1) - 1)?;
+            is_complete = last == *b"\n" || is_end_of_log;
+        }
+        end += count as u64;
+        if count == 0 || !is_complete {
+            break;
+        }
+        visit(
+            end,
+            String::from_utf8_lossy(line.trim_ascii_end()).into_owned(),
+        );
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn each_line_arrives_once_with_its_end() {
+        let run = tempfile::tempdir().unwrap();
+        let long = "x".repeat(40_000);
+        for (node, log) in [
+            ("n1", format!("one\ntwo\n{long}\nlast")),
+            ("n2", "a\r\n".into()),
+        ] {
+            fs::create_dir_all(run.path().join("nodes").join(node)).unwrap();
+            fs::write(run.path().join(format!("nodes/{node}/log.txt")), log).unwrap();
+        }
+        let marks = [
+            (1, 1, 99),
+            (2, 1, 6),
+            (3, 2, 3),
+            (4, 1, 30_000),
+            (5, 1, 40_011),
+        ];
+        let marks = marks.map(|(time, node, bytes)| {
+            format!("{{\"time\":{time},\"node\":\"n{node}\",\"bytes\":{bytes}}}\n")
+        });
+        let index = format!("{{\"origin_ns\":0}}\n{}{{\"time\":", marks.concat());
+        fs::write(run.path().join(LOG_TIMES_FILE), index).unwrap();
+        let logs = NodeLogs::open(run.path());
+        let read = |from, to| {
+            let lines = logs.lines(&(Time(from)..Time(to)), u64::MAX).into_iter();
+            Vec::from_iter(lines.map(|it| format!("{} {} {:.4}", it.time.0, it.node, it.text)))
+        };
+        let all = ["2 n1 one", "3 n2 a", "4 n1 two", "5 n1 xxxx", "5 n1 last"];
+        assert_eq!(read(0, 9), all);
+        assert_eq!(Vec::from_iter((0..9).flat_map(|it| read(it, it + 1))), all);
+        assert_eq!(logs.bytes(&(Time(2)..Time(4))), 9);
+    }
+}
