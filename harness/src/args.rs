@@ -170,7 +170,7 @@ pub(crate) struct RunArgs {
     /// Keep the nodes' data directories even if the run is valid; other runs always keep them
     #[arg(long)]
     pub(crate) keep_data: bool,
-    /// Print each fault of an episode with its evidence, and the status every few seconds
+    /// Print each fault with its evidence, and the status every few seconds
     #[arg(long)]
     pub(crate) verbose: bool,
     /// Execute the commands that the plan embeds without asking

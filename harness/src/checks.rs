@@ -145,7 +145,7 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
         is_write.then_some(part.unwrap_or_default())
     };
     let course = Course {
-        faults: &FaultView::all(&evidence.record),
+        faults: &FaultView::joined(&FaultView::all(&evidence.record)),
         observations: &evidence.cluster,
         nodes: evidence.plan.nodes.into(),
     };

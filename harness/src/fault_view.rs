@@ -71,6 +71,25 @@ impl FaultView {
         run.faults.iter().map(view).collect()
     }
 
+    /// Joins each of `faults` with the later ones that repeat it before it has ended, since a node
+    /// that is isolated twice over is cut off without a break.
+    pub(crate) fn joined(faults: &[Self]) -> Vec<Self> {
+        let mut sorted = Vec::from_iter(faults.iter().filter(|it| it.installed.is_some()));
+        sorted.sort_by_key(|fault| fault.installed);
+        let mut joined: Vec<FaultView> = Vec::new();
+        for fault in sorted {
+            let is_continued = |it: &&mut FaultView| {
+                let is_alike = (&it.notation, &it.nodes) == (&fault.notation, &fault.nodes);
+                it.healed > fault.installed && is_alike && it.status == fault.status
+            };
+            match joined.iter_mut().rfind(is_continued) {
+                Some(first) => first.healed = fault.healed.and(first.healed.max(fault.healed)),
+                None => joined.push(fault.clone()),
+            }
+        }
+        joined
+    }
+
     /// Creates the view of `record`. `main` is the start time of the run's main phase.
     fn of(record: &FaultReport, main: Time) -> Self {
         let planned = &record.planned;
@@ -344,6 +363,15 @@ mod tests {
             label(record("packets n1: loss 5%", &edges[..2], &[1, 2])),
             "packets n1: loss 5%"
         );
+    }
+
+    #[test]
+    fn overlapping_repetitions_are_joined() {
+        let cut =
+            |(node, from, to)| FaultView::sample("isolate leader", &[node], (Time(from), Time(to)));
+        let faults = [("n1", 1, 5), ("n2", 2, 3), ("n1", 4, 8), ("n1", 9, 10)].map(cut);
+        let expected = [("n1", 1, 8), ("n2", 2, 3), ("n1", 9, 10)].map(cut);
+        assert_eq!(FaultView::joined(&faults), expected);
     }
 
     #[test]

@@ -89,17 +89,17 @@ impl<'a> Report<'a> {
             anomalies,
         }
     }
+}
 
-    /// Returns the run's faults, elections and exits, and the steps of its anomalies, in order.
-    pub(crate) fn events(&self) -> Vec<Entry> {
-        let steps = self.anomalies.iter().flat_map(|it| &it.text.sequence);
-        let steps = steps.filter(|it| it.source == story::Source::Anomaly);
-        let mut events = story::events(&self.run);
-        events.extend(steps.cloned());
-        events.sort();
-        events.dedup();
-        events
-    }
+/// Returns the run's faults, elections and exits, and the steps of its anomalies, in order.
+pub(crate) fn events_of(report: &Report<'_>) -> Vec<Entry> {
+    let steps = report.anomalies.iter().flat_map(|it| &it.text.sequence);
+    let steps = steps.filter(|it| it.source == story::Source::Anomaly);
+    let mut events = story::events(&report.run);
+    events.extend(steps.cloned());
+    events.sort();
+    events.dedup();
+    events
 }
 
 /// The inputs of a report. All of them come from the run directory.

@@ -9,12 +9,13 @@ use crate::failure::Failure;
 use crate::finished::open_with_verdict;
 use crate::node_names::NodeNames;
 use crate::printable;
-use crate::report::{Entry, merged};
+use crate::report::{Entry, events_of, merged};
 use crate::store::NodeLogs;
 use crate::verdict::Exit;
 use ordeal_checker::history::Time;
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 
 /// The length of the intervals that are read and printed at a time, in nanoseconds.
 const SLICE_NS: u64 = 1_000_000_000;
@@ -29,12 +30,7 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
     };
     let path = resolve_run(&args.run).ok_or_else(no_run)?;
     let logs = NodeLogs::open(&path);
-    let (mut events, mut names) = (Vec::new(), NodeNames::default());
-    if is_finished(&path) {
-        let (run, verdict) = open_with_verdict(&path)?;
-        names = run.evidence.plan.node_names();
-        events = with_report(&run.directory, &run.evidence, &verdict, |it| it.events())?;
-    }
+    let (events, names) = events(&path);
     let known = Vec::from_iter(logs.nodes().map(|node| names.of(node)));
     let find = |wanted: &String| {
         let is_wanted = |name: &&String| *name == wanted || name.strip_prefix('n') == Some(wanted);
@@ -55,7 +51,7 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
                 "{problem}; omit --around, or repeat the run"
             )));
         }
-        print_error_line(format_args!("ordeal: {problem}, so all are shown at 0 s"));
+        print_error_line(format_args!("ordeal: {problem}, so they are not merged"));
     }
     let during = args.around.map_or(Time(0)..Time(u64::MAX), |time| {
         let (time, within) = (nanos(time), nanos(args.within));
@@ -68,14 +64,38 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
                 .is_none_or(|node| nodes.iter().any(|it| it == node))
     };
     let print_slice = |slice: Range<Time>| {
-        let lines = logs.lines(&slice, u64::MAX);
+        let lines = logs.lines(&slice);
         let events = events.iter().filter(|it| slice.contains(&it.time));
         let entries = merged(lines, &names, events.cloned());
         let lines = entries.iter().filter(is_shown).map(|it| format!("{it}\n"));
         print(&lines.collect::<String>())
     };
-    let printed = in_slices(&logs, during, print_slice);
+    let mut printed = Ok(());
+    if logs.has_times() {
+        printed = in_slices(&logs, during, print_slice);
+    } else {
+        let all = logs.nodes().map(|node| (node, names.of(node)));
+        for (node, name) in all.filter(|(_, name)| nodes.is_empty() || nodes.contains(name)) {
+            logs.read(node, &during, |line| {
+                printed = print(&format!("{name:<3} {}\n", line.text));
+                printed.is_ok()
+            });
+        }
+    }
     Ok(exit_after_printing(printed, Exit::Valid))
+}
+
+/// Returns the events of the run at `path` and the names of its nodes. An error is only reported,
+/// because the logs of a damaged run are still worth reading.
+fn events(path: &Path) -> (Vec<Entry>, NodeNames) {
+    let read = || -> Result<_, Failure> {
+        let (run, verdict) = open_with_verdict(path)?;
+        let events = with_report(&run.directory, &run.evidence, &verdict, events_of)?;
+        Ok((events, run.evidence.plan.node_names()))
+    };
+    let read = is_finished(path).then(read);
+    read.and_then(|it| it.map_err(Failure::report).ok())
+        .unwrap_or_default()
 }
 
 /// Calls `visit` with consecutive parts of the interval `rest`, which bounds the memory.

@@ -50,7 +50,7 @@ impl Display for Outages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", counted(self.count, "outage"), self.first)?;
         if !self.is_promised {
-            f.write_str(" (not a violation, because the target does not set `available`)")?;
+            f.write_str(" (not a violation, because not every role sets `available`)")?;
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ pub(super) struct ExplainedAnomaly<'a> {
     /// The longest linearizable prefix of the key's operations, if `observer` cannot follow it.
     pub(super) prefix: Option<LinearizablePrefix<'a>>,
     pub(super) cycle: Option<Cycle>,
-    pub(super) cause: Option<&'a FaultView>,
+    pub(super) cause: Option<FaultView>,
 }
 
 /// Returns the examples of the groups that are explained.
@@ -88,7 +88,9 @@ impl<'a> ExplainedAnomaly<'a> {
         let mut steps = witnesses.clone();
         steps.retain(|it| contradicted.is_none() || [contradicted, observer].contains(&Some(*it)));
         steps.drain(..steps.len().saturating_sub(STEPS_MAX));
-        let mut faults = run.faults.iter();
+        // Older verdicts list the operations in no particular order.
+        let is_ordered = !anomaly.details.fields().is_null();
+        let mut faults = FaultView::joined(run.faults).into_iter();
         let cause = faults.find(|fault| group.cause.is_some_and(|it| it.fault == fault.id));
         let mut explained = ExplainedAnomaly {
             validity: finding.validity,
@@ -96,7 +98,8 @@ impl<'a> ExplainedAnomaly<'a> {
             text: AnomalyText::titled(axis, anomaly),
             witnesses,
             steps,
-            observer,
+            observer: observer
+                .or_else(|| anomaly.events.first().filter(|_| is_ordered).and_then(find)),
             prefix: prefix.filter(|_| observer == blocked),
             cycle: Cycle::of(anomaly),
             cause,
@@ -127,10 +130,10 @@ impl<'a> ExplainedAnomaly<'a> {
                 format!("{name}{place}{nodes}"),
             ));
         }
-        text.sequence = sequence(run, moments, self.cause);
+        text.sequence = sequence(run, moments, self.cause.as_ref());
         // Nothing is known about the circumstances of an anomaly without a time.
         let has_cause = group.time.is_some() && self.validity == Validity::Invalid;
-        let cause = has_cause.then(|| cause_sentence(run, group.cause.zip(self.cause)));
+        let cause = has_cause.then(|| cause_sentence(run, group.cause.zip(self.cause.as_ref())));
         let cause = cause.map_or(String::new(), |cause| format!(" {cause}"));
         let example = text.sentence.trim_end_matches('.');
         text.count = group.count;
@@ -141,7 +144,10 @@ impl<'a> ExplainedAnomaly<'a> {
         };
         text.sentence = match group.count {
             1 => format!("{example}.{cause}"),
-            _ => format!("{} The first: {example}.", text.brief),
+            _ => {
+                let unnamed = example.strip_prefix(&format!("{name}: "));
+                format!("{} The first: {}.", text.brief, unnamed.unwrap_or(example))
+            }
         };
     }
 }

@@ -1,6 +1,5 @@
 //! Renders the explained anomalies of a run as HTML.
 
-use super::Report;
 use super::anomaly::ExplainedAnomaly;
 use super::cycle::cycle;
 use super::figure::{at, millis};
@@ -10,6 +9,7 @@ use super::operation::{completion_text, invocation_text, key_text};
 use super::operation_diagram::{AnomalyRole, DiagramOperation, diagram};
 use super::story::Entry;
 use super::table::{TableRow, figure, table};
+use super::{Report, events_of};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
@@ -22,7 +22,7 @@ const AROUND_MAX: usize = 6;
 
 /// Renders the explained anomalies, or nothing if there are none.
 pub(super) fn anomalies_section(report: &Report<'_>) -> Markup {
-    let (events, numbered) = (report.events(), (1..).zip(&report.anomalies));
+    let (events, numbered) = (events_of(report), (1..).zip(&report.anomalies));
     let boxes =
         Vec::from_iter(numbered.map(|(number, it)| anomaly_box(report, number, it, &events)));
     let (open, collapsed) = boxes.split_at(boxes.len().min(OPEN_MAX));
@@ -87,14 +87,14 @@ fn anomaly_box(
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
             h3 {
                 "Anomaly " (number)
-                @if text.count > 1 { " and " (grouped(text.count - 1)) " like it" }
+                @if text.count > 1 { " (first of " (grouped(text.count)) ")" }
                 " " span class={ "badge " (validity) } { (text.axis) }
             }
             @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
             @if !text.sequence.is_empty() {
                 dl.sequence { @for it in &text.sequence { dt { (at(it.time)) } dd { (it.text) } } }
             }
-            @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause)) }
+            @if !witnesses.is_empty() { (diagram(run, &shown, explained.cause.as_ref())) }
             (timeline_buttons(explained))
             @if let Some(found) = &explained.cycle { (cycle(found, number)) }
             @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
@@ -153,11 +153,8 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     if marks.is_empty() {
         marks.push([last.time; 2]);
     }
-    let early = steps
-        .clone()
-        .filter(|it| !it.is_final())
-        .flat_map(|it| interval(it));
-    let cause = explained.cause.and_then(|fault| fault.installed);
+    let early = steps.clone().filter(|it| !it.is_final()).flat_map(interval);
+    let cause = explained.cause.as_ref().and_then(|fault| fault.installed);
     let times = early.chain(marks[0]).chain(cause).map(millis);
     let (first, last) = (
         times.clone().fold(f64::MAX, f64::min),

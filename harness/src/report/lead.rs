@@ -83,6 +83,8 @@ pub(super) fn claim<'a>(
             ", but the element was never dequeued".to_owned()
         }
         ("denied_lock", _) => ", although that client held the lock".to_owned(),
+        // The checker names the key and the values, which the whole transaction would hide.
+        (_, None) if observer.invocation.f == "txn" => return None,
         (_, None) => String::new(),
     };
     Some(Claim {

@@ -1,20 +1,24 @@
 //! Renders the merged logs of all nodes around an anomaly.
 
+use super::Report;
 use super::figure::{at, length};
 use super::story::{Entry, Source, merged};
-use super::{Report, RunView};
 use crate::printable;
-use crate::store::{LogLine, size};
+use crate::store::{LogLine, NodeLogs, size};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;
+use ordeal_nemesis::Node;
 use std::ops::Range;
 
-/// The limits for the first anomaly. The n-th gets an n-th of each.
-const BYTES_MAX: u64 = 400 << 10;
+/// The limits for the first anomaly. The n-th gets an n-th of each, and each node an equal share.
+const BYTES_MAX: usize = 400 << 10;
 const LINES_MAX: usize = 3_000;
 /// The number of characters that are shown of a line.
 const LINE_CHARS_MAX: usize = 600;
+
+/// The smallest distance from an anomaly within which lines are read, in nanoseconds.
+const RADIUS_MIN: u64 = 5_000_000;
 
 /// Returns the disjoint intervals that are within `radius` nanoseconds of the sorted `moments`.
 fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
@@ -29,38 +33,43 @@ fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
     intervals
 }
 
-/// Returns the lines nearest to `moments` within the limits for the anomaly `number`, and the
-/// distance in nanoseconds beyond which lines are missing, if any are.
-fn nearest(run: &RunView<'_>, moments: &[Time], number: usize) -> (Vec<LogLine>, Option<u64>) {
-    let (bytes_max, lines_max) = (BYTES_MAX / number as u64, LINES_MAX / number);
-    let bytes = |radius| {
-        let intervals = near(moments, radius);
-        intervals.iter().map(|it| run.logs.bytes(it)).sum::<u64>()
+/// Returns the lines of `node` nearest to `moments`, within a `share`-th of the limits, and the
+/// distance in nanoseconds beyond which lines are missing.
+fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], share: usize) -> (Vec<LogLine>, u64) {
+    let (bytes_max, lines_max) = (BYTES_MAX / share, (LINES_MAX / share).max(1));
+    let fits = |radius: &u64| {
+        let intervals = near(moments, *radius);
+        intervals.iter().map(|it| logs.bytes(node, it)).sum::<u64>() <= BYTES_MAX as u64
     };
     let radii = std::iter::successors(Some(u64::MAX), |radius| Some(radius / 5 * 4));
-    let mut radii = radii.take_while(|radius| *radius > 5_000_000);
-    let radius = radii.find(|radius| bytes(*radius) <= bytes_max);
-    // A burst can exceed the limit at the resolution of the recorded times.
-    let (radius, share) = match radius {
-        Some(radius) => (radius, bytes_max),
-        None => (
-            5_000_000,
-            bytes_max / (moments.len() * run.nodes.len()).max(1) as u64,
-        ),
-    };
-    let intervals = near(moments, radius);
-    let mut lines = Vec::from_iter(intervals.iter().flat_map(|it| run.logs.lines(it, share)));
+    let mut radii = radii.take_while(|radius| *radius > RADIUS_MIN);
+    let mut radius = radii.find(fits).unwrap_or(RADIUS_MIN);
+    let mut lines = Vec::new();
+    for interval in near(moments, radius) {
+        // A burst can exceed the limit even within the smallest radius.
+        let mut room = BYTES_MAX;
+        logs.read(node, &interval, |mut line| {
+            line.text = printable::excerpt(&line.text, LINE_CHARS_MAX).into_owned();
+            room = room.saturating_sub(line.text.len() + 1);
+            lines.push(line);
+            room > 0
+        });
+    }
     let distance = |line: &LogLine| {
         let distances = moments.iter().map(|moment| moment.0.abs_diff(line.time.0));
         distances.min().unwrap_or(0)
     };
-    let mut trimmed = (radius < u64::MAX).then_some(radius);
-    if lines.len() > lines_max {
-        lines.sort_by_key(distance);
-        trimmed = Some(distance(&lines[lines_max]));
-        lines.truncate(lines_max);
+    lines.sort_by_key(distance);
+    let mut bytes = 0;
+    let is_over = |(count, line): (usize, &LogLine)| {
+        bytes += line.text.len();
+        count >= lines_max || bytes > bytes_max
+    };
+    if let Some(count) = lines.iter().enumerate().position(is_over) {
+        radius = distance(&lines[count]);
+        lines.truncate(count);
     }
-    (lines, trimmed)
+    (lines, radius)
 }
 
 /// Renders the logs around the `sequence` of the anomaly `number`, between the run's `events`.
@@ -71,7 +80,9 @@ pub(super) fn logs(
     events: &[Entry],
 ) -> Markup {
     let run = &report.run;
-    let total = run.logs.bytes(&(Time(0)..Time(u64::MAX)));
+    let bytes = |node| run.logs.bytes(node, &(Time(0)..Time(u64::MAX)));
+    let nodes = Vec::from_iter(run.logs.nodes().filter(|node| bytes(*node) > 0));
+    let total: u64 = nodes.iter().copied().map(bytes).sum();
     if sequence.is_empty() || total == 0 {
         return html! {};
     } else if !run.logs.has_times() {
@@ -81,9 +92,21 @@ pub(super) fn logs(
         } };
     }
     let moments = Vec::from_iter(sequence.iter().map(|entry| entry.time));
-    let (lines, trimmed) = nearest(run, &moments, number);
-    let count = counted(lines.len(), "line");
-    let shown = near(&moments, trimmed.unwrap_or(u64::MAX).max(1));
+    let each = nodes
+        .iter()
+        .map(|node| nearest(run.logs, *node, &moments, number * nodes.len()));
+    let (lines, radii): (Vec<_>, Vec<u64>) = each.unzip();
+    let lines = Vec::from_iter(lines.into_iter().flatten());
+    let trimmed = nodes
+        .iter()
+        .zip(&radii)
+        .filter(|(_, radius)| **radius < u64::MAX);
+    let trimmed = trimmed.map(|(node, it)| format!("{} to {}", run.names.of(*node), length(*it)));
+    let (count, trimmed) = (
+        counted(lines.len(), "line"),
+        Vec::from_iter(trimmed).join(", "),
+    );
+    let shown = near(&moments, radii.into_iter().fold(1, u64::max));
     let events = events
         .iter()
         .filter(|it| shown.iter().any(|part| part.contains(&it.time)));
@@ -92,16 +115,16 @@ pub(super) fn logs(
     html! {
         details.logs open[number == 1] {
             summary { "Logs of all nodes (" (count) ")" }
-            @if let Some(radius) = trimmed {
+            @if !trimmed.is_empty() {
                 p.note {
-                    "The logs have " (size(total)) ". They are trimmed to " (length(radius))
-                    " around each step of the sequence. "
+                    "The logs have " (size(total)) ". They are trimmed around each step of the "
+                    "sequence: " (trimmed) ". "
                     code { (run.program) " logs " (run.directory) } " prints all of them."
                 }
             }
             form.filter hidden {
                 label { "find " input type="search" name="text" size="16"; }
-                @for node in run.logs.nodes().map(|node| run.names.of(node)) {
+                @for node in nodes.iter().map(|node| run.names.of(*node)) {
                     label { input type="checkbox" name="node" value=(node) checked; " " (node) }
                 }
                 button type="button" data-step { "next step" }
@@ -132,7 +155,37 @@ fn line(entry: &Entry, is_step: bool) -> Markup {
     html! {
         div class=[class] {
             time { (at(entry.time)) } " " b { (label) } " "
-            span { (printable::excerpt(&entry.text, LINE_CHARS_MAX)) }
+            span { (entry.text) }
         } "\n"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::report::html;
+    use crate::report::sample::Sample;
+
+    #[test]
+    fn noisy_node_does_not_displace_the_others() {
+        let mark =
+            |node, time: u64| format!(r#"{{"time":{time},"node":"{node}","bytes":9999999}}"#);
+        let times = [
+            mark("n1", 4_010_000_000),
+            mark("n2", 9),
+            mark("n3", 4_011_000_000),
+        ];
+        let (sample, _run) = Sample::violated().with_files(&[
+            (
+                "log-times.jsonl",
+                format!("{{\"origin_ns\":0}}\n{}", times.join("\n")),
+            ),
+            ("nodes/n1/log.txt", "noise\n".repeat(200_000)),
+            ("nodes/n2/log.txt", "quiet\n".to_owned()),
+            ("nodes/n3/log.txt", "x".repeat(900_000) + "\nafter\n"),
+        ]);
+        let page = sample.render(html);
+        let counts =
+            ["noise<", "quiet<", "after<", "more bytes)<"].map(|it| page.matches(it).count());
+        assert_eq!(counts, [1_000, 1, 1, 1]);
     }
 }

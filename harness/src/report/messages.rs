@@ -91,6 +91,8 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
                     g.lost[arrived.is_none()] {
                         title { (message.text) }
                         text.time x="0" y=(y1) { (at(message.time)) }
+                        @let body = message.text.split_once("\"body\":").map_or("", |it| it.1);
+                        text.time x=(width - COLUMN / 2) y=(y1) { (format!("{body:.80}")) }
                         path d={ "M" (x1) " " (y1) "L" (x2) " " (y2) } {}
                         text.back[x2 < x1] x=(x1) y=(y1 - 3) { (format!("{:.20}", message.kind)) }
                         @if arrived.is_some() { circle cx=(x2) cy=(y2) r="3" {} }

@@ -138,8 +138,8 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis, cause: Option<&FaultView>
     let mut times = moments.positions.keys().copied();
     let first = times.next().unwrap_or_default();
     let last = times.next_back().unwrap_or(first);
-    let effective = run
-        .faults
+    let joined = FaultView::joined(run.faults);
+    let effective = joined
         .iter()
         .filter(|it| it.status != FaultStatus::NoEffect);
     let windows = effective.filter_map(|it| Some((it.window(run.clients.end)?, it)));
@@ -170,7 +170,7 @@ fn lane(
     class: &str,
     name: &str,
     (bar, left, right): (&str, f64, f64),
-    labels: [String; 2],
+    [title, note]: [String; 2],
 ) -> Markup {
     // Anchor the labels at the end of the bar that leaves them more space.
     let (side, position) = if left <= 100.0 - right || left < 40.0 {
@@ -185,7 +185,7 @@ fn lane(
                 div class={ "bar " (bar) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
                 div.words style={ (side) ":" (percent(position)) } {
-                    strong { (labels[0]) } " " span.note { (labels[1]) }
+                    strong { (title) } " " span.note { (note) }
                 }
             }
         }

@@ -102,6 +102,17 @@ pub(super) struct Sample {
 }
 
 impl Sample {
+    /// Gives the run these logs and journals, which last as long as the returned directory.
+    pub(super) fn with_files(mut self, files: &[(&str, String)]) -> (Self, tempfile::TempDir) {
+        let run = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            std::fs::create_dir_all(run.path().join(name).parent().unwrap()).unwrap();
+            std::fs::write(run.path().join(name), text).unwrap();
+        }
+        self.logs = NodeLogs::open(run.path());
+        (self, run)
+    }
+
     fn events(&self) -> impl Iterator<Item = Result<Event, Infallible>> {
         self.history.iter().cloned().map(Ok)
     }

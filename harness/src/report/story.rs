@@ -6,6 +6,7 @@ use super::operation::with_result;
 use crate::facts::{Cause, Link};
 use crate::fault_view::{FaultStatus, FaultView};
 use crate::node_names::NodeNames;
+use crate::printable;
 use crate::store::LogLine;
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;
@@ -15,6 +16,8 @@ use std::fmt;
 
 /// The number of files that are named per node of a power loss. `verdict.json` has all of them.
 const FILES_MAX: usize = 3;
+/// The number of characters of an operation with its result.
+const OPERATION_CHARS_MAX: usize = 120;
 /// The number of elections in a sequence.
 const ELECTIONS_MAX: usize = 2;
 
@@ -54,7 +57,7 @@ impl Entry {
         let text = format!(
             "{}{node}: {}{term}",
             operation.process(),
-            with_result(operation)
+            printable::excerpt(&with_result(operation), OPERATION_CHARS_MAX)
         );
         let time = operation.completed().unwrap_or(operation.invoked());
         Entry::new(time, Source::Anomaly, text)
@@ -90,10 +93,8 @@ pub(crate) fn merged(
 
 /// Returns the faults, elections and exits of `run`.
 pub(super) fn events(run: &RunView<'_>) -> Vec<Entry> {
-    let faults = run
-        .faults
-        .iter()
-        .flat_map(|fault| fault_entries(run, fault));
+    let faults = FaultView::joined(run.faults);
+    let faults = faults.iter().flat_map(|fault| fault_entries(run, fault));
     let exits = run.nodes.iter().flat_map(|node| {
         let text = |exit| format!("{} {exit}", node.name);
         (node.exits.iter()).map(move |exit| Entry::new(exit.time, Source::Status, text(exit)))

@@ -6,7 +6,6 @@ use super::sample::{Sample, assert_well_formed, completion, consistency, invocat
 use super::{html, junit, markdown, text};
 use crate::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
 use crate::fault_view::FaultView;
-use crate::store::NodeLogs;
 use crate::verdict::{AxisVerdict, NotExercised, RECOVERY};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::{Event, EventKind, Time};
@@ -167,7 +166,6 @@ fn dominant_errors_and_lost_files_are_named() {
 
 #[test]
 fn message_diagram_shows_arrivals_and_losses() {
-    let run = tempfile::tempdir().unwrap();
     let record = |ms: u64, sent: bool, kind: &str| {
         let time = 7 + ms * 1_000_000;
         json!({ "time": time, "sent": sent, "src": "n1", "dest": "n2", "type": kind, "text": kind })
@@ -177,7 +175,7 @@ fn message_diagram_shows_arrivals_and_losses() {
         record(4_001, true, "<a>"),
         record(4_002, true, "b")
     );
-    for (name, text) in [
+    let (sample, _run) = Sample::violated().with_files(&[
         ("log-times.jsonl", json!({ "origin_ns": 7 }).to_string()),
         ("nodes/n1/log.txt", String::new()),
         ("nodes/n2/log.txt", String::new()),
@@ -186,12 +184,7 @@ fn message_diagram_shows_arrivals_and_losses() {
             "nodes/n2/trace/messages.jsonl",
             record(7_000, false, "b").to_string(),
         ),
-    ] {
-        std::fs::create_dir_all(run.path().join(name).parent().unwrap()).unwrap();
-        std::fs::write(run.path().join(name), text).unwrap();
-    }
-    let mut sample = Sample::violated();
-    sample.logs = NodeLogs::open(run.path());
+    ]);
     let page = sample.render(html);
     assert_well_formed(&page);
     assert!(page.contains("<g class=\"lost\"><title>&lt;a&gt;</title>"));

@@ -133,7 +133,7 @@ fn body(summary: &Summary, layout: Layout, source: &str) -> String {
     let hides_limits = layout.hides_limits && summary.lead().is_some();
     let is_limit = |label| hides_limits && ["early stop", "tested", "not tested"].contains(&label);
     let notes = summary.notes.iter().filter(|it| !is_limit(it.0));
-    let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines));
+    let notes = notes.map(|(label, text)| clip(&wrap(&margin(label), text), layout.lines.max(2)));
     blocks.push(notes.collect());
     let is_merged = |row: &&Row| layout.merges_rows && row.is_plain && summary.rows.len() > 1;
     let (merged, rows): (Vec<_>, Vec<_>) = summary.rows.iter().partition(is_merged);
@@ -220,10 +220,11 @@ fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
         let names = Vec::from_iter(names.map(|row| row.name.as_str()));
         format!("{} for {property}", names.join(", "))
     });
+    let list = parts.reduce(|all, part| format!("{all}; {part}"))?;
     Some(StatusLine {
         label: "workloads",
         validity: Validity::Valid,
-        text: parts.reduce(|all, part| format!("{all}; {part}"))?,
+        text: format!("{} checked: {list}", rows.len()),
     })
 }
 

@@ -38,6 +38,8 @@ pub(super) struct Live {
     terminal: bool,
     /// Whether each fault, and each exit that a fault explains, gets its own lines.
     pub(super) is_detailed: bool,
+    /// Whether the faults get brief lines in any case, because there are no episodes.
+    pub(super) lists_faults: bool,
     pub(super) names: Mutex<NodeNames>,
     state: Mutex<LiveState>,
 }
@@ -74,6 +76,7 @@ impl Live {
             bar,
             terminal: console::is_terminal(),
             is_detailed: true,
+            lists_faults: true,
             names: Mutex::default(),
             state: Mutex::new(state),
         }
@@ -130,7 +133,9 @@ impl Live {
                 .insert(event.fault, fault.to_owned()),
             _ => self.state.lock().faults.remove(&event.fault),
         };
-        if let Some(line) = fault_line(event, fault).filter(|_| self.is_detailed) {
+        if let Some(line) = fault_line(event, fault, self.is_detailed)
+            .filter(|_| self.is_detailed || self.lists_faults)
+        {
             self.print(line);
         }
     }
@@ -171,7 +176,7 @@ impl Live {
         self.names
             .lock()
             .quote(death.exit_message().unwrap_or_default());
-        if is_crash || self.is_detailed {
+        if is_crash || self.is_detailed || self.lists_faults {
             self.print(death_line(death, is_crash));
         }
     }
@@ -276,7 +281,7 @@ fn event_line(label: &str, message: impl Display) -> String {
 }
 
 /// Returns the line for a fault event, or `None` if the event only starts an injection or a heal.
-fn fault_line(event: &FaultUpdate, fault: &str) -> Option<String> {
+fn fault_line(event: &FaultUpdate, fault: &str, is_detailed: bool) -> Option<String> {
     let label = match event.what {
         FaultPhase::Injecting | FaultPhase::Healing => return None,
         FaultPhase::Installed => "injected",
@@ -287,7 +292,12 @@ fn fault_line(event: &FaultUpdate, fault: &str) -> Option<String> {
     };
     // The evidence for a pause states that the process is stopped, which is false after the heal.
     let is_resumed = event.class == FaultKind::Pause && event.what == FaultPhase::Healed;
-    let evidence = if is_resumed { "" } else { &event.message };
+    let is_routine = matches!(event.what, FaultPhase::Installed | FaultPhase::Healed);
+    let evidence = if is_resumed || is_routine && !is_detailed {
+        ""
+    } else {
+        &event.message
+    };
     Some(event_line(label, format!("{fault:<26}  {evidence}")))
 }
 
@@ -339,7 +349,7 @@ mod tests {
                 proof: None,
                 message: "EVIDENCE".into(),
             };
-            lines.extend(fault_line(&event, fault));
+            lines.extend(fault_line(&event, fault, true));
         }
         for what in [
             StepStatus::Begun,

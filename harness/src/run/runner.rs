@@ -90,7 +90,7 @@ impl<'a> Runner<'a> {
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.parts.target));
         let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         live.names = plan.node_names().into();
-        live.is_detailed = setting.is_verbose || plan.episodes.is_empty();
+        (live.is_detailed, live.lists_faults) = (setting.is_verbose, plan.episodes.is_empty());
         let live = Arc::new(live);
         let (is_set_up, setup) = setup_watcher();
         let stopper = stopper(&plan, setting, cluster.clone());

@@ -116,27 +116,36 @@ impl NodeLogs {
         self.marks.values().filter_map(next).min()
     }
 
-    /// Returns the number of bytes that arrived `during` an interval.
-    pub(crate) fn bytes(&self, during: &Range<Time>) -> u64 {
-        let ranges = self.marks.values().map(|marks| offsets(marks, during));
-        ranges.map(|range| range.end - range.start).sum()
+    /// Returns the number of bytes that `node` printed `during` an interval.
+    pub(crate) fn bytes(&self, node: Node, during: &Range<Time>) -> u64 {
+        let range = self.marks.get(&node).map(|marks| offsets(marks, during));
+        range.map_or(0, |range| range.end - range.start)
     }
 
-    /// Returns the lines that arrived `during` an interval, in order of time. Of each log, at most
-    /// the first `bytes_max` bytes in that interval are read.
-    pub(crate) fn lines(&self, during: &Range<Time>, bytes_max: u64) -> Vec<LogLine> {
+    /// Passes the lines that `node` printed `during` an interval to `visit`, until it returns false.
+    pub(crate) fn read(
+        &self,
+        node: Node,
+        during: &Range<Time>,
+        mut visit: impl FnMut(LogLine) -> bool,
+    ) {
+        let (Some(marks), Ok(log)) = (self.marks.get(&node), self.log(node)) else {
+            return;
+        };
+        drop(read_lines(&log, offsets(marks, during), |end, text| {
+            let mark = marks.get(marks.partition_point(|mark| mark.1 < end));
+            mark.is_some_and(|&(time, _)| visit(LogLine { time, node, text }))
+        }));
+    }
+
+    /// Returns the lines of all nodes that arrived `during` an interval, in order of time.
+    pub(crate) fn lines(&self, during: &Range<Time>) -> Vec<LogLine> {
         let mut lines = Vec::new();
-        for (&node, marks) in &self.marks {
-            let range = offsets(marks, during);
-            let range = range.start..range.end.min(range.start.saturating_add(bytes_max));
-            let visit = |end, text| {
-                let mark = marks.get(marks.partition_point(|mark| mark.1 < end));
-                lines.extend(mark.map(|&(time, _)| LogLine { time, node, text }));
-            };
-            drop(
-                self.log(node)
-                    .and_then(|log| read_lines(&log, range, visit)),
-            );
+        for node in self.nodes() {
+            self.read(node, during, |line| {
+                lines.push(line);
+                true
+            });
         }
         lines.sort_by_key(|line| line.time);
         lines
@@ -178,11 +187,12 @@ fn offsets(marks: &[(Time, u64)], during: &Range<Time>) -> Range<u64> {
     before(during.start)..before(during.end.max(during.start))
 }
 
-/// Passes the end and the text of each line of `log` that ends in `range` to `visit`.
+/// Passes the end and the text of each line of `log` that ends in `range` to `visit`, until it
+/// returns false.
 fn read_lines(
     mut log: &File,
     range: Range<u64>,
-    mut visit: impl FnMut(u64, String),
+    mut visit: impl FnMut(u64, String) -> bool,
 ) -> io::Result<()> {
     if range.is_empty() {
         return Ok(());
@@ -211,13 +221,13 @@ fn read_lines(
             is_complete = last == *b"\n" || is_end_of_log;
         }
         end += count as u64;
-        if count == 0 || !is_complete {
+        let mut text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
+        if count > line.len() {
+            text += &format!("… ({} more bytes)", count - line.len());
+        }
+        if count == 0 || !is_complete || !visit(end, text) {
             break;
         }
-        visit(
-            end,
-            String::from_utf8_lossy(line.trim_ascii_end()).into_owned(),
-        );
     }
     Ok(())
 }
@@ -252,12 +262,12 @@ mod tests {
         fs::write(run.path().join(LOG_TIMES_FILE), index).unwrap();
         let logs = NodeLogs::open(run.path());
         let read = |from, to| {
-            let lines = logs.lines(&(Time(from)..Time(to)), u64::MAX).into_iter();
+            let lines = logs.lines(&(Time(from)..Time(to))).into_iter();
             Vec::from_iter(lines.map(|it| format!("{} {} {:.4}", it.time.0, it.node, it.text)))
         };
         let all = ["2 n1 one", "3 n2 a", "4 n1 two", "5 n1 xxxx", "5 n1 last"];
         assert_eq!(read(0, 9), all);
         assert_eq!(Vec::from_iter((0..9).flat_map(|it| read(it, it + 1))), all);
-        assert_eq!(logs.bytes(&(Time(2)..Time(4))), 9);
+        assert_eq!(logs.bytes(Node(1), &(Time(2)..Time(4))), 6);
     }
 }

@@ -134,7 +134,7 @@ fn ratio(part: usize, whole: usize) -> f64 {
 }
 
 /// Estimates the time that `episodes` take on a system with these timeouts. Systems differ in how
-/// much of a timeout they need, so the real time is between half and twice the estimate.
+/// much of a timeout they need, so the real time is usually within half of the estimate.
 pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> Duration {
     let (election, restart) = (election / 3, restart / 20);
     let cost = |step: &RoundStep| match step {
