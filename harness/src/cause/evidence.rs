@@ -15,8 +15,8 @@ const RECENT_NS: u64 = 3_000_000_000;
 /// Returns the fault that stands out in `scene` and its start, if one does.
 pub(super) fn cause(scene: &Scene<'_>, course: &Course<'_>) -> Option<(Cause, Time)> {
     let strong = |until| best(scene, until, course).filter(|it| it.0.link >= Link::Active);
-    // A later fault explains a loss that spared newer writes only if it destroyed data.
-    let later = || strong(scene.to).filter(|it| it.0.link >= Link::StoppedMajority);
+    // A write that only seems to have survived, because it was overwritten, gives a false bound.
+    let later = || strong(scene.to).filter(|it| it.0.link >= Link::Removed);
     strong(scene.until)
         .or_else(later)
         .or_else(|| best(scene, scene.until, course))
@@ -62,7 +62,9 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
             | FaultAction::Pause(_)
     );
     let stops = !fault.restarted.is_empty();
-    if end < scene.from {
+    let has_restarted = fault.restarted.iter().any(|it| scene.observer == Some(it));
+    // A node fails on what it finds at its start only after the fault has ended.
+    if end < scene.from && !(has_restarted && scene.is_from_node) {
         return if is_hit {
             Link::Preceded
         } else {
@@ -75,6 +77,8 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
         Link::Destroyed
     } else if is_majority(&fault.restarted) {
         Link::StoppedMajority
+    } else if has_restarted {
+        Link::Restarted
     } else if is_hit && (cuts || stops) {
         Link::Removed
     } else if is_hit {

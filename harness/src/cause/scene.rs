@@ -112,7 +112,6 @@ impl Witness {
 }
 
 /// The circumstances of one anomaly.
-#[derive(Default)]
 pub(super) struct Scene<'a> {
     /// The start of the interval between the conflicting operations.
     pub(super) from: Time,
@@ -124,6 +123,10 @@ pub(super) struct Scene<'a> {
     pub(super) time: Time,
     /// The nodes involved. If it is empty, all are.
     pub(super) nodes: BTreeSet<&'a str>,
+    /// The node that shows the anomaly. A lost write is missing on all nodes, and so has none.
+    pub(super) observer: Option<&'a str>,
+    /// Whether that node failed by itself, instead of giving a wrong answer.
+    pub(super) is_from_node: bool,
     /// The successful operations: the node that is known to have answered, and when.
     pub(super) answers: Vec<(&'a str, Time, Time)>,
 }
@@ -147,8 +150,12 @@ impl<'a> Scene<'a> {
         let ended = all.iter().rposition(|it| it.completed < last.invoked);
         let involved = &all[ended.filter(|_| !is_loss).unwrap_or(0)..];
         let first = involved[0];
-        // Every node has to answer the final reads, so theirs say nothing about the place.
+        // Every node has to answer the final reads, so their leaders say nothing about the place.
         let involved = involved.iter().copied().filter(|it| !it.is_final);
+        let shown_by = anomaly.events.first().and_then(|it| witnesses.seen.get(it));
+        let observer = shown_by
+            .filter(|_| !is_loss)
+            .and_then(|it| it.node.as_deref());
         let answers = involved.clone().filter(|it| it.is_ok && knows_responders);
         let is_open = is_loss && all.len() == 1;
         let to = if is_open {
@@ -169,7 +176,12 @@ impl<'a> Scene<'a> {
                 last
             }
             .completed,
-            nodes: involved.flat_map(|it| it.deciders(course)).collect(),
+            nodes: involved
+                .flat_map(|it| it.deciders(course))
+                .chain(observer)
+                .collect(),
+            observer,
+            is_from_node: false,
             answers: answers
                 .filter_map(|it| Some((it.node.as_deref()?, it.invoked, it.completed)))
                 .collect(),
@@ -189,6 +201,8 @@ impl<'a> Scene<'a> {
             to: time,
             time,
             nodes: nodes.collect(),
+            observer: anomaly.nodes.first().map(String::as_str),
+            is_from_node: true,
             answers: Vec::new(),
         })
     }

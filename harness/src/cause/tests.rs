@@ -35,7 +35,11 @@ fn causes(
     let mut verdict: Verdict = from_str(stored).unwrap();
     let mut finding = Finding::new("check", Validity::Invalid, &"");
     let anomaly = |(kind, events): &(&str, &[u64])| {
-        Anomaly::new(kind, &"").with_events(events.iter().copied())
+        // Without operations, it is an exit of n1.
+        let exit = json!({ "time": ms(20_000) });
+        let mut anomaly = Anomaly::new(kind, &exit).with_events(events.iter().copied());
+        anomaly.nodes = vec!["n1".to_owned()];
+        anomaly
     };
     finding.anomalies = anomalies.iter().map(anomaly).collect();
     verdict.consistency.findings = vec![finding];
@@ -65,6 +69,7 @@ fn strongest_evidence_names_the_cause() {
         (("kill n1", "n1", 8_000, 9_000), Some(Preceded)),
         (("slow-cpu n2: 10%", "n2", 30_000, 45_000), Some(Active)),
         (("pause n1", "n1", 12_000, 13_000), Some(Removed)),
+        (("kill n2", "n2", 15_000, 16_000), Some(Restarted)),
         (
             ("kill majority", "n3 n4 n5", 22_000, 23_000),
             Some(StoppedMajority),
@@ -108,6 +113,16 @@ fn surviving_writes_bound_the_cause_of_a_loss() {
     assert_eq!(found, [(1, cut), (1, blackout)]);
     let found = causes(&operations, &[all[2]], &faults[1..]);
     assert_eq!(found, [(1, blackout)], "no other fault explains it");
+}
+
+#[test]
+fn crash_is_attributed_to_a_recent_restart() {
+    let slow = ("disk n1: slow-fsync 9ms", "n1", 10_000, 19_900);
+    for (end, expected) in [(19_000, (15_000, Destroyed)), (16_000, (10_000, Preceded))] {
+        let faults = [slow, ("power-loss n1", "n1", 15_000, end)];
+        let found = causes(&[], &[("unplanned_death", &[])], &faults);
+        assert_eq!(found, [(1, Some(expected))]);
+    }
 }
 
 #[test]

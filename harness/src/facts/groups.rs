@@ -40,6 +40,8 @@ pub(crate) enum Link {
     Active,
     /// It stopped a node involved, or cut it off.
     Removed,
+    /// It made the node whose answer shows the anomaly rebuild its state.
+    Restarted,
     /// It stopped a majority of the nodes.
     StoppedMajority,
     /// It destroyed data on a node involved, or on a majority.

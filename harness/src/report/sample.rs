@@ -133,8 +133,7 @@ impl Sample {
 
     pub(super) fn clients(&self) -> HistoryView {
         let until = last_instant(&self.faults, &self.observations);
-        let Ok(clients) = HistoryView::of(&self.grouped(), until, || Ok(self.events()));
-        clients
+        HistoryView::of(&self.grouped(), until, || Ok(self.events())).unwrap()
     }
 
     /// Builds the report of this run and passes it to `renderer`.

@@ -194,6 +194,7 @@ pub(super) fn cause_sentence(run: &RunView<'_>, cause: Option<(Cause, &FaultView
     let evidence = match link {
         Link::AnsweredAlone => format!(", which cut {nodes} off from the majority"),
         Link::Destroyed => format!(", which destroyed data on {}", listed(&fault.lost_data)),
+        Link::Restarted => ", which restarted the node that shows it".to_owned(),
         Link::StoppedMajority => ", which stopped a majority".to_owned(),
         Link::Removed | Link::Active => String::new(),
         Link::Preceded => ", which had just ended".to_owned(),

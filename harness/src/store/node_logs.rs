@@ -122,7 +122,7 @@ impl NodeLogs {
         range.map_or(0, |range| range.end - range.start)
     }
 
-    /// Passes the lines that `node` printed `during` an interval to `visit`, until it returns false.
+    /// Passes the lines that `node` printed `during` an interval to `visit`, while it returns true.
     pub(crate) fn read(
         &self,
         node: Node,
