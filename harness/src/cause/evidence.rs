@@ -22,8 +22,8 @@ pub(super) fn cause(scene: &Scene<'_>, course: &Course<'_>) -> Option<(Cause, Ti
         .or_else(|| best(scene, scene.until, course))
 }
 
-/// Returns the best of the faults that began by `until`. Of equals, that is the one nearest to the
-/// first operation.
+/// Returns the best of the faults that began by `until`. Of equals, that is one that removes nodes,
+/// and then the one nearest to the first operation.
 fn best(scene: &Scene<'_>, until: Time, course: &Course<'_>) -> Option<(Cause, Time)> {
     let faults = course.faults.iter();
     let faults = faults.filter(|it| it.status != FaultStatus::NoEffect && !is_background(it));
@@ -32,10 +32,10 @@ fn best(scene: &Scene<'_>, until: Time, course: &Course<'_>) -> Option<(Cause, T
         let is_near = start <= until && end.0.saturating_add(RECENT_NS) >= scene.from.0;
         let link = is_near.then(|| link(fault, window, scene, course.nodes))?;
         let gap = scene.from.clamp(start, end).0.abs_diff(scene.from.0);
-        Some((link, Reverse(gap), start, fault.id))
+        Some((link, removes(fault), Reverse(gap), start, fault.id))
     });
     let linked = Vec::from_iter(linked);
-    let &(link, _, start, fault) = linked.iter().max()?;
+    let &(link, _, _, start, fault) = linked.iter().max()?;
     (link > Link::Elsewhere || linked.len() == 1).then_some((Cause { fault, link }, start))
 }
 
@@ -47,6 +47,16 @@ fn is_background(fault: &FaultView) -> bool {
             && packets.shaping.effects().eq([PacketEffect::Delay]))
 }
 
+/// Returns true if `fault` stops its nodes or cuts them off.
+fn removes(fault: &FaultView) -> bool {
+    use FaultAction::{Chase, Hold, Partition, Pause};
+    let cuts = matches!(
+        fault.what.action,
+        Partition(_) | Chase(_) | Hold(_) | Pause(_)
+    );
+    cuts || !fault.restarted.is_empty()
+}
+
 fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes: usize) -> Link {
     let is_involved = |node: &String| scene.nodes.is_empty() || scene.nodes.contains(&**node);
     let is_majority = |some: &[String]| some.len() >= majority(nodes);
@@ -54,14 +64,6 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
     let is_answered = |&(node, invoked, completed): &(&str, Time, Time)| {
         start <= invoked && completed <= end && fault.nodes.iter().any(|it| it == node)
     };
-    let cuts = matches!(
-        fault.what.action,
-        FaultAction::Partition(_)
-            | FaultAction::Chase(_)
-            | FaultAction::Hold(_)
-            | FaultAction::Pause(_)
-    );
-    let stops = !fault.restarted.is_empty();
     let has_restarted = fault.restarted.iter().any(|it| scene.observer == Some(it));
     // A node fails on what it finds at its start only after the fault has ended.
     if end < scene.from && !(has_restarted && scene.is_from_node) {
@@ -79,7 +81,7 @@ fn link(fault: &FaultView, (start, end): TimeInterval, scene: &Scene<'_>, nodes:
         Link::StoppedMajority
     } else if has_restarted {
         Link::Restarted
-    } else if is_hit && (cuts || stops) {
+    } else if is_hit && removes(fault) {
         Link::Removed
     } else if is_hit {
         Link::Active

@@ -195,13 +195,22 @@ impl<'a> Scene<'a> {
         // A node that does not recover has been stuck since the last fault.
         let ends = course.faults.iter().filter_map(|it| it.window(time));
         let ends = ends.filter(|(start, _)| *start <= time && stuck.is_some());
+        // One that exits without having answered again has been in trouble since it fell silent.
+        let observer = anomaly.nodes.first().map(String::as_str);
+        let mut seen = course.observations.iter();
+        let last = seen.rfind(|it| it.time <= time && Some(&*it.node) == observer);
+        let silent = last.filter(|it| it.role == "silent").map(|it| it.time);
         Some(Scene {
-            from: ends.map(|(_, end)| end.min(time)).max().unwrap_or(time),
+            from: ends
+                .map(|(_, end)| end.min(time))
+                .max()
+                .or(silent)
+                .unwrap_or(time),
             until: time,
             to: time,
             time,
             nodes: nodes.collect(),
-            observer: anomaly.nodes.first().map(String::as_str),
+            observer,
             is_from_node: true,
             answers: Vec::new(),
         })

@@ -120,7 +120,10 @@ impl<'a> ExplainedAnomaly<'a> {
         }
         let name = term(text.axis, &group.kind);
         let mut moments = Vec::from_iter(self.steps.iter().map(|it| Entry::of(it)));
-        let time = details["time"].as_u64().map(Time).or(group.time);
+        let time = details["time"]
+            .as_u64()
+            .or(details["last_failure"]["time"].as_u64());
+        let time = time.map(Time);
         if let Some(time) = time.filter(|_| moments.is_empty()) {
             let nodes = self.anomaly.nodes.join(" ");
             let place = if nodes.is_empty() { "" } else { " on " };

@@ -165,6 +165,18 @@ fn dominant_errors_and_lost_files_are_named() {
 }
 
 #[test]
+fn crash_in_a_slow_start_is_attributed_to_the_restart() {
+    // n1 is killed at 1.2 s, and does not answer again.
+    let mut sample = stuck();
+    sample.observations.pop();
+    let mut crash = Anomaly::new("unplanned_death", &json!({ "time": 7_900_000_000_u64 }));
+    crash.nodes = vec!["n1".into()];
+    sample.verdict.progress.findings[0].anomalies = vec![crash];
+    let cause = sample.render(|report| report.run.verdict.groups[0].cause);
+    assert_eq!(cause.unwrap().fault, sample.faults[0].id);
+}
+
+#[test]
 fn message_diagram_shows_arrivals_and_losses() {
     let record = |ms: u64, sent: bool, kind: &str| {
         let time = 7 + ms * 1_000_000;
