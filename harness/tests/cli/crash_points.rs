@@ -86,7 +86,10 @@ fn only_points_that_are_reached_count() {
     assert_exit(&output, 2);
     let printed = transcript(&output);
     assert!(results.has_proof("crash-point"), "{printed}");
-    let expected = ["node exited", "after rename *.tmp was not reached"];
+    let expected = [
+        "n1 exited under a fault",
+        "after rename *.tmp was not reached",
+    ];
     assert_contains(&printed, &expected);
     assert_eq!(results.verdict()["progress"]["validity"], "valid");
 }
