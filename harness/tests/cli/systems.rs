@@ -299,6 +299,7 @@ fn redis_loses_acknowledged_writes_on_failover() {
 }
 
 fn nats_loses_unsynced_writes_on_power_loss() {
+    prerequisite::fuse();
     let expected = ["_", "invalid", "_", "_"];
     let steps = [
         "wait = 'ok 60'",
@@ -311,6 +312,7 @@ fn nats_loses_unsynced_writes_on_power_loss() {
 }
 
 fn postgres_keeps_flushed_writes_on_power_loss() {
+    prerequisite::fuse();
     let expected = ["valid", "valid", "_", "_"];
     let plan = &stored("postgres-power-loss");
     assert_validities("postgres", plan, "commit=on", None, expected);
@@ -323,23 +325,27 @@ fn current_postgres_is_serializable() {
 }
 
 fn zookeeper_cannot_restart_without_its_first_snapshot() {
+    prerequisite::fuse();
     let expected = ["valid", "valid", "invalid", "_"];
     let plan = &stored("zookeeper-power-loss");
     assert_validities("zookeeper", plan, "snapshots=unsynced", Some(3), expected);
 }
 
 fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
+    prerequisite::fuse();
     let plan = &stored("zookeeper-failed-fsync");
     let expected = ["invalid", "_", "_", "_"];
     assert_validities("zookeeper", plan, "reads=quorum", Some(1), expected);
 }
 
 fn etcd_keeps_acknowledged_writes_after_a_failed_fsync() {
+    prerequisite::fuse();
     let (plan, expected) = (&stored("etcd-failed-fsync"), ["valid", "valid", "_", "_"]);
     assert_validities("etcd", plan, "reads=linearizable", None, expected);
 }
 
 fn redis_restarts_after_a_torn_power_loss() {
+    prerequisite::fuse();
     let plan = &stored("redis-torn-power-loss");
     let expected = ["valid", "valid", "valid", "_"];
     assert_validities("redis", plan, "fsync=everysec", None, expected);
@@ -352,6 +358,7 @@ fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
 }
 
 fn postgres_standbys_reconnect_after_a_power_loss_during_setup() {
+    prerequisite::fuse();
     let plan = &stored("postgres-standby-reconnects");
     let expected = ["valid", "valid", "valid", "_"];
     assert_validities("postgres", plan, "commit=on", None, expected);
